@@ -340,7 +340,7 @@ class BringUp:
             for key, name in missing.items():
                 if key.startswith("control-plane") and self.spec.etcd == "stacked":
                     forget_member(leader, self.addresses.node(key))
-                leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60)
+                losses.forget_node(leader, name)
         with self._up.step("token and certificate key renewed"):
             leader.run(["kubeadm", "token", "create", self._keys.token, "--ttl", kubeadm_config.TOKEN_TTL])
             if self.spec.control_planes > 1:
@@ -383,9 +383,10 @@ class BringUp:
                 if not nodes[0]:
                     return nodes
             seen = api.cluster()
-            if own:
-                flannel.look(seen.nodes)
-            return whole(seen)
+            verdict = whole(seen)
+            if own and not verdict[0]:
+                flannel.look(seen.nodes, api.pods(network.FLANNEL_NAMESPACE))
+            return verdict
 
         with self._up.step(checks.goal(flannel=own)):
             self._up.wait(

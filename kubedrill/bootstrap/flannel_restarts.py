@@ -2,6 +2,9 @@
 
 In its last step, flannel tells the API that its node has a pod network. If that single request fails, as it may while
 an API server restarts, flannel neither repeats it nor ends, and the node stays without a network.
+
+A pod of flannel may also stay unready on a node that has its network. If a process outlives its container, it keeps
+flannel's port, and each new container ends at once. The kubelet kills such a process only with the whole pod.
 """
 
 from __future__ import annotations
@@ -10,27 +13,28 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from kubedrill.kube.client import NodeSnapshot
+from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import Node
 
-# Seconds without a network after which flannel counts as stuck. It usually needs 2.
+# Seconds after which flannel counts as stuck. It usually needs 2.
 _STUCK = 30
 
 
 @dataclass
 class FlannelRestarts:
-    """Restarts flannel's pod once on each node that is Ready, but has no pod network for too long."""
+    """Restarts flannel's pod once on each node that is Ready, but lacks a working flannel for too long."""
 
     leader: Node
     patience: float = 1
     _since: dict[str, float] = field(default_factory=dict)
 
-    def look(self, nodes: Sequence[NodeSnapshot]) -> None:
-        """Restart flannel where it is stuck. Called with each new state of the nodes."""
+    def look(self, nodes: Sequence[NodeSnapshot], pods: Sequence[PodSnapshot] = ()) -> None:
+        """Restart flannel where it is stuck. Called with each new state of the nodes and of flannel's pods."""
         now = time.monotonic()
+        unready = {pod.node for pod in pods if not pod.ready}
         for node in nodes:
-            if not node.ready or node.routed:
+            if not node.ready or (node.routed and node.name not in unready):
                 self._since.pop(node.name, None)
             elif now - self._since.setdefault(node.name, now) > _STUCK * self.patience:
                 self._since[node.name] = float("inf")

@@ -1,4 +1,4 @@
-"""Decide whether a cluster that lost nodes can be repaired from what is left."""
+"""Decide whether a cluster that lost nodes can be repaired from what is left, and clear the way for new nodes."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from kubedrill.bootstrap import kubeadm_config
 from kubedrill.console import Reporter
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import KUBERNETES, CheckpointStore, DiskKeeper, File, Node, Provider
 from kubedrill.providers.metadata import READY, WAS_READY, has_file
 from kubedrill.spec import ClusterSpec
@@ -120,6 +121,19 @@ def keep_disks(provider: Provider, name: str, console: Reporter) -> None:
     if isinstance(provider, DiskKeeper):
         for node in provider.lost_disks(name):
             console.say(f"{node} was lost; its disk is kept until `invoke down`: {provider.set_aside(name, node)}")
+
+
+def forget_node(leader: Node, name: str) -> None:
+    """Delete the Node object of a lost node and its system pods, if the node was registered.
+
+    A new node of the same name would inherit these pods. They would count as ready before they run, and the controller
+    of DaemonSets does not count again for a new node that has its pod already. Users' pods are left to Kubernetes.
+    """
+    if not leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60).stdout:
+        return
+    delete = ["kubectl", "delete", "pods", f"--field-selector=spec.nodeName={name}", "--force", "--wait=false"]
+    for namespace in ("kube-system", FLANNEL_NAMESPACE):
+        leader.run([*delete, "--ignore-not-found", "--namespace", namespace], timeout=60)
 
 
 def _restores(provider: Provider, name: str) -> list[str]:

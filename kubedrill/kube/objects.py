@@ -78,8 +78,18 @@ def why_waiting(pod: Object) -> str:
     placed = next((found for found in conditions if found["type"] == "PodScheduled"), {})
     if placed.get("status") == "False":
         return str(placed.get("message") or placed.get("reason") or "")
-    waiting = [(found.get("state") or {}).get("waiting") or {} for found in containers(pod)]
-    return next((f"{found['reason']}: {found['message']}" for found in waiting if found.get("message")), "")
+    return next(filter(None, map(_why_not_running, containers(pod))), "")
+
+
+def _why_not_running(container: Object) -> str:
+    state = container.get("state") or {}
+    waiting, ended = state.get("waiting") or {}, state.get("terminated") or {}
+    if waiting.get("message"):
+        return f"{waiting['reason']}: {waiting['message']}"
+    # A container that crashes again and again is in this state for a part of each back-off.
+    if ended.get("exitCode"):
+        return f"{ended.get('reason', 'Error')}: container {container['name']} ended with status {ended['exitCode']}"
+    return ""
 
 
 def restarts(pod: Object) -> int:

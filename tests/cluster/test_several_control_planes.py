@@ -121,8 +121,11 @@ def test_up_replaces_the_first_control_plane_and_loses_nothing(lab: Cluster, pla
     """Its container is gone, as after `docker system prune`."""
     kubectl(lab, "create", "configmap", "from-before", "--from-literal=a=b")
     first = lab.node("control-plane-1")
+    before = _daemons(lab, first.name)
     place.engine.remove_container(first.name)
     again = up.up(place, lab.spec, console)
+    assert before
+    assert before.isdisjoint(_daemons(again, first.name)), "the new node inherits none"
     assert [node.name for node in again.nodes] == [node.name for node in lab.nodes]
     assert status.cluster_status(again).healthy
     assert kubectl(again, "get", "configmap", "from-before", "-o", "jsonpath={.data.a}").stdout == "b"
@@ -131,6 +134,12 @@ def test_up_replaces_the_first_control_plane_and_loses_nothing(lab: Cluster, pla
     assert started(listed, first.name)
     kept = [one["Name"] for one in place.engine.volumes(LOST)]
     assert f"kubedrill-{lab.spec.name}.lost-control-plane-1-1" in kept, "its old disk"
+
+
+def _daemons(lab: Cluster, node: str) -> set[str]:
+    """The UIDs of the pods that DaemonSets have on a node."""
+    pods = Kube(lab.admin_conf(), timeout=10).pods()
+    return {pod.uid for pod in pods if pod.node == node and pod.owner.startswith("DaemonSet/")}
 
 
 def _backends(lab: Cluster) -> dict[str, str]:

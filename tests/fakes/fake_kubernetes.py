@@ -107,7 +107,10 @@ class FakeKubernetes:
                 self.flannel.set()
                 return OK
             case ("kubectl", "delete", "node", name, *_):
+                said = f'node "{name}" deleted\n' if name in self.registered else ""
                 self.registered.discard(name)
+                return Result(0, said, "")
+            case ("kubectl", "delete", "pods", *_):
                 return OK
             case ("kubeadm", "token", "create", *_) | ("kubectl", "get", "storageclass", *_):
                 return OK

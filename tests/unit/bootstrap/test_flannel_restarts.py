@@ -42,3 +42,13 @@ def test_only_where_it_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 160.0
     restarts.look(nodes(a=False, b=True, c=True, d=False))  # type: ignore[arg-type]
     assert leader.ran == ["a", "d"]
+
+
+def test_a_pod_that_stays_unready_on_a_node_with_a_network(monkeypatch: pytest.MonkeyPatch) -> None:
+    leader = Leader()
+    restarts = FlannelRestarts(leader)  # type: ignore[arg-type]
+    pods = [SimpleNamespace(node=name, ready=name == "b") for name in "abc"]
+    for now, restarted in ((100, []), (129, []), (131, ["a"]), (200, ["a"])):
+        monkeypatch.setattr(time, "monotonic", lambda now=now: now)
+        restarts.look(nodes(a=True, b=True, c=None), pods)  # type: ignore[arg-type]
+        assert leader.ran == restarted

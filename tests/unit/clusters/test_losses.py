@@ -39,6 +39,15 @@ class TestMajority:
         forgotten = [event[1] for event in world.happened("run") if event[2].startswith("kubectl delete node")]
         assert forgotten == ["lab-control-plane-2" if lost == "control-plane-1" else "lab-control-plane-1"]
 
+    def test_only_its_system_pods_are_deleted(self, world: World) -> None:
+        world.up(THREE)
+        world.provider.lose("lab-worker-1")
+        world.mended()
+        world.up(THREE)
+        deleted = [event[2].split() for event in world.happened("run") if event[2].startswith("kubectl delete pods")]
+        assert [words[-1] for words in deleted] == ["kube-system", "kube-flannel"]
+        assert all("--field-selector=spec.nodeName=lab-worker-1" in words for words in deleted)
+
     def test_the_first_one_joins_the_others(self, world: World) -> None:
         """Another `kubeadm init` would begin a second, empty cluster."""
         world.up(THREE)

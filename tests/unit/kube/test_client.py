@@ -196,6 +196,12 @@ class TestSnapshots:
         assert told == ["ImagePullBackOff: Back-off pulling image x", "", "0/3 nodes"]
         assert checks.pods_running(kube.pods(), 3)[1].count("Back-off pulling") == 1
 
+    @pytest.mark.parametrize(("status", "why"), [(137, "OOMKilled: container web ended with status 137"), (0, "")])
+    def test_a_container_that_crashed_says_so(self, api: Api, kube: Kube, status: int, why: str) -> None:
+        ended = {"name": "web", "state": {"terminated": {"exitCode": status, "reason": "OOMKilled"}}}
+        api.lists("/api/v1/pods", {**NEW_POD, "status": {"phase": "Running", "containerStatuses": [ended]}})
+        assert [pod.why for pod in kube.pods()] == [why]
+
     def test_pods_of_all_namespaces(self, api: Api, kube: Kube) -> None:
         api.lists("/api/v1/pods", NEW_POD)
         assert [pod.name for pod in kube.pods()] == ["a"]
