@@ -10,7 +10,7 @@ from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequis
 from kubedrill.host import capacity, engine_check
 from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
-from kubedrill.images import workshop
+from kubedrill.images import node_image, rootfs, workshop
 from kubedrill.kube import subnets
 from kubedrill.providers.base import Provider
 from kubedrill.providers.docker import engine_host, trial
@@ -38,7 +38,11 @@ def require_image(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
     """Make an image from which to look at the engine's computer, if that is another one and there is none yet."""
     if spec.kind.shares_kernel and engine_host.is_away(engine) and not engine_host.has_image(engine):
         console.say(f"{engine_host.place(engine).why}: nodes are reached through a proxy in their network")
-        workshop.image(engine, console.say)
+        # The build needs the same image next.
+        if workshop.has_mmdebstrap():
+            node_image.ensure_rootfs(engine, rootfs.choose(), console.say)
+        else:
+            workshop.image(engine, console.say)
 
 
 def computer(engine: Engine, spec: ClusterSpec) -> Computer:

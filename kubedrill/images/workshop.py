@@ -68,10 +68,11 @@ def image(engine: Engine, say: Callable[[str], None]) -> str:
 
 
 def _unmade(evidence: Sequence[str]) -> BuildFailed:
+    instead = ["or install mmdebstrap and uidmap on this computer"] if has("apt-get") and not has_mmdebstrap() else []
     return BuildFailed(
         "the image with Debian's tools could not be made",
         evidence=evidence,
-        todo=[f"see whether the engine can pull it: docker pull {BASE}", "or install mmdebstrap on this computer"],
+        todo=[f"see whether the engine can pull it: docker pull {BASE}", *instead],
     )
 
 
