@@ -3,8 +3,8 @@
 In its last step, flannel tells the API that its node has a pod network. If that single request fails, as it may while
 an API server restarts, flannel neither repeats it nor ends, and the node stays without a network.
 
-A pod of flannel may also stay unready on a node that has its network. If a process outlives its container, it keeps
-flannel's port, and each new container ends at once. The kubelet kills such a process only with the whole pod.
+A pod of flannel may also stay unready on a node that has its network, for example after the node was not Ready for a
+moment: https://github.com/kubernetes/kubernetes/issues/120256
 """
 
 from __future__ import annotations
