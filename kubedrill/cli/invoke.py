@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import functools
 import gc
+import inspect
 import re
 import shlex
 import sys
@@ -12,13 +13,16 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from invoke import tasks as invoke_tasks
 from invoke.collection import Collection
+from invoke.exceptions import ParseError
 from invoke.parser.argument import Argument
 from invoke.parser.context import ParserContext, to_flag
 from invoke.program import Program
 from invoke.tasks import Task
 
 from kubedrill import endings
+from kubedrill.cli import dry, invoke_flags
 
 if TYPE_CHECKING:
     from kubedrill.console import Console
@@ -73,11 +77,41 @@ def friendly(body: Callable[..., int | None]) -> Callable[..., None]:
     return wrapped
 
 
-class MustName(Task):  # type: ignore[type-arg]
+class Command(Task):  # type: ignore[type-arg]
+    """Task of kubedrill's: it obeys Invoke's `--dry` and `--echo`, and leaves `-h` to `--help`."""
+
+    def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Argument]:
+        """Return the flags. `-h` is dropped after Invoke has assigned all short flags, so that no other one moves."""
+        found = super().get_arguments(ignore_unknown_help)
+        for one in found:
+            one.names = tuple(name for name in one.names if name != "h")
+        return found
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Run the task. With `--dry`, run it only if it changes nothing; else say what it would do."""
+        settings = args[0].config.run
+        if not (settings.dry or settings.echo):
+            return super().__call__(*args, **kwargs)
+        call = inspect.signature(self.body).bind(*args, **kwargs)
+        call.apply_defaults()
+        for flag, wanted in (("show_commands", settings.echo), ("dry_run", settings.dry)):
+            if wanted and flag in call.arguments:
+                call.arguments[flag] = True
+        if settings.dry and (effect := dry.effect(self.name.replace("_", "-"), call.arguments)):
+            return friendly(console().line)(f"dry run, nothing was changed: this would {effect}")
+        return super().__call__(*call.args, **call.kwargs)
+
+
+def task(*, klass: type[Command] = Command, **options: Any) -> Callable[[Callable[..., None]], Command]:
+    """Declare a task of kubedrill's. The options are those of Invoke's decorator."""
+    return invoke_tasks.task(klass=klass, **options)
+
+
+class MustName(Command):
     """Task with required words, such as the name of a node."""
 
 
-class MayName(Task):  # type: ignore[type-arg]
+class MayName(Command):
     """Task with an optional word for the argument `word`. invoke itself supports only required ones."""
 
     word = ""
@@ -114,40 +148,59 @@ class TakesCommand(MustName):
 def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> list[str]:
     """Return a command line with each word behind its flag: `shell worker-1` gives `shell --node worker-1`.
 
+    If the line asks for the help of a task, only that request is returned.
+
     Args:
         typed: the command line from its first task on.
+
+    Raises:
+        ParseError: a task would ignore a part of the line.
     """
     left, done = deque(typed), []
     while left:
         name = left.popleft()
-        done.append(name)
         if not name or name not in tasks:
-            return [*done, *left]  # invoke says what is wrong
-        done += _flagged(tasks[name], left, tasks, core)
+            return [*done, name, *left]  # invoke says what is wrong
+        own = _context(tasks[name])
+        words, of_invoke = _flagged(tasks[name], own, left, tasks, core)
+        if "--help" in of_invoke:
+            # invoke would take `--help` for a missing word.
+            return [name, *(part for one in own.positional_args for part in (to_flag(str(one.name)), "")), "--help"]
+        # Invoke's own flags come last: while a word is missing, invoke would take even `--dry` for that word.
+        done += [name, *words, *of_invoke]
     return done
 
 
-def _flagged(task: Task[Any], left: deque[str], tasks: Collection, core: ParserContext) -> list[str]:
-    """Take the words and flags of one task off the line."""
+def _context(task: Task[Any]) -> ParserContext:
     told = dict(task.help)
     own = ParserContext(args=task.get_arguments(ignore_unknown_help=True))
     task.help = told  # get_arguments empties it
+    return own
+
+
+def _flagged(
+    task: Task[Any], own: ParserContext, left: deque[str], tasks: Collection, core: ParserContext
+) -> tuple[list[str], list[str]]:
+    """Take one task's part off the line. Return its words and flags, and the flags of Invoke among them."""
     flags = {flag: one.flags[flag] for one in (core, own) for flag in one.flag_names() if flag in one.flags}
     missing: list[Any] = own.missing_positional_args
     if isinstance(task, MayName) and task.word:
         missing = [own.args[task.word]]
     done: list[str] = []
+    of_invoke: list[str] = []
     given: list[Any] = []
     while left:
         command = isinstance(task, TakesCommand) and missing[:1] == own.positional_args[-1:]
         if left[0] == "--" and not command:
+            if isinstance(task, Command) and len(left) > 1 and "--help" not in of_invoke:
+                raise ParseError(f"kubedrill: nothing may follow '--' here, but '{left[1]}' does; nothing was changed")
             done += left
             left.clear()
         elif left[0].startswith("-") and left[0] not in ("-", "--"):
-            flag, equals, _ = left[0].partition("=")
-            done.append(left.popleft())
-            if not equals and left and _needs_value(flag, flags):
-                done.append(left.popleft())
+            flag, words = _flag(left, flags)
+            if flags.get(flag) is core.flags["--help"]:
+                words = ["--help"]
+            (of_invoke if flag in core.flags and flag not in own.flags else done).extend(words)
             given.append(flags.get(flag))
             missing = [one for one in missing if one.kind is list or one not in given]
         elif not missing or (missing[0].kind is list and given and left[0] in tasks):
@@ -156,16 +209,28 @@ def _flagged(task: Task[Any], left: deque[str], tasks: Collection, core: ParserC
             word = _command(left) if command else left.popleft()
             done += [to_flag(missing[0].name), word]
             missing = missing if missing[0].kind is list else missing[1:]
-    # invoke would take `--help` for a missing word.
-    unasked = missing if core.flags["--help"] in given else []
-    return [*(part for one in unasked for part in (to_flag(one.name), "")), *done]
+    if "--help" not in of_invoke and any(one.positional and one.kind is not list for one in missing):
+        return done, []  # invoke asks for the missing word
+    return done, of_invoke
 
 
-def _needs_value(flag: str, flags: Mapping[str, Argument]) -> bool:
-    """Return whether the next word is the value of a flag, or of the last one in a group such as -kn."""
-    names = [flag] if flag.startswith("--") else [f"-{letter}" for letter in flag[1:]]
-    valued = [name in flags and flags[name].takes_value and not flags[name].optional for name in names]
-    return valued[-1] and not any(valued[:-1])
+def _flag(left: deque[str], flags: Mapping[str, Argument]) -> tuple[str, list[str]]:
+    """Take a flag and its value off the line; of a group such as -kn, the first flag. Return its name and its words.
+
+    Raises:
+        ParseError: `--dry` stands where the flag's value is missing.
+    """
+    word = left.popleft()
+    flag = word.partition("=")[0] if word.startswith("--") else word[:2]
+    valued = flag in flags and flags[flag].takes_value and not flags[flag].optional
+    if not valued and flag in flags and not word.startswith("--") and word[2:3] not in ("", "="):
+        left.appendleft(f"-{word[2:]}")
+        return flag, [flag]
+    if not (valued and word == flag and left) or left[0] in ("-h", "--help"):
+        return flag, [word]
+    if left[0] in ("-R", "--dry"):
+        raise ParseError(f"kubedrill: {flag} needs a value before {left[0]}; nothing was changed")
+    return flag, [word, left.popleft()]
 
 
 def _command(left: deque[str]) -> str:
@@ -187,6 +252,8 @@ def _parse_tasks(self: Program) -> None:
         typed = [*typed, *self.argv[self.argv.index("--") :]]
     self.core.unparsed = flagged(typed, self.collection, self.initial_context)
     _parse(self)
+    if any(isinstance(self.collection[one.name], Command) for one in self.tasks) and not self.args.help.value:
+        invoke_flags.check(self)
 
 
 # invoke's parser knows a fixed number of words for each task, and takes every flag for its own. The program `invoke`

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from invoke.context import Context
-from invoke.tasks import task
 
-from kubedrill.cli.invoke import NAME, MustName, TakesCommand, console, friendly
+from kubedrill.cli.invoke import NAME, MustName, TakesCommand, console, friendly, task
 
 
 @task(

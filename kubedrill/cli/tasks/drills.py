@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from invoke.context import Context
-from invoke.tasks import task
 
-from kubedrill.cli.invoke import ANY_CLUSTER, DrillNames, console, friendly
+from kubedrill.cli.invoke import ANY_CLUSTER, DrillNames, console, friendly, task
 
 _Texts = Sequence[str] | None
 # Flags that name services of the user's.

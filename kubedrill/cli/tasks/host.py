@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from invoke.context import Context
-from invoke.tasks import task
 
-from kubedrill.cli.invoke import console, friendly
+from kubedrill.cli.invoke import console, friendly, task
 
 
 @task(help={"provider": "vagrant: also install what VMs need (Vagrant, libvirt, QEMU)"})

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from invoke.context import Context
-from invoke.tasks import task
 
-from kubedrill.cli.invoke import ANY_CLUSTER, NAME, MayNameLesson, MayNameNode, console, friendly
+from kubedrill.cli.invoke import ANY_CLUSTER, NAME, MayNameLesson, MayNameNode, console, friendly, task
 
 
 @task(
