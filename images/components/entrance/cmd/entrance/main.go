@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"os"
+	"slices"
 	"sync"
 	"time"
 )
@@ -60,7 +61,15 @@ func guarded(login string, inside http.Handler) http.Handler {
 	})
 }
 
-// proxy returns a handler for CONNECT requests, and for others with a whole URL, to addresses in one subnet.
+// isNode returns whether an address is in the subnet, and not its gateway. The gateway is Docker's host, whose services
+// may trust whatever comes from its own networks.
+func isNode(lab *net.IPNet, address net.IP) bool {
+	gateway := slices.Clone(lab.IP)
+	gateway[len(gateway)-1]++
+	return lab.Contains(address) && !address.Equal(gateway) && !address.Equal(lab.IP)
+}
+
+// proxy returns a handler for CONNECT requests, and for others with a whole URL, to nodes in one subnet.
 func proxy(lab *net.IPNet) http.Handler {
 	return http.HandlerFunc(func(answer http.ResponseWriter, request *http.Request) {
 		// With a whole URL, it is a node's own file that is asked for.
@@ -77,7 +86,7 @@ func proxy(lab *net.IPNet) http.Handler {
 			http.Error(answer, "this is a proxy: curl --proxy URL", http.StatusMethodNotAllowed)
 			return
 		}
-		if !lab.Contains(net.ParseIP(request.URL.Hostname())) {
+		if !isNode(lab, net.ParseIP(request.URL.Hostname())) {
 			http.Error(answer, fmt.Sprintf("%s is no address of this lab", request.Host), http.StatusForbidden)
 			return
 		}

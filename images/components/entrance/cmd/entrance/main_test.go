@@ -10,6 +10,9 @@ import (
 	"testing"
 )
 
+// A subnet that has 127.0.0.1, and not as its gateway.
+const loopback = "126.0.0.0/7"
+
 func TestOnlyTheLabIsReached(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(answer http.ResponseWriter, _ *http.Request) {
 		io.WriteString(answer, "hello")
@@ -18,13 +21,16 @@ func TestOnlyTheLabIsReached(t *testing.T) {
 	unencrypted := httptest.NewServer(server.Config.Handler)
 	defer unencrypted.Close()
 	for _, test := range []struct{ lab, address, want string }{
-		{"127.0.0.0/8", unencrypted.URL, "hello"},
-		{"127.0.0.0/8", unencrypted.URL + processors, "hello"},
+		{loopback, unencrypted.URL, "hello"},
+		{loopback, unencrypted.URL + processors, "hello"},
 		{"172.28.0.0/24", unencrypted.URL, "no address of this lab"},
-		{"127.0.0.0/8", server.URL, "hello"},
+		{loopback, server.URL, "hello"},
 		{"172.28.0.0/24", server.URL, "Forbidden"},
-		{"127.0.0.0/8", "https://127.0.0.1:1", "Bad Gateway"},
-		{"127.0.0.0/8", "https://localhost:1", "Forbidden"},
+		{loopback, "https://127.0.0.1:1", "Bad Gateway"},
+		{loopback, "https://localhost:1", "Forbidden"},
+		// Here the server has the gateway's address.
+		{"127.0.0.0/24", server.URL, "Forbidden"},
+		{"127.0.0.0/24", unencrypted.URL, "no address of this lab"},
 	} {
 		_, lab, _ := net.ParseCIDR(test.lab)
 		entrance := httptest.NewServer(proxy(lab))
@@ -42,7 +48,7 @@ func TestOnlyTheLabIsReached(t *testing.T) {
 }
 
 func TestALoginIsAskedFor(t *testing.T) {
-	_, lab, _ := net.ParseCIDR("127.0.0.0/8")
+	_, lab, _ := net.ParseCIDR(loopback)
 	server := httptest.NewTLSServer(http.HandlerFunc(func(answer http.ResponseWriter, _ *http.Request) {
 		io.WriteString(answer, "hello")
 	}))
@@ -71,7 +77,7 @@ func TestALoginIsAskedFor(t *testing.T) {
 }
 
 func TestProcessorsAreShown(t *testing.T) {
-	_, lab, _ := net.ParseCIDR("127.0.0.0/8")
+	_, lab, _ := net.ParseCIDR(loopback)
 	entrance := httptest.NewServer(proxy(lab))
 	defer entrance.Close()
 	if said := get(entrance.Client(), entrance.URL+"/proc/stat"); !strings.HasPrefix(said, "cpu ") {
