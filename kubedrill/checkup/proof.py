@@ -7,8 +7,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from kubedrill.api import Cordon, Lab, Unmet, workload
+from kubedrill.checkup import state
 from kubedrill.checkup.rules import Finding
 from kubedrill.checkup.workloads import Workload, find, read
+from kubedrill.errors import KubedrillError
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.scenario import Scenario
@@ -23,12 +25,43 @@ _HOMELESS = 15.0
 GOOD = "200-399"
 
 
-def proof(name: str, findings: Sequence[Finding]) -> Scenario:
+def victim(target: Workload, *, delete_data: bool = False) -> str:
+    """Return the node from which the drill evicts the workload's pods; '' if no pod is ready.
+
+    Raises:
+        KubedrillError: a drain would not move the pods, or their eviction would lose data and that is not allowed.
+    """
+    if target.kind == "DaemonSet" or target.template.get("nodeName"):
+        why = "is a DaemonSet" if target.kind == "DaemonSet" else "has a nodeName"
+        raise KubedrillError(
+            f"{target} {why}, so a drain does not move its pods; nothing was changed",
+            todo=["measure it during an update instead: invoke measure --service NAMESPACE/NAME:PORT/PATH"],
+        )
+    node = str(target.ready()[0]["spec"]["nodeName"]) if target.ready() else ""
+    # Pods may have volumes that a webhook has added.
+    lost = [
+        f"{pod['metadata']['name']}: emptyDir volume {volume['name']}"
+        for pod in target.pods
+        for volume in pod["spec"].get("volumes") or ()
+        if "emptyDir" in volume and pod["spec"].get("nodeName") == node
+    ]
+    lost += filter(None, (state.volatile(target), state.left_behind(target)))
+    if lost and not delete_data:
+        raise KubedrillError(
+            f"evicting the pods of {target} would lose their local data; nothing was changed",
+            evidence=lost,
+            todo=["if you do not need that data, add: --delete-emptydir-data"],
+        )
+    return node
+
+
+def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) -> Scenario:
     """Return a drill on a workload of the user's. It changes nothing else, and its undo lets the node take pods again.
 
     Args:
         name: NAMESPACE/NAME.
         findings: what is wrong with the workload. If the drill fails, the report names them.
+        delete_data: evict pods even if they have local data.
     """
 
     def now(lab: Lab) -> Workload:
@@ -36,13 +69,15 @@ def proof(name: str, findings: Sequence[Finding]) -> Scenario:
 
     def drain(lab: Lab) -> None:
         before = now(lab)
-        if not before.ready():
+        if not victim(before, delete_data=delete_data):
             raise Unmet(f"{name} has no ready pod even before the drill")
         lane = lab.add_service(replace(own_service.of_service(before.address(), GOOD), secure=before.secure))
         lab.apply(workload.deployment("hello", 2), workload.service("hello"))
         workload.await_hello(lab, 2, within=300, every=1)
         lab.baseline(5)
-        node = before.ready()[0]["spec"]["nodeName"]
+        before = now(lab)  # the probe's pods may have taken minutes
+        if not (node := victim(before, delete_data=delete_data)):
+            raise Unmet(f"{name} has no ready pod even before the drill")
         homeless: dict[str, float] = {}
         with lab.fault(Cordon(node), role=f"runs a pod of {name}"):
             _evict(lab, before, node)
@@ -59,8 +94,8 @@ def proof(name: str, findings: Sequence[Finding]) -> Scenario:
 
     def name_the_fixes(lab: Lab) -> None:
         for finding in findings:
-            lab.say(f"to mend: {finding.what}; see the end of the report, or: invoke checkup --patch FILE")
-            lab.fact(f"to mend: {finding.what}", finding.yaml().rstrip())
+            lab.say(f"to fix: {finding.what}; see the end of the report, or: invoke checkup")
+            lab.fact(f"to fix: {finding.what}", finding.yaml().rstrip() or f"no patch: {finding.no_patch}")
 
     def body(lab: Lab) -> None:
         try:
@@ -77,6 +112,9 @@ def proof(name: str, findings: Sequence[Finding]) -> Scenario:
 
 def _evict(lab: Lab, before: Workload, node: str) -> None:
     """Evict the workload's pods on a node, all at once, as `kubectl drain` does. Disruption budgets are respected."""
+    if len(before.budgets) > 1:
+        names = " and ".join(map(str, before.budgets))
+        raise Unmet(f"{node} cannot be drained: the API evicts no pod that has several disruption budgets: {names}")
     if blocked := [str(budget) for budget in before.budgets if budget.hopeless]:
         raise Unmet(f"{node} cannot be drained: the disruption budget {blocked[0]} never allows an eviction")
     going = [pod for pod in before.pods if pod["spec"].get("nodeName") == node]

@@ -156,7 +156,8 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
     Raises:
         ParseError: a task would ignore a part of the line.
     """
-    left, done = deque(typed), []
+    left = deque(typed)
+    done: list[str] = []
     while left:
         name = left.popleft()
         if not name or name not in tasks:

@@ -112,6 +112,17 @@ _CHECKUP = (
     Rule("apps", ("deployments", "statefulsets"), _READ),
     Rule("policy", ("poddisruptionbudgets",), _READ),
 )
+# Without these, a check-up leaves something out and a drill explains less; both say so. Older roles lack them.
+OPTIONAL = (
+    Rule("apps", ("daemonsets",), _READ),
+    Rule("autoscaling", ("horizontalpodautoscalers",), _READ),
+    Rule("batch", ("cronjobs",), _READ),
+    Rule("", ("resourcequotas",), _READ),
+    Rule("networking.k8s.io", ("networkpolicies",), _READ),
+    Rule("discovery.k8s.io", ("endpointslices",), _READ),
+    Rule("", ("secrets",), ("create",), manifest.NAMESPACE),
+    Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, ("probe-requests",)),
+)
 # What each fault needs that only calls the API.
 FAULTS: Mapping[str, tuple[Rule, ...]] = {"cordon, taint": _DRAIN[:1], "drain": _DRAIN, "change CoreDNS": _DNS}
 CHECKUP = "checkup"

@@ -122,7 +122,7 @@ def settled(lab: Cluster, replicas: int) -> None:
 
 def test_an_update_that_ends_all_pods_at_once(lab: Cluster, there: ForeignCluster, console: Console) -> None:
     made = objects(2, {**CONTAINER, **READY, **LATE}, BUDGET)
-    made[1]["spec"]["strategy"] = {"type": "Recreate"}
+    made[1]["spec"]["strategy"] = {"rollingUpdate": {"maxUnavailable": "100%", "maxSurge": 0}}
     kubectl(lab, "apply", "--filename=-", stdin=to_yaml(made))
     settled(lab, 2)
     findings, found = examined(there)
@@ -157,3 +157,26 @@ def test_a_rule(lab: Cluster, there: ForeignCluster, console: Console, rule: str
     assert rule not in {one.rule for one in examined(there)[0]}
     passed = proved(there, console)
     assert passed.verdict == "passed", passed.reason
+
+
+@pytest.mark.parametrize("how", ["apply", "create"])
+def test_a_patch_brings_back_nothing_old(lab: Cluster, there: ForeignCluster, how: str) -> None:
+    """Not after a release, and not at the next `kubectl apply` of the user's own manifest."""
+    made = objects(2, {**CONTAINER, **READY}, BUDGET)
+    del made[1]["spec"]["replicas"]  # as with an autoscaler
+    kubectl(lab, how, "--filename=-", stdin=to_yaml(made))
+    cart = ("--namespace", "shop", "deployment/cart")
+    kubectl(lab, "scale", *cart, "--replicas=2")
+    findings, found = examined(there)
+    patch = rules.changed([one for one in findings if one.rule == "abrupt-end"], found)
+    kubectl(lab, "scale", *cart, "--replicas=3")
+    kubectl(lab, "set", "image", *cart, "cart=kubedrill.local/cart:2")
+    before = json.loads(kubectl(lab, "get", *cart, "--output=json").stdout)
+    there.login.kubectl("apply", "--filename=-", stdin=patch)
+    after = json.loads(kubectl(lab, "get", *cart, "--output=json").stdout)
+    before["spec"]["template"]["spec"]["containers"][0] |= LATE
+    assert after["spec"] == before["spec"]
+    kubectl(lab, "apply", "--filename=-", stdin=to_yaml(made))
+    again = json.loads(kubectl(lab, "get", *cart, "--output=json").stdout)["spec"]
+    assert again["replicas"] == 3
+    assert LATE.items() <= again["template"]["spec"]["containers"][0].items()

@@ -58,7 +58,7 @@ def print_rbac(context: str, kubeconfig: str, *, allow: str, user: str, hosting_
     Raises:
         InvalidSpec: `allow` is no level.
     """
-    needed, kubectl = rights.drills(allow), None
+    needed, kubectl = {**rights.drills(allow), "optional": rights.OPTIONAL}, None
     if hosting_labs or not user:
         try:
             kubectl = _login(context, kubeconfig).kubectl

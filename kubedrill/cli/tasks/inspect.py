@@ -95,8 +95,9 @@ def course(
     help={
         **ANY_CLUSTER,
         "namespace": "examine only this namespace",
-        "patch": "write all objects, with the changes that mend them, to this file",
+        "patch": "write the changes that are safe to this file, for kubectl apply",
         "prove": "drain the node of one of this workload's pods, and measure what its users feel: shop/cart",
+        "delete_emptydir_data": "with --prove: evict pods even if their data is lost with them, as in an emptyDir",
     }
 )
 @friendly
@@ -110,8 +111,9 @@ def checkup(
     prove: str = "",
     image: str = "",
     pull_secret: str = "",
+    delete_emptydir_data: bool = False,
 ) -> int:
-    """List what would hurt the users of your workloads, and how to mend it; exit status 1 if there is anything."""
+    """List what would hurt the users of your workloads, and how to fix it; exit status 1 if there is anything."""
     from kubedrill.cli.commands import checkup as command
 
     return command.checkup(
@@ -124,4 +126,5 @@ def checkup(
         prove=prove,
         image=image,
         pull_secret=pull_secret,
+        delete_data=delete_emptydir_data,
     )

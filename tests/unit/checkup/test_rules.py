@@ -2,125 +2,113 @@
 
 from __future__ import annotations
 
-import copy
 from typing import Any
 
 import pytest
 import yaml
+from shop_objects import (
+    ALL,
+    BARE,
+    BUDGET,
+    LABELS,
+    SERVER,
+    SERVICE,
+    autoscaler,
+    budget,
+    deployment,
+    findings,
+    found,
+    marked,
+    node,
+    patches,
+    pods,
+    service,
+    updated,
+    without,
+)
 
 from kubedrill.checkup import rules, workloads
 from kubedrill.errors import InvalidSpec, NotFound
 
-LABELS = {"app": "cart"}
-SERVICE = {
-    "kind": "Service",
-    "metadata": {"name": "cart", "namespace": "shop"},
-    "spec": {"selector": LABELS, "ports": [{"port": 80, "targetPort": "web"}]},
-}
-BUDGET = {
-    "apiVersion": "policy/v1",
-    "kind": "PodDisruptionBudget",
-    "metadata": {"name": "cart", "namespace": "shop"},
-    "spec": {"maxUnavailable": 1, "selector": {"matchLabels": LABELS}},
-    "status": {"disruptionsAllowed": 1, "expectedPods": 2, "desiredHealthy": 1, "observedGeneration": 1},
-}
-SERVER = {
-    "name": "web",
-    "ports": [{"containerPort": 8080, "name": "web"}],
-    "readinessProbe": {"httpGet": {"port": 8080, "path": "/ready"}},
-    "lifecycle": {"preStop": {"sleep": {"seconds": 5}}},
-}
-
-
-def deployment(replicas: int = 2, kind: str = "Deployment", **spec: Any) -> dict[str, Any]:
-    pod = {"containers": [SERVER, {"name": "log"}], **spec}
-    return {
-        "apiVersion": "apps/v1",
-        "kind": kind,
-        "metadata": {"name": "cart", "namespace": "shop", "uid": "1", "annotations": {rules._APPLIED: "{}"}},
-        "spec": {
-            "replicas": replicas,
-            "selector": {"matchLabels": LABELS},
-            "template": {"metadata": {"labels": LABELS}, "spec": pod},
-        },
-        "status": {"replicas": replicas},
-    }
-
-
-def updated(strategy: dict[str, Any], **spec: Any) -> dict[str, Any]:
-    made = deployment(**spec)
-    made["spec"]["strategy"] = strategy
-    return made
-
-
-def pods(*nodes: str, owner: str = "cart-7f") -> list[dict[str, Any]]:
-    return [
-        {
-            "kind": "Pod",
-            "metadata": {
-                "name": f"{owner}-{number}",
-                "namespace": "shop",
-                "ownerReferences": [{"kind": "ReplicaSet", "name": owner}],
-            },
-            "spec": {"nodeName": node},
-            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
-        }
-        for number, node in enumerate(nodes)
-    ]
-
-
-def found(*objects: dict[str, Any], nodes: int = 2) -> list[str]:
-    return [one.rule for one in rules.examine(workloads.of_objects(objects), nodes)]
-
-
-def without(container: dict[str, Any], key: str) -> dict[str, Any]:
-    return {name: value for name, value in container.items() if name != key}
-
-
-ALL = [SERVICE, BUDGET, *pods("a", "b")]
+HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 
 
 def test_nothing_is_wrong() -> None:
     assert found(deployment(), *ALL) == []
 
 
+def of_pods(**spec: Any) -> dict[str, Any]:
+    return {"Deployment": {"template": {"spec": spec}}}
+
+
+def spread(key: str) -> list[dict[str, Any]]:
+    selected = {"labelSelector": {"matchLabels": LABELS}, "matchLabelKeys": ["pod-template-hash"]}
+    return [{"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "ScheduleAnyway", **selected}]
+
+
+ROLLING = {"Deployment": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}}}}
+PROBE = {"name": "web", "readinessProbe": {"tcpSocket": {"port": "web"}, "periodSeconds": 1}}
+HOOK = {"name": "web", "lifecycle": SERVER["lifecycle"]}
+NEW = {"maxUnavailable": 1, "unhealthyPodEvictionPolicy": "AlwaysAllow", "selector": {"matchLabels": LABELS}}
+ZONES = [node("a", "x"), node("b", "x"), node("c", "y")]
+
+
 @pytest.mark.parametrize(
-    ("made", "others", "rule"),
+    ("made", "others", "rule", "change"),
     [
-        (deployment(1), [SERVICE, BUDGET, *pods("a")], "one-replica"),
-        (deployment(), [SERVICE, *pods("a", "b")], "no-budget"),
-        (deployment(), [SERVICE, BUDGET, *pods("a", "a")], "one-node"),
-        (updated({"type": "Recreate"}), ALL, "all-at-once"),
-        (updated({"rollingUpdate": {"maxUnavailable": "100%"}}), ALL, "all-at-once"),
-        (updated({"rollingUpdate": {"maxUnavailable": 2, "maxSurge": 0}}), ALL, "all-at-once"),
-        (deployment(containers=[without(SERVER, "readinessProbe")]), ALL, "no-readiness"),
-        (deployment(containers=[without(SERVER, "lifecycle")]), ALL, "abrupt-end"),
-        (deployment(terminationGracePeriodSeconds=2), ALL, "abrupt-end"),
+        (
+            deployment(1),
+            [SERVICE, BUDGET, *pods("a")],
+            "one-replica",
+            {"Deployment": {"replicas": 2, "template": {"spec": {"topologySpreadConstraints": spread(HOST)}}}},
+        ),
+        (deployment(), [SERVICE, *pods("a", "b")], "no-budget", {"PodDisruptionBudget": NEW}),
+        (deployment(), [SERVICE, BUDGET, *pods("a", "a")], "one-node", of_pods(topologySpreadConstraints=spread(HOST))),
+        (deployment(), [*ALL, *ZONES], "one-zone", of_pods(topologySpreadConstraints=spread(ZONE))),
+        (deployment(nodeSelector={ZONE: "x"}), [*ALL, *ZONES], "one-zone", {}),
+        (updated({"type": "Recreate"}), ALL, "all-at-once", {}),
+        (updated({"rollingUpdate": {"maxUnavailable": "100%"}}), ALL, "all-at-once", ROLLING),
+        (updated({"rollingUpdate": {"maxUnavailable": 2, "maxSurge": 0}}), ALL, "all-at-once", ROLLING),
+        (deployment(containers=[without(SERVER, "readinessProbe")]), ALL, "no-readiness", of_pods(containers=[PROBE])),
+        (deployment(containers=[without(SERVER, "lifecycle")]), ALL, "abrupt-end", of_pods(containers=[HOOK])),
+        (deployment(terminationGracePeriodSeconds=2), ALL, "abrupt-end", of_pods(terminationGracePeriodSeconds=30)),
+        (deployment(), [*ALL, budget({"minAvailable": 1}, name="too", allowed=1)], "two-budgets", {}),
+        (deployment(), [SERVICE, BUDGET], "not-ready", {}),
+        (deployment(1, kind="StatefulSet"), [SERVICE, *pods("a", owner="cart", kind="StatefulSet")], "one-replica", {}),
     ],
 )
-def test_a_rule(made: dict[str, Any], others: list[dict[str, Any]], rule: str) -> None:
+def test_a_rule(made: dict[str, Any], others: list[dict[str, Any]], rule: str, change: dict[str, Any]) -> None:
     assert found(made, *others) == [rule]
-    there = workloads.of_objects([made, *others])
-    changes = yaml.safe_load_all(rules.changed(rules.examine(there, 2), there))
-    objects = {(one["kind"], one["metadata"]["name"]): one for one in changes}
-    rest = [one for one in others if (one["kind"], one["metadata"]["name"]) not in objects]
-    mended = objects.pop(("Deployment", "cart"), made)
-    # Where its pods run shows after they have been replaced.
-    assert found(mended, *rest, *objects.values()) == (["one-node"] if rule == "one-node" else [])
+    assert patches(made, *others) == change
+    assert bool(findings(made, *others)[rule].no_patch) is not bool(change), "a finding without a patch says why"
 
 
 @pytest.mark.parametrize(
-    ("spec", "change"), [({"minAvailable": 2}, {"minAvailable": 1}), ({"maxUnavailable": 0}, {"maxUnavailable": 1})]
+    ("replicas", "spec", "expected", "change"),
+    [
+        (2, {"minAvailable": 2}, 2, {"minAvailable": 1}),
+        (2, {"maxUnavailable": 0}, 2, {"maxUnavailable": 1}),
+        (1, {"minAvailable": "100%"}, 1, {"minAvailable": 1}),
+        (1, {"maxUnavailable": 0}, 1, {"maxUnavailable": 1}),
+        (2, {"minAvailable": "100%"}, 4, {"minAvailable": 3}),
+    ],
 )
-def test_a_budget_that_allows_nothing(spec: dict[str, int], change: dict[str, int]) -> None:
-    budget = copy.deepcopy(BUDGET)
-    budget["spec"] = {**spec, "selector": {"matchLabels": LABELS}}
-    budget["status"] = {"disruptionsAllowed": 0, "expectedPods": 2, "desiredHealthy": 2, "observedGeneration": 1}
-    there = workloads.of_objects([deployment(), SERVICE, budget, *pods("a", "b")])
-    (finding,) = rules.examine(there, 2)
-    assert finding.rule == "never-evicted"
-    (written,) = yaml.safe_load_all(rules.changed([finding], there))
-    assert written["spec"] == {**change, "selector": {"matchLabels": LABELS}}
+def test_a_budget_that_allows_nothing(replicas: int, spec: dict[str, Any], expected: int, change: object) -> None:
+    assert findings(deployment(replicas), SERVICE, budget(spec, expected))["never-evicted"].patch["spec"] == change
+
+
+def test_budgets_block_drains_without_a_service_too() -> None:
+    assert findings(deployment(), budget({"minAvailable": 2}))["never-evicted"].patch["spec"] == {"minAvailable": 1}
+    both = findings(deployment(), BUDGET, budget({"minAvailable": 1}, name="too", allowed=1))["two-budgets"]
+    assert both.what.endswith("shop/cart, shop/too")
+    of_an_operator = pods("a", owner="orders", kind="Cluster")
+    assert not findings(*of_an_operator, budget({"minAvailable": 1}, 1))["never-evicted"].patch
+    assert found(budget({"minAvailable": 1}, 0)) == [], "it selects nothing"
+
+
+def test_a_budget_that_blocks_when_the_autoscaler_has_scaled_down() -> None:
+    objects = [deployment(4), SERVICE, autoscaler(3, 9), budget({"minAvailable": 3}, 4, allowed=1), *pods(*"abab")]
+    assert findings(*objects)["never-evicted"].patch["spec"] == {"minAvailable": 2}
 
 
 @pytest.mark.parametrize("away", [0, 1, "25%", "99%"])
@@ -128,30 +116,74 @@ def test_an_update_that_leaves_a_pod(away: int | str) -> None:
     assert found(updated({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": away}}), *ALL) == []
 
 
-def test_pods_with_one_disk_end_before_the_next_begin() -> None:
-    disk = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
-    assert found(updated({"type": "Recreate"}, volumes=disk), *ALL) == []
-
-
 def test_one_pod_gets_all_that_two_need() -> None:
     assert found(deployment(1), SERVICE, *pods("a")) == ["one-replica", "no-budget"]
-    assert found(deployment(1, kind="StatefulSet"), SERVICE) == []
+    assert found(deployment(1), SERVICE, budget({"minAvailable": 1}, 1), *pods("a")) == ["one-replica"]
 
 
 def test_one_node_has_no_place_to_spread() -> None:
-    assert found(deployment(), SERVICE, BUDGET, *pods("a", "a"), nodes=1) == []
+    assert found(deployment(), SERVICE, BUDGET, *pods("a", "a"), node("a")) == []
 
 
-def test_changes_keep_everything_else() -> None:
-    made = deployment(1, containers=[{"name": "log"}, without(SERVER, "readinessProbe")])
-    there = workloads.of_objects([made, SERVICE, BUDGET])
-    (written,) = yaml.safe_load_all(rules.changed(rules.examine(there, 2), there))
-    log, server = written["spec"]["template"]["spec"]["containers"]
-    assert (written["spec"]["replicas"], log) == (2, {"name": "log"})
-    assert server["ports"] == SERVER["ports"]
-    assert server["readinessProbe"]["tcpSocket"] == {"port": "web"}
-    assert written["metadata"] == {"name": "cart", "namespace": "shop"}
-    assert "status" not in written
+def test_a_daemon_set() -> None:
+    made = deployment(kind="DaemonSet", containers=[BARE])
+    made["spec"]["updateStrategy"] = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "100%"}}
+    objects = [made, SERVICE, *pods("a", "b", owner="cart", kind="DaemonSet")]
+    assert found(*objects) == ["all-at-once", "no-readiness", "abrupt-end"]
+    change = patches(*objects)["DaemonSet"]
+    assert change["updateStrategy"]["rollingUpdate"]["maxUnavailable"] == 1
+    assert change["template"]["spec"]["containers"] == [{**PROBE, **HOOK}]
+
+
+def test_services_that_lead_nowhere() -> None:
+    assert "selects no pod: app=cart" in findings(SERVICE)["no-endpoints"].what
+    assert found(SERVICE, *pods("a", owner="cart", kind="Rollout")) == []
+    misnamed = findings(deployment(), service({"port": 80, "targetPort": "http"}), BUDGET, *pods("a", "b"))
+    assert "port named http" in misnamed["no-endpoints"].what
+
+
+def test_a_rollout_that_hangs_is_found_but_not_one_that_begins() -> None:
+    (new,) = pods("a", owner="cart-8a")
+    waiting = {"type": "PodScheduled", "status": "False", "message": "no free ports"}
+    new = {**new, "status": {"conditions": [waiting]}}
+    assert found(deployment(), *ALL, marked(new, creationTimestamp="2999-01-01T00:00:00Z")) == []
+    hangs = findings(deployment(), *ALL, marked(new, creationTimestamp="2001-01-01T00:00:00Z"))
+    assert hangs["not-ready"].no_patch == "no free ports"
+
+
+def test_a_probe_of_another_container_does_not_count() -> None:
+    exporter = {"name": "exporter", "ports": [{"containerPort": 9102}], "readinessProbe": {"tcpSocket": {"port": 9102}}}
+    made = deployment(containers=[exporter, without(SERVER, "readinessProbe")])
+    assert patches(made, *ALL) == of_pods(containers=[PROBE])
+
+
+def version(name: str) -> list[dict[str, Any]]:
+    """One of several Deployments behind the Service, with its pod."""
+    made, labels = marked(deployment(1), name=name), {**LABELS, "version": name}
+    made["spec"]["selector"] = {"matchLabels": labels}
+    made["spec"]["template"]["metadata"] = {"labels": labels}
+    return [made, *pods(name, owner=f"{name}-7f")]
+
+
+def test_pods_are_counted_by_service() -> None:
+    objects = [*version("a"), *version("b"), *version("c"), SERVICE]
+    assert found(*objects) == ["no-budget"]
+    assert patches(*objects) == {"PodDisruptionBudget": NEW}
+    assert found(*objects, BUDGET) == []
+
+
+def test_a_service_for_metrics_gets_only_a_note() -> None:
+    objects = [deployment(1, containers=[BARE]), service({"name": "http-metrics", "port": 8080}), *pods("a")]
+    assert [(one.rule, one.note) for one in findings(*objects).values()] == [("one-replica", True)]
+    assert patches(*objects) == {}
+
+
+def test_released_functions() -> None:
+    other = budget({"maxUnavailable": 1, "selector": {"matchLabels": {"app": "ledger"}}}, allowed=1)
+    there = workloads.of_objects([deployment(), SERVICE, other, *pods("a", "a")])
+    made = rules.examine(there, 2)
+    assert [one.rule for one in made] == ["no-budget", "one-node"]
+    assert [one["metadata"]["name"] for one in yaml.safe_load_all(rules.changed(made, there))] == ["cart-2", "cart"]
 
 
 def test_which_workloads_serve_users() -> None:
@@ -181,68 +213,12 @@ def test_names() -> None:
         workloads.find(there, "cart")
 
 
-def patch_of(rule: str, *objects: dict[str, Any]) -> Any:
-    there = workloads.of_objects(objects)
-    (finding,) = [one for one in rules.examine(there, 2) if one.rule == rule]
-    return finding.patch["spec"]
-
-
-DISK = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
-
-
-def test_a_pod_with_a_disk_gets_no_second_one() -> None:
-    """Both would write the same files."""
-    assert found(updated({"type": "Recreate"}, replicas=1, volumes=DISK), SERVICE, *pods("a")) == []
-
-
-def test_no_pod_gets_two_budgets() -> None:
-    """As with charts whose web server and worker have the same labels, and one of them more."""
-    other = deployment()
-    other["metadata"] = {"name": "worker", "namespace": "shop"}
-    other["spec"]["template"]["metadata"]["labels"] = {**LABELS, "part": "worker"}
-    assert "no-budget" not in found(deployment(), other, SERVICE, *pods("a", "b"))
-
-
 def test_only_tcp_is_asked() -> None:
     udp = {"port": 53, "protocol": "UDP"}
     assert workloads.of_objects([deployment(), {**SERVICE, "spec": {"selector": LABELS, "ports": [udp]}}]) == []
     both = {**SERVICE, "spec": {"selector": LABELS, "ports": [udp, {"port": 80, "targetPort": 8080}]}}
     (one,) = workloads.of_objects([deployment(), both])
     assert (one.target_port(), one.address()) == (8080, "shop/cart:80/ready")
-
-
-def test_what_a_patch_leaves_alone() -> None:
-    hooked = {**SERVER, "lifecycle": {"preStop": {"exec": {"command": ["sleep", "1"]}}}}
-    made = deployment(containers=[hooked], terminationGracePeriodSeconds=2)
-    assert patch_of("abrupt-end", made, *ALL) == {"template": {"spec": {"terminationGracePeriodSeconds": 30}}}
-    zones = {"topologyKey": "topology.kubernetes.io/zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
-    spread = patch_of("one-node", deployment(topologySpreadConstraints=[zones]), SERVICE, BUDGET, *pods("a", "a"))
-    assert [one["topologyKey"] for one in spread["template"]["spec"]["topologySpreadConstraints"]] == [
-        "topology.kubernetes.io/zone",
-        "kubernetes.io/hostname",
-    ]
-
-
-@pytest.mark.parametrize(
-    ("replicas", "spec", "expected", "change"),
-    [
-        (1, {"minAvailable": "100%"}, 1, {"minAvailable": 1}),
-        (1, {"maxUnavailable": 0}, 1, {"maxUnavailable": 1}),
-        (2, {"minAvailable": "100%"}, 4, {"minAvailable": 3}),
-    ],
-)
-def test_budgets_that_need_their_own_change(
-    replicas: int, spec: dict[str, Any], expected: int, change: dict[str, int]
-) -> None:
-    budget = copy.deepcopy(BUDGET)
-    budget["spec"] = {**spec, "selector": {"matchLabels": LABELS}}
-    budget["status"] = {
-        "disruptionsAllowed": 0,
-        "expectedPods": expected,
-        "desiredHealthy": expected,
-        "observedGeneration": 1,
-    }
-    assert patch_of("never-evicted", deployment(replicas), SERVICE, budget) == change
 
 
 def test_a_probe_over_tls_and_a_path_without_a_slash() -> None:

@@ -1,0 +1,101 @@
+"""The file of `checkup --patch`: only the changed fields, in a form that is safe for `kubectl apply`.
+
+A whole object would bring back the image and the replicas of the day on which the file was written. A plain part of an
+object would not do either: `kubectl apply` deletes the fields that its last file had, and records the part as that
+file. kubectl builds its request by merging the changes into those deletions, and two directives of strategic merge
+patches steer this merge (k8s.io/apimachinery, CreateThreeWayMergePatch):
+
+    spec: {$patch: replace}       the changes replace the deletions
+    metadata: {$patch: delete}    the request has no metadata, so the record of the user's own file stays
+
+Neither directive reaches the API server. If another tool sends them, the API server refuses the object, since it then
+lacks a name.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import shutil
+import stat
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from kubedrill.checkup.findings import Finding
+from kubedrill.checkup.workloads import Inventory
+from kubedrill.errors import KubedrillError
+from kubedrill.kube.network import to_yaml
+from kubedrill.kube.objects import Object
+
+_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_FIRST_LINE = "# Written by kubedrill checkup.\n"
+_HEAD = f"""{_FIRST_LINE}\
+# It has only the fields that change. The lines with $patch make `kubectl apply` leave all other fields alone.
+# Copy the fields, but not these lines, into your own manifests.
+"""
+# The keys by which Kubernetes merges the lists that patches have.
+_MERGE_KEYS = ("name", "topologyKey")
+
+
+def text(findings: Sequence[Finding], there: Inventory) -> str:
+    """Return the patches of findings as YAML, one document for each object; '' if there are none."""
+    scalers = [one.autoscaler for one in there.workloads if one.autoscaler]
+    live = {_key(item): item for item in (*there.items, *scalers)}
+    made: dict[tuple[str, ...], Object] = {}
+    for patch in (patch for one in findings for patch in one.patches):
+        made[_key(patch)] = _merged(made.get(_key(patch)), patch)
+    documents = [_for_apply(patch, live[key]) if key in live else patch for key, patch in made.items()]
+    return _HEAD + to_yaml(documents) if documents else ""
+
+
+def write(file: Path, content: str) -> Path | None:
+    """Write a file that only its owner may read. If it had other content than patches, return where a copy is.
+
+    Raises:
+        KubedrillError: the file cannot be written.
+    """
+    try:
+        kept = _keep(file)
+        with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT, 0o600), "w") as sink:
+            if stat.S_ISREG(os.fstat(sink.fileno()).st_mode):
+                os.fchmod(sink.fileno(), 0o600)
+                sink.truncate()
+            sink.write(content)
+    except OSError as error:
+        raise KubedrillError(f"{file} cannot be written: {error.strerror}", todo=["name another file"]) from error
+    return kept
+
+
+def _keep(file: Path) -> Path | None:
+    """Copy a file of the user's. `--patch shop.yaml` may be meant as 'patch this manifest'."""
+    if not file.is_file() or not file.stat().st_size or file.read_bytes().startswith(_FIRST_LINE.encode()):
+        return None
+    names = (file.with_name(f"{file.name}.orig{number or ''}") for number in itertools.count())
+    return Path(shutil.copy2(file, next(one for one in names if not os.path.lexists(one))))
+
+
+def _for_apply(patch: Object, live: Object) -> Object:
+    spec = dict(patch["spec"])
+    if _APPLIED in (live["metadata"].get("annotations") or {}):
+        spec = {"$patch": "replace", **spec}
+    # Without a record there are no deletions, and kubectl would drop a spec that has the directive. If a record comes
+    # before this file is applied, the API refuses a workload without its selector, but would accept such a budget.
+    elif patch["kind"] == "PodDisruptionBudget":
+        spec["selector"] = live["spec"]["selector"]
+    return {**patch, "metadata": {**patch["metadata"], "$patch": "delete"}, "spec": spec}
+
+
+def _key(item: Object) -> tuple[str, ...]:
+    return item["kind"], item["metadata"]["namespace"], item["metadata"]["name"]
+
+
+def _merged(old: Any, new: Any) -> Any:
+    """Merge two patches as Kubernetes would apply them: objects by their keys, and lists by their merge key."""
+    if isinstance(old, Mapping) and isinstance(new, Mapping):
+        return {**old, **{key: _merged(old.get(key), value) for key, value in new.items()}}
+    if isinstance(old, list) and isinstance(new, list):
+        for key in _MERGE_KEYS:
+            if all(isinstance(one, Mapping) and key in one for one in (*old, *new)):
+                return list(_merged({one[key]: one for one in old}, {one[key]: one for one in new}).values())
+    return new
