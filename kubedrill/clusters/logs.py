@@ -47,7 +47,8 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
 
 
 def _collect(node: Node, folder: Path) -> list[str]:
-    folder.mkdir(parents=True, exist_ok=True)
+    # Logs of pods and command lines of processes may contain secrets.
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     problems = []
     for name, read in (("journal.txt", node.journal), ("console.txt", node.console)):
         try:

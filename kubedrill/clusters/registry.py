@@ -19,6 +19,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError, NotFound, TimedOut
 from kubedrill.images import push
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.base import KUBERNETES, File, Node
+from kubedrill.providers.nodes import of_role
 from kubedrill.wait import until
 
 FOLDER = "/etc/kubedrill/registry"
@@ -184,7 +185,22 @@ def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Regi
         raise InvalidSpec(f"'{source}' is not the name of a registry", todo=["write it as in images: docker.io"])
     for node in nodes:
         if node.role in KUBERNETES:
-            node.write([File(f"{CERTS}/{source}/hosts.toml", hosts(source, lab, mirror))])
+            before = _texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
+            text = _with_hosts(before, hosts(source, lab, mirror), [one.address for one in (lab, mirror) if one])
+            node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
+
+
+def _with_hosts(text: str, ours: str, addresses: Sequence[str]) -> str:
+    """Return a hosts.toml with new entries for the registries at some addresses, before all others.
+
+    The rest stays. It may be the user's, with mirrors, certificates and logins.
+    """
+    for address in addresses:
+        entry = rf'^\[host\."http://{re.escape(address)}:\d+(/v2/[^"]+)?"\]\n(  (capabilities|override_path) .*\n)+\n?'
+        text = re.sub(entry, "", text, flags=re.MULTILINE)
+    # Keys without a table, such as `server`, must stay above the first table.
+    head, *tables = re.split(r"^(?=[ \t]*\[[ \t]*host\b)", text, maxsplit=1, flags=re.MULTILINE)
+    return "\n".join(f"{part.rstrip()}\n" for part in (head, ours, *tables) if part.strip())
 
 
 def point_like(node: Node, others: Sequence[Node]) -> None:
@@ -197,17 +213,23 @@ def point_like(node: Node, others: Sequence[Node]) -> None:
 
 def forget(nodes: Sequence[Node], address: str) -> None:
     """Make nodes ask the original registries again, since the node with this address is gone."""
-    for node in nodes:
-        files = [path for path, text in _texts(node, CERTS).items() if f"//{address}:" in text]
-        if files and node.role in KUBERNETES:
-            node.run(["rm", "-f", *(f"{PurePosixPath(CERTS).parent}/{path}" for path in files)])
+    for node in of_role(nodes, *KUBERNETES):
+        rest = {
+            f"{PurePosixPath(CERTS).parent}/{path}": _with_hosts(text, "", [address])
+            for path, text in _texts(node, CERTS).items()
+            if f"//{address}:" in text
+        }
+        if empty := [path for path, text in rest.items() if not text]:
+            node.run(["rm", "-f", *empty])
+        if others := [File(path, text) for path, text in rest.items() if text]:
+            node.write(others)
 
 
 def lab_registry(nodes: Sequence[Node], say: Callable[[str], None]) -> Registry:
     """Return the registry that users push images to. Start it if it is missing."""
     node = host(nodes)
     registry = Registry(LAB, node.address, PORT)
-    if registry not in registries_on(node):
+    if registry not in registries_on(node) or not _is_enabled(node, registry):
         serve(node, registry, say)
     return registry
 
@@ -223,7 +245,7 @@ def mirror(nodes: Sequence[Node], source: str, upstream: str, say: Callable[[str
     url = upstream or _DOCKER.get(source, f"https://{source}")
     port = next((one.port for one in there if one.name == source), max([PORT, *(one.port for one in there)]) + 1)
     registry = Registry(source, node.address, port, url)
-    if registry not in there:
+    if registry not in there or not _is_enabled(node, registry):
         serve(node, registry, say)
     point(nodes, source, next((one for one in there if one.name == LAB), None), registry)
     return registry
@@ -246,6 +268,12 @@ def bring(nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: 
         nodes, image.host, registry, next((one for one in registries_on(host(nodes)) if one.name == image.host), None)
     )
     return image
+
+
+def _is_enabled(node: Node, registry: Registry) -> bool:
+    """Return whether a registry runs, now and after a boot. An interrupted `serve` leaves its files alone."""
+    look = f"systemctl --quiet is-enabled {registry.unit} && systemctl --quiet is-active {registry.unit}"
+    return node.run(["sh", "-c", look], check=False, show=False).status == 0
 
 
 def _texts(node: Node, folder: str) -> dict[str, str]:

@@ -57,13 +57,14 @@ def components(console: Console, name: str, node: str | None, component: str, *,
 
 def addons(console: Console, name: str, *, remove: bool) -> None:
     """Put the add-ons of a cluster under an add-on manager, or remove the manager."""
-    from kubedrill.addons import manager
+    from kubedrill.addons import foreign, manager
     from kubedrill.cli.commands.operations import alone, require_healed
 
     with alone(console, name) as (_, there):
         lifecycle.require_running(there)
         outage.require_api(there)
         require_healed(name)
+        foreign.require_no_other_metrics_server(there, removing=remove)
         if remove:
             manager.remove(there, console.say)
         else:

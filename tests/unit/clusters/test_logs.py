@@ -169,3 +169,8 @@ def test_a_tree_of_a_fake_node_is_a_tar_as_docker_sends_it() -> None:
             ("pods/a", True, 0o755),
             ("pods/a/0.log", False, 0o640),
         ]
+
+
+def test_other_users_cannot_read_the_logs(tmp_path: Path) -> None:
+    logs.collect(FakeProvider().lab(1).nodes, tmp_path)
+    assert [one.stat().st_mode & 0o777 for one in tmp_path.iterdir() if one.name.startswith("lab-")] == [0o700]

@@ -21,7 +21,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults import VisitingRegistry
 from kubedrill.faults.model import Command, Plan, from_data, to_data
 from kubedrill.images import oci, push
-from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, Role
+from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.shell import Result
 from kubedrill.spec import ClusterSpec
 
@@ -141,7 +141,28 @@ class TestServing:
         first = registry.lab_registry(world.nodes, nobody)
         world.lines.clear()
         assert registry.lab_registry(world.nodes, nobody) == first
-        assert not [line for line in world.lines if "systemctl" in line]
+        assert not [line for line in world.lines if "systemctl restart" in line]
+
+    def test_an_interrupted_start_is_finished(self, world: World) -> None:
+        registry.lab_registry(world.nodes, nobody)
+        world.lines.clear()
+        world.provider.script = lambda node, call: (
+            Result(1, "", "") if "is-enabled" in call.line else world.answer(node, call)
+        )
+        registry.lab_registry(world.nodes, nobody)
+        assert [line for line in world.lines if "systemctl restart" in line]
+
+    def test_the_users_entries_stay_behind_ours(self, world: World) -> None:
+        path, node = f"{registry.CERTS}/docker.io/hosts.toml", world.provider.node(world.nodes[-1].name)
+        theirs = 'server = "https://a.example"\n\n[host."https://b.example"]\n  ca = "/etc/b.crt"\n'
+        node.write([File(path, theirs)])
+        registry.point([node], "docker.io", LAB, None)
+        registry.point([node], "docker.io", LAB, CACHE)
+        found = tomllib.loads(node.text(path))
+        assert found["server"] == "https://a.example"
+        assert list(found["host"]) == [f"{LAB.url}/v2/docker.io", CACHE.url, "https://b.example"]
+        registry.forget([node], LAB.address)
+        assert node.text(path) == theirs
 
     def test_caches_have_ports_of_their_own_and_keep_them(self, world: World) -> None:
         made = [registry.mirror(world.nodes, source, "", nobody) for source in ("docker.io", "quay.io", "docker.io")]
