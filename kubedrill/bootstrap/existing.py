@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from kubedrill import versions
 from kubedrill.bootstrap import kubeadm_config, losses
@@ -15,12 +15,19 @@ from kubedrill.providers.metadata import JOINED, has_file
 from kubedrill.providers.record import Task, require_finished
 from kubedrill.spec import ClusterSpec
 
+Guard = Callable[[Sequence[Node]], None]
 
-def find_existing(provider: Provider, spec: ClusterSpec, console: Reporter) -> tuple[bool, dict[str, Node]]:
+
+def find_existing(
+    provider: Provider, spec: ClusterSpec, console: Reporter, guard: Guard = lambda _: None
+) -> tuple[bool, dict[str, Node]]:
     """Return whether to start from scratch, and the nodes that have joined already, by host name.
 
     If an interrupted run left nodes that never became a cluster, they are removed. If a cluster has lost nodes, it is
     prepared for new ones: the disks of the lost nodes are set aside.
+
+    Args:
+        guard: called with nodes before they are removed with their disks. It raises to keep them.
 
     Raises:
         InvalidSpec: a cluster of that name exists with other settings.
@@ -31,7 +38,7 @@ def find_existing(provider: Provider, spec: ClusterSpec, console: Reporter) -> t
     if there is None:
         if spec.name in provider.clusters():
             losses.require_nothing_lost(provider, spec.name)
-            _remove(provider, spec.name, console)
+            _remove(provider, spec.name, console, guard)
         return True, {}
     known = record.read(there.metadata, spec.name)
     nodes, gone = _existing(provider.nodes(spec.name))
@@ -63,8 +70,9 @@ def find_existing(provider: Provider, spec: ClusterSpec, console: Reporter) -> t
     elif kubeadm_config.node_name(spec, "control-plane-1") not in ready or any(
         node.role in ("control-plane", "etcd") for node in unfinished
     ):
-        _remove(provider, spec.name, console)
+        _remove(provider, spec.name, console, guard)
         return True, {}
+    guard(unfinished)
     running = [node for node in ready.values() if node.role == "control-plane" and node.state() == "running"]
     for node in unfinished:
         console.say(f"{node.name} had not joined yet: creating it again")
@@ -91,7 +99,8 @@ def _existing(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
     return existing, gone
 
 
-def _remove(provider: Provider, name: str, console: Reporter) -> None:
+def _remove(provider: Provider, name: str, console: Reporter, guard: Guard) -> None:
+    guard(_existing(provider.nodes(name))[0])
     console.say(f"removing what an interrupted run left of {name}")
     provider.remove_cluster(name)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import yaml
 
 from kubedrill import paths
-from kubedrill.clusters import load
+from kubedrill.clusters import deferred_manifests, load
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Reporter
 from kubedrill.host import processor
@@ -21,20 +21,13 @@ from kubedrill.kube.metallb import NAMESPACE, metallb_manifest, pool_manifest
 from kubedrill.kube.network import Addresses
 from kubedrill.kube.policies import policies_manifest
 from kubedrill.kube.storage import volumes_manifest
-from kubedrill.providers.base import KUBERNETES, File, Node, names
+from kubedrill.providers.base import KUBERNETES, Node, names
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
 
-# Folders on the control plane that applied their manifests. If users change or remove the objects, `up` leaves them so.
+# Directories on the control plane that applies their manifests.
 ALWAYS, BALANCER = "/var/lib/kubedrill/applications", "/var/lib/kubedrill/load-balancer"
-
-# systemd repeats the command until the API takes it: MetalLB's pool needs kinds that the file before it defines.
-_REPEATED = (
-    *("systemd-run", "--quiet", "--no-block", "--collect", "--service-type=oneshot"),
-    *("--property=Restart=on-failure", "--property=RestartSec=1"),
-    *("--property=StartLimitIntervalSec=10min", "--property=StartLimitBurst=100"),
-)
 
 
 def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Reporter) -> None:
@@ -56,16 +49,23 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
             console.say("volumes and network policies are missing: their programs are compiled with Go")
         else:
             _create_classes(cluster, manifests[volumes])
-            _apply(first, ALWAYS, [*manifests.values()])
+            deferred_manifests.apply(first, ALWAYS, [*manifests.values()])
         return
-    if _has(cluster, BALANCER):
+    if holder := _holder(cluster, BALANCER):
         _send_metallb(joined, console)
-    if _has(cluster, ALWAYS):
+        deferred_manifests.finish(holder, BALANCER, "MetalLB", console)
+    if holder := _holder(cluster, ALWAYS):
         # Nodes of a cluster that an older kubedrill equipped may run older images, which nobody can build any more.
         image = next(iter(manifests))
-        if _send_essentials(engine, joined, console) and image not in first.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
+        if _send_essentials(engine, joined, console) and image not in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
             _send_essentials(engine, nodes, console)
-            _apply(first, ALWAYS, [*manifests.values()])
+            # If volumes were left to the user's storage class, their manifest is missing.
+            had = [
+                text for number, text in enumerate(manifests.values()) if has_file(holder, f"{ALWAYS}/{number}.yaml")
+            ]
+            deferred_manifests.apply(holder, ALWAYS, had)
+        else:
+            deferred_manifests.finish(holder, ALWAYS, "volumes and network policies", console)
         return
     _send_essentials(engine, nodes, console)
     if _lacking([first], *manifests):
@@ -73,16 +73,20 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
     if classes := first.run(["kubectl", "get", "storageclass", "-o", "name"]).stdout.split():
         console.say(f"volumes are left to {', '.join(classes)}")
         del manifests[volumes]
-    _apply(first, ALWAYS, [*manifests.values()])
+    deferred_manifests.apply(first, ALWAYS, [*manifests.values()])
 
 
 def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter) -> None:
     """Install MetalLB, unless the cluster has it. Then Services of type LoadBalancer get an address."""
-    if _has(cluster, BALANCER):
+    if _holder(cluster, BALANCER):
+        return
+    (first, *_) = of_role(cluster.nodes, "control-plane")
+    if found := first.run(["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]).stdout.split():
+        console.say(f"addresses of Services are left to the MetalLB in {NAMESPACE}: {', '.join(found)}")
         return
     _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
     manifest = metallb_manifest(metallb.published_manifest(), metallb.image_name())
-    _apply(of_role(cluster.nodes, "control-plane")[0], BALANCER, [manifest, pool_manifest(addresses.subnet)])
+    deferred_manifests.apply(first, BALANCER, [manifest, pool_manifest(addresses.subnet)])
 
 
 def without_address(cluster: Cluster) -> list[str]:
@@ -96,8 +100,8 @@ def without_address(cluster: Cluster) -> list[str]:
     return waiting if waiting and not api.has_namespace(NAMESPACE) else []
 
 
-def _has(cluster: Cluster, folder: str) -> bool:
-    return any(has_file(plane, folder) for plane in of_role(cluster.nodes, "control-plane"))
+def _holder(cluster: Cluster, directory: str) -> Node | None:
+    return next((plane for plane in of_role(cluster.nodes, "control-plane") if has_file(plane, directory)), None)
 
 
 def _create_classes(cluster: Cluster, manifest: str) -> None:
@@ -110,14 +114,6 @@ def _create_classes(cluster: Cluster, manifest: str) -> None:
         for made in yaml.safe_load_all(manifest):
             if made["kind"] == "StorageClass":
                 api.make_class(made)
-
-
-def _apply(node: Node, folder: str, manifests: Sequence[str]) -> None:
-    """Apply manifests in their order, without waiting: `up` need not wait for what its user may never need."""
-    files = [File(f"{folder}/{number}.yaml", text) for number, text in enumerate(manifests)]
-    node.write(files)
-    kubectl = "kubectl --kubeconfig=/etc/kubernetes/admin.conf apply --validate=false -f"
-    node.run([*_REPEATED, "sh", "-c", " && ".join(f"{kubectl} {file.path}" for file in files)])
 
 
 def _lacking(nodes: Sequence[Node], *images: str) -> list[Node]:

@@ -93,8 +93,7 @@ def require_no_registry(node: Node, name: str) -> None:
             evidence=[f"registry: {one.name}" for one in found],
             todo=[
                 "keep two control planes",
-                f"or give these images up: invoke exec --name {name} load-balancer 'rm -r {registry.FOLDER}'; then run "
-                "the command again",
+                f"or delete these images: invoke remove-node control-plane-2 --name {name} --delete-data",
             ],
         )
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.kube import objects, refusals
+from kubedrill.kube import objects, refusals, volumes
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import Node
 
@@ -41,7 +41,7 @@ class Budget:
         labels = pod["metadata"].get("labels") or {}
         wanted = (selector.get("matchLabels") or {}).items()
         expressions = selector.get("matchExpressions") or []
-        return wanted <= labels.items() and all(_matches(each, labels) for each in expressions)
+        return wanted <= labels.items() and all(volumes.matches(each, labels) for each in expressions)
 
     @property
     def allowed(self) -> int:
@@ -223,20 +223,6 @@ def _why(pod: str, its: Sequence[Budget]) -> str:
         f"{pod}: {its[0]} needs {status.get('desiredHealthy', 0)} healthy pods, "
         f"and has {status.get('currentHealthy', 0)} of {status.get('expectedPods', 0)}"
     )
-
-
-def _matches(expression: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    """Evaluate one expression of a label selector. As in Kubernetes, NotIn holds if the label is missing."""
-    there = expression["key"] in labels
-    match expression["operator"]:
-        case "Exists":
-            return there
-        case "DoesNotExist":
-            return not there
-        case "In":
-            return there and labels[expression["key"]] in expression["values"]
-        case _:  # NotIn
-            return not there or labels[expression["key"]] not in expression["values"]
 
 
 def _items(first: Node, kind: str, *flags: str) -> list[dict[str, Any]]:

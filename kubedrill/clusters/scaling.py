@@ -11,10 +11,22 @@ from dataclasses import replace
 
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.existing import joined
-from kubedrill.clusters import balancer, drain, endpoint, lifecycle, outage, publishing, registry, surroundings, up
+from kubedrill.clusters import (
+    balancer,
+    drain,
+    endpoint,
+    lifecycle,
+    lost_volumes,
+    outage,
+    publishing,
+    registry,
+    surroundings,
+    up,
+)
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.balancer import BALANCER_PORT, FIRST_HOST, FIRST_PORT, HOST
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.leaving_data import LeavingData
 from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube import etcd
@@ -96,6 +108,7 @@ def remove(
     *,
     drained: bool = True,
     unbalanced: Callable[[], None] = lambda: None,
+    delete_data: bool = False,
 ) -> Cluster:
     """Remove a node: drain it, take it out of the load balancer and of etcd, and delete it.
 
@@ -105,8 +118,10 @@ def remove(
             missing already. If it is the second of two control planes and dead, etcd has lost its majority: the
             remaining member then forms a new cluster with its data.
         unbalanced: called if the load balancer is removed too, when nobody needs it any more but it still exists.
+        delete_data: remove the node even if volumes or registries are on its disk.
 
     Raises:
+        DataInTheWay: users have data on the node, and nothing was deleted.
         NotFound: the cluster has no such node.
         InvalidSpec: the node is not the last of its role, or the cluster cannot do without it.
         KubedrillError: other control planes are missing, and nothing was changed; or a step failed, and another call
@@ -122,9 +137,10 @@ def remove(
     known = record.load(provider, spec.name)
     alone = balancer.without(known) if plane and last.control_planes == 1 else None
     entrance = next(iter(of_role(cluster.nodes, "load-balancer")), None)
-    if alone and entrance:
+    data = LeavingData(cluster, name, console, delete_data)
+    if alone and entrance and not delete_data:
         balancer.require_no_registry(entrance, spec.name)
-    elif alone:  # an interrupted removal has removed it
+    elif alone and not entrance:  # an interrupted removal has removed it
         cluster = replace(cluster, api_port=alone.api.port, api_host=alone.api.host)
     record.save(provider, known, known)  # fails now if it cannot be changed
     if alone and spec.name in publishing.published():
@@ -138,12 +154,14 @@ def remove(
     leaving = [node for node in cluster.nodes if node.name == name]
     alive = [node for node in leaving if node.state() == "running"]
     if stacked and not alive and last.control_planes == 1:
+        data.without_api()
         _without_second_member(first, name, cluster.slow, console)
     if cluster.removing:  # etcd may have a single member by now, whose node has just started
         with console.step(f"the API of {first.name} answers"):
             until_api_serves(first, _API * cluster.slow)
     else:
         outage.require_api(cluster)
+    going = data.find(provider)
     if alive and drained and _registered(first, name):
         with console.step(f"{name}: drained"):
             drain.drain(
@@ -151,7 +169,7 @@ def remove(
                 name,
                 ["--ignore-daemonsets", "--delete-emptydir-data", "--force"],
                 within=_DRAIN,
-                again=f"invoke remove-node {key} --name {spec.name}",
+                again=data.again,
             )
     if plane:
         if alone:
@@ -169,6 +187,7 @@ def remove(
         first.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60)
         for node in leaving:
             node.remove()
+        lost = lost_volumes.mark(first, spec, name, going, console)
         # The removed kubelet can no longer report that its pods ended, and the cluster would wait a minute for that.
         first.run(
             [
@@ -197,6 +216,8 @@ def remove(
     record.save(provider, known, smaller)
     left = clusters.attach(provider, spec.name)
     lifecycle.wait_until_whole(left, console, [], 0)
+    if lost:
+        lost_volumes.tell(left, console)
     return left
 
 

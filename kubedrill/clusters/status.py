@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from kubedrill.bootstrap.kubeadm_config import node_name
 from kubedrill.clusters import fault_journals, outage
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.lost_volumes import LostClaim, lost_claims
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube, NodeSnapshot
@@ -43,6 +45,7 @@ class ClusterStatus:
     `api` is ANSWERS, or says why the API does not answer. `healthy` tells whether everything runs as the spec says.
     `hollow` is the number of hollow nodes in the spec, and `hollow_ready` the number of hollow nodes that are Ready.
     `waits` says what the user has yet to install before pods can run; '' if nothing is missing.
+    `lost_claims` are the PersistentVolumeClaims whose data is gone. They do not make the cluster itself unhealthy.
     """
 
     name: str
@@ -54,6 +57,7 @@ class ClusterStatus:
     hollow: int = 0
     hollow_ready: int = 0
     waits: str = ""
+    lost_claims: tuple[LostClaim, ...] = ()
 
     @property
     def of_hollow(self) -> str:
@@ -81,6 +85,7 @@ def cluster_status(cluster: Cluster) -> ClusterStatus:
     """Return the state of a cluster. If the API or a node does not answer, report that instead of raising."""
     known: dict[str, NodeSnapshot] = {}
     hollow_ready = 0
+    lost: tuple[LostClaim, ...] = ()
     states = {node.name: _state(node) for node in cluster.nodes}
     try:
         off = half_restored(cluster.spec.name, cluster.restoring) if cluster.restoring else _off(cluster, states)
@@ -91,6 +96,8 @@ def cluster_status(cluster: Cluster) -> ClusterStatus:
         if cluster.spec.hollow:
             hollow_ready = sum(api_of.hollow().values())
         api = ANSWERS
+        with contextlib.suppress(client.ApiUnavailable):  # the nodes are known all the same
+            lost = lost_claims(cluster, api_of)
     except NotFound as error:
         api = error.what
     except client.ApiUnavailable as error:
@@ -128,6 +135,7 @@ def cluster_status(cluster: Cluster) -> ClusterStatus:
         cluster.spec.hollow,
         hollow_ready,
         waits,
+        lost,
     )
 
 

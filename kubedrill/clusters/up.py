@@ -5,8 +5,9 @@ Functions import the modules that a bring-up needs late or never, so that `up` s
 
 from __future__ import annotations
 
+import contextlib
 import functools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from ipaddress import IPv4Network
 
@@ -18,7 +19,7 @@ from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.clusters import logs, publishing, surroundings
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
 from kubedrill.console import Reporter
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import cpu, facts, proxy
 from kubedrill.images import build
 from kubedrill.kube import network
@@ -40,6 +41,7 @@ def up(
     keep: bool = False,
     merge: bool = True,
     bare: bool = False,
+    delete_data: bool = False,
 ) -> Cluster:
     """Create or repair a cluster, and wait until all nodes are Ready and flannel and CoreDNS work.
 
@@ -47,8 +49,10 @@ def up(
         source: what nodes are built from: 'auto', 'modules' or 'packages' (see images/build.py).
         merge: add the cluster to the user's kubeconfig and make it the current context.
         bare: only create the nodes, and leave kubeadm to the user. The cluster must be new.
+        delete_data: create nodes that have not joined again, even if volumes are on their disks.
 
     Raises:
+        DataInTheWay: users have data on such a node, and nothing was deleted.
         InvalidSpec: a cluster of that name exists with other settings.
         Busy: another process is changing the cluster.
         KubedrillError: a step failed.
@@ -60,7 +64,7 @@ def up(
     with only_one(spec.name):
         if bare:
             _require_new(place.provider, spec)
-        return finish(place, spec, console, source=source, keep=keep, merge=merge, bare=bare)
+        return finish(place, spec, console, source=source, keep=keep, merge=merge, bare=bare, delete_data=delete_data)
 
 
 def _require_new(provider: Provider, spec: ClusterSpec) -> None:
@@ -83,12 +87,14 @@ def finish(
     keep: bool,
     merge: bool,
     bare: bool = False,
+    delete_data: bool = False,
 ) -> Cluster:
     """Do the work of `up`. The caller must hold the cluster's lock (`only_one`)."""
     if merge:
         publishing.require_writable(spec.name)
     surroundings.require_usable_engine(place.engine, spec)
-    fresh, existing = find_existing(place.provider, spec, console)
+    guard = functools.partial(_require_no_data, place.provider, spec, console, delete_data)
+    fresh, existing = find_existing(place.provider, spec, console, guard)
     if not existing:
         surroundings.require_image(place.engine, spec, console)
         built = build.is_built(place.engine, spec.wanted_kubernetes())
@@ -111,7 +117,7 @@ def finish(
             _make_network(place.provider, spec, made, subnet, {"install": "by hand"} if bare else {})
         cluster = attach(place.provider, spec.name)
         if existing:
-            from kubedrill.clusters import lifecycle, outage
+            from kubedrill.clusters import lifecycle, lost_volumes, outage
 
             running = len(cluster.running()) == len(existing)
             if len(existing) == spec.computers() and not (running and outage.answers(cluster)):
@@ -120,6 +126,7 @@ def finish(
                 lifecycle.whole(cluster, console)
             elif running:
                 outage.require_api(cluster)
+            before = lost_volumes.before_replacement(cluster, existing)
         steps = bring_up(place, cluster, made, console, existing)
         if bare:
             steps.bare()
@@ -139,6 +146,7 @@ def finish(
             known = record.load(place.provider, spec.name)
             record.save(place.provider, known, replace(known, was_ready=True))
     else:
+        lost_volumes.after_replacement(place.engine, cluster, existing, before, console)
         cluster = _equip(place.provider, cluster, existing, console, unwritten)
     from kubedrill.clusters import applications
 
@@ -158,17 +166,40 @@ def finish(
     return cluster
 
 
+def _require_no_data(
+    provider: Provider, spec: ClusterSpec, console: Reporter, allowed: bool, nodes: Sequence[Node]
+) -> None:
+    """Raise if users have data on nodes that have not joined, as far as `up` knows, and are to be created again."""
+    if not nodes:
+        return
+    from kubedrill.clusters import node_data
+
+    survey = None
+    with contextlib.suppress(node_data.NoSurvey, NotFound):  # there may never have been an API, and a VM may be gone
+        survey = node_data.Survey.of(provider.nodes(spec.name))
+    for node in nodes:
+        node_data.require_allowed(
+            node_data.on_disk(spec, node, survey),
+            f"creating {node.name} again, whose join is unfinished,",
+            f"invoke up --name {spec.name}",
+            console,
+            allowed=allowed,
+            todo=node_data.how_to_copy(spec.name, node),
+        )
+
+
 def _equip(
     provider: Provider, cluster: Cluster, existing: dict[str, Node], console: Reporter, unwritten: list[KubedrillError]
 ) -> Cluster:
-    """Give new nodes of an existing cluster the registries and add-ons of the others. This ends an `add-node`."""
+    """Give new nodes of an existing cluster the registries, images and add-ons of the others. Ends an `add-node`."""
     from kubedrill.addons import manager
-    from kubedrill.clusters import registry
+    from kubedrill.clusters import loaded_images, registry
 
     before = next(node for node in cluster.nodes if node.name in existing and node.role == "control-plane")
     # An interrupted `add-node` may have left a node that joined, and lacks these settings.
     new = [node for node in cluster.nodes if node.name not in existing or (cluster.adding and node != before)]
     registry.point_like(before, new)
+    loaded_images.spread(cluster.spec.name, cluster.nodes, new, console)
     manager.spread(cluster, console.say)
     if not cluster.adding:
         return cluster

@@ -23,7 +23,7 @@ from kubedrill.addons import manager
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import run_kubeadm, until_none_runs
 from kubedrill.clusters import cluster as clusters
-from kubedrill.clusters import drain, endpoint, feature_gates, lifecycle, load, outage, status
+from kubedrill.clusters import drain, endpoint, feature_gates, lifecycle, load, node_data, outage, status
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.upgrade_etcd import EtcdComputers
 from kubedrill.clusters.upgrade_kubelet import CORDONED as CORDONED
@@ -92,13 +92,16 @@ def upgrade(
     *,
     stay: str = "",
     done: Callable[[Node], None] = lambda _: None,
+    delete_data: bool = False,
 ) -> Cluster:
     """Upgrade a cluster to another Kubernetes version, or continue an interrupted upgrade.
 
     Args:
         stay: labels of pods that no drain evicts, for kubectl's --pod-selector with '!=': 'app!=probe'.
+        delete_data: drain nodes even if pods have files in emptyDir volumes.
 
     Raises:
+        DataInTheWay: pods have such files, and nothing was deleted.
         InvalidSpec: the version is not the next one, or refuses feature gates of the cluster. Nothing was changed.
         KubedrillError: the cluster is not ready for the upgrade, and nothing was changed; or a step failed.
     """
@@ -119,7 +122,8 @@ def upgrade(
     elif wanted == before.spec.kubernetes:
         console.say(f"{name} already has Kubernetes {there}")
         return cluster
-    steps = _Steps(cluster, console, stay, f"invoke upgrade --to {wanted} --name {name}")
+    command = f"invoke upgrade --to {wanted} --name {name}"
+    steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
     steps.need_ready()
     built, cargo = build.cargo(place.engine, wanted, place.missing, console.say)
     if versions.number(cargo.version) <= versions.number(there) and not cluster.upgrading:
@@ -127,6 +131,9 @@ def upgrade(
         return cluster
     spec = feature_gates.require_known_gates(place.engine, built, cluster, steps.command)
     steps.need_drainable(cargo.version)
+    todo = ["to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"]
+    found = steps.evicted_data(cargo.version)
+    node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
     upgrading = {**before.unfinished, "upgrade": versions.parse(cargo.version)}
     half = record.save(place.provider, before, replace(before, unfinished=upgrading))
     steps.run(cargo, done)
@@ -200,6 +207,14 @@ class _Steps:
         for node in self._to_drain():
             if self._kubelets.node(node.name).version != version:
                 drain.require_drainable(self._first, node.name, self._flags, self.command)
+
+    def evicted_data(self, version: str) -> list[node_data.Data]:
+        """Return the emptyDir volumes with files on the nodes that have yet to be drained."""
+        nodes = [node for node in self._to_drain() if self._kubelets.node(node.name).version != version]
+        if not nodes:
+            return []
+        survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
+        return [one for node in nodes for one in node_data.existing(node, list(survey.empty_dirs(node.name)))]
 
     def run(self, cargo: Bundle, done: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""

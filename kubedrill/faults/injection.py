@@ -53,6 +53,10 @@ def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lamb
     _only_mine(journal)
     mark = secrets.token_hex(4)
     plan = _choose(fault, cluster, mark)
+    if plan.evicts:
+        from kubedrill.faults import user_data
+
+        user_data.require_evictable(cluster, plan.evicts, str(fault))
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
     left_out, ended_by = False, None
     with endings.heeded():

@@ -130,6 +130,7 @@ class Plan:
         means: how the fault is done, if there are several ways.
         left_out: the undo does not run at the end of the block, but stays in the journal: for a negative control.
         interruptible: Ctrl-C need not wait for a command of `inject`, because nothing of it runs on beside the undo.
+        evicts: the node whose pods are all evicted. The fault is refused if users would lose data by that.
     """
 
     inject: tuple[Action | Together, ...]
@@ -140,6 +141,7 @@ class Plan:
     means: str = ""
     left_out: bool = False
     interruptible: bool = False
+    evicts: str = ""
 
 
 @dataclass(frozen=True)

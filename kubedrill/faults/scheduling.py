@@ -33,11 +33,13 @@ class Taint(OnNode):
 
     Args:
         taint: KEY=VALUE:EFFECT.
+        delete_data: as for `Drain`, if the effect is NoExecute.
     """
 
     name = "taint"
     sentence = Text("taint {self.node} with {self.taint}")
     taint: str
+    delete_data: bool = False
 
     def __post_init__(self) -> None:
         if not _TAINT.fullmatch(self.taint):
@@ -59,6 +61,7 @@ class Taint(OnNode):
             inject=(Command(ANY_CONTROL_PLANE, (*_KUBECTL, "taint", "node", node, self.taint)),),
             undo=(Command.shell(ANY_CONTROL_PLANE, remove),),
             healed=(free,),
+            evicts=node if effect == "NoExecute" and not self.delete_data else "",
         )
 
 
@@ -72,12 +75,15 @@ class Drain(OnNode):
     Args:
         limit: seconds that the evictions may take.
         only: label selector of the pods to evict, as KEY=VALUE; '' for all. Other pods stay, and nothing is forced.
+        delete_data: also evict pods outside the drill that have files in an emptyDir, or no controller. Otherwise
+            such a pod makes the fault be refused.
     """
 
     name = "drain"
     sentence = Text("drain {self.node}")
     limit: float = 120
     only: str = ""
+    delete_data: bool = False
 
     def plan(self, node: str) -> Plan:
         which = (f"--pod-selector={self.only}",) if self.only else ("--delete-emptydir-data", "--force")
@@ -86,7 +92,8 @@ class Drain(OnNode):
         # In a node the command outlives its caller. A drain of certain pods may run on the user's computer instead,
         # where it ends with its caller, and where other drains are the user's own.
         end = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
-        return replace(plan, undo=plan.undo if self.only else (end, *plan.undo), interruptible=True)
+        evicts = "" if self.only or self.delete_data else node
+        return replace(plan, undo=plan.undo if self.only else (end, *plan.undo), interruptible=True, evicts=evicts)
 
 
 def _unschedulable(node: str, inject: Command) -> Plan:

@@ -11,7 +11,9 @@ from collections.abc import Callable
 
 from kubedrill.clusters import checkpoints, cluster, lifecycle, scaling
 from kubedrill.clusters.cluster import Platform
+from kubedrill.clusters.node_data import DataInTheWay
 from kubedrill.console import Reporter
+from kubedrill.faults import user_data
 from kubedrill.faults.model import PutBack, Whole
 from kubedrill.providers.base import Provider
 from kubedrill.spec import ClusterSpec
@@ -23,11 +25,29 @@ def cluster_undo(name: str, console: Reporter) -> Callable[[Whole], None]:
     def go(whole: Whole) -> None:
         place = cluster.lab(console)
         if isinstance(whole, PutBack):
+            _require_nothing_newer(place.provider, name, whole.checkpoint)
             put_back(place.provider, name, whole.checkpoint, console)
         else:
             shrink(place, name, whole.control_planes, whole.workers, console)
 
     return go
+
+
+def _require_nothing_newer(provider: Provider, name: str, checkpoint: str) -> None:
+    """Raise if users have data in a cluster. They may have worked with it for days since a drill was killed.
+
+    Raises:
+        DataInTheWay: the checkpoint would replace such data.
+    """
+    there = cluster.attach(provider, name)
+    if there.restoring or checkpoint not in [one.name for one in checkpoints.keeper_of(provider).saved(name)]:
+        return
+    if found := user_data.stored(there):
+        raise DataInTheWay(
+            f"restoring the checkpoint {checkpoint} would roll back data of pods; nothing was changed",
+            evidence=found,
+            todo=[f"save what you need, then: invoke restore {checkpoint} --name {name}"],
+        )
 
 
 def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) -> None:

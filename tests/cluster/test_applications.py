@@ -6,10 +6,11 @@ import pytest
 import requests
 from workload import kubectl
 
-from kubedrill.clusters import applications, checkpoints, cluster, up
+from kubedrill.clusters import applications, checkpoints, cluster, node_data, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
 from kubedrill.images.store import HELLO
+from kubedrill.kube import storage
 from kubedrill.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
@@ -93,3 +94,18 @@ def test_it_outlives_a_stop_and_a_checkpoint(lab: Cluster, place: Platform, cons
     checkpoints.restore(place.provider, lab.spec.name, "full", console)
     now = cluster.attach(place.provider, lab.spec.name)
     assert written(now) == {"db-0", "db-1", "db-2"}
+
+
+def test_a_replaced_node_gets_its_volumes_and_loaded_images(lab: Cluster, place: Platform, console: Console) -> None:
+    name = kubectl(lab, "get", "pod", "db-0", "-o", "jsonpath={.spec.nodeName}").stdout
+    found = node_data.on_disk(lab.spec, lab.node(name), node_data.Survey.of(lab.nodes))
+    assert "default/data-db-0" in [one.volume.claim for one in found if one.volume and one.stops]
+    loaded = "kubedrill.local/loaded:1"
+    lab.node("control-plane-1").run(["ctr", "--namespace", "k8s.io", "images", "tag", HELLO, loaded])
+    place.engine.remove_container(name)
+    lost = status.cluster_status(cluster.attach(place.provider, lab.spec.name)).lost_claims
+    assert "default/data-db-0" in [one.claim for one in lost]
+    now = up.up(place, lab.spec, console)
+    now.node(name).run(["crictl", "inspecti", "--quiet", loaded])
+    assert now.node(name).run(["sh", "-c", f"cat {storage.FOLDER}/*_data-db-0/name"]).stdout.strip() == "db-0"
+    assert status.cluster_status(now).lost_claims == ()

@@ -11,7 +11,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
 from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
-from kubedrill.clusters import applications, cluster, outage, up
+from kubedrill.clusters import applications, cluster, lost_volumes, outage, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.console import Console
 from kubedrill.host import capacity, facts
@@ -85,7 +85,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(build, "is_built", lambda *_, **__: True)
     monkeypatch.setattr(facts, "host_networks", list)
     monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["192.0.2.53"])
-    for module in (applications, bringup, first_control_plane, outage):
+    for module in (applications, bringup, first_control_plane, lost_volumes, outage):
         monkeypatch.setattr(module, "Kube", api)
     monkeypatch.setattr(context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
     monkeypatch.setattr(client, "preload", lambda: None)

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+import stored_data
 from fake_node import Call, FakeNode, Stored
 from fake_provider import FakeProvider
 from programs import commands, phases
@@ -56,12 +57,13 @@ class FakeKubernetes:
     members: set[str] = field(default_factory=set)
     applied: list[str] = field(default_factory=list)
     classes: list[str] = field(default_factory=list)
+    objects: list[stored_data.Item] = field(default_factory=list)
     api: threading.Event = field(default_factory=threading.Event)
     flannel: threading.Event = field(default_factory=threading.Event)
     dns: threading.Event = field(default_factory=threading.Event)
 
     def script(self, node: FakeNode, call: Call) -> Result | None:
-        answer = self.answers(node, call)
+        answer = self.answers(node, call) or stored_data.answer(self.objects, node, call)
         if answer is not None:
             return answer
         done = {phase for command in commands(call.argv) for phase in phases(command)}
@@ -112,16 +114,19 @@ class FakeKubernetes:
                 return Result(0, said, "")
             case ("kubectl", "delete", "pods", *_):
                 return OK
-            case ("kubeadm", "token", "create", *_) | ("kubectl", "get", "storageclass", *_):
+            case ("kubeadm", "token", "create", *_) | ("kubectl", "get", "storageclass" | "deployments", *_):
                 return OK
-            case ("systemd-run", *_, line) if line.startswith("kubectl --kubeconfig="):
-                self.applied += [node.text(path) for path in line.split() if path.endswith(".yaml")]
+            case ("sh", "-c", line) if "restart --no-block kubedrill-apply-" in line:
+                marker = line.split()[2].rstrip(";")
+                words = node.text(marker.replace("applied", "apply.sh")).split()
+                self.applied += [node.text(path) for path in words if path.endswith(".yaml")]
+                self.put(node, words[-1], "")
                 return OK
             case ("cat", path):
                 return Result(0, node.text(path), "") if path in node.disk else Result(1, "", f"cat: {path}: not there")
             case ("sh", "-c", _):
                 return OK
-            case ("crictl" | "ip" | "ps", *_):
+            case ("crictl" | "ctr" | "ip" | "ps", *_):
                 return OK
         return None
 
@@ -196,9 +201,8 @@ class FakeApi:
     def has_cluster_role(self, name: str) -> bool:
         return True
 
-    def items(self, _path: str) -> list[object]:
-        """None."""
-        return []
+    def items(self, path: str, **_: str) -> list[stored_data.Item]:
+        return [one for one in self.kubernetes.objects if path.endswith(f"/{one['kind'].lower()}s")]
 
     def coredns(self) -> WorkloadSnapshot | None:
         return self.cluster().coredns

@@ -276,6 +276,9 @@ class FakeEngine(Engine):
     def info(self) -> Mapping[str, Any]:
         return {}
 
+    def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
+        return []
+
     def bridges(self) -> Sequence[Mapping[str, Any]]:
         return []
 

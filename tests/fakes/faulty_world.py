@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+import stored_data
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
@@ -39,7 +40,7 @@ class World:
         self.provider.events.clear()
 
     def answer(self, node: FakeNode, call: Call) -> Result | None:
-        said = self.before(node, call)
+        said = self.before(node, call) or stored_data.answer([], node, call)
         if said is not None:
             return said
         match call.argv:

@@ -25,6 +25,7 @@ crictl pull
 crictl rmi
 crictl stop --timeout=
 ctr --namespace=
+ctr images export --local --platform=
 ctr images import --local --platform=
 ctr images list --quiet
 ctr images pull
@@ -49,6 +50,7 @@ kubeadm upgrade node --config=
 kubeadm upgrade plan --config=
 kubeadm version --output=
 kubectl --kubeconfig= --namespace= --request-timeout= --server= -n=
+kubectl annotate --overwrite
 kubectl apply --validate= -f=
 kubectl cordon
 kubectl auth whoami -o=
@@ -74,9 +76,9 @@ kubectl wait --for= --selector= --timeout=
 """
 # Programs of the node image, and words of the shell, that need no table: each is called in a few simple ways.
 _OTHERS = """
-[ awk base64 break cat cd chmod cmp command continue cp curl cut date df du echo exit fallocate false grep hostname ip
-iptables journalctl jq kill ln logger ls mkdir mount mv nft openssl paste pgrep pidof pkill printf ps read readlink
-return rm rmdir sed set setsid sha256sum sleep socat sort stat sync systemctl systemd-run tail tar tc test time
+[ awk base64 break cat cd chmod cmp command continue cp curl cut date df du echo exit fallocate false find grep hostname
+ip iptables journalctl jq kill ln logger ls mkdir mount mv nft openssl paste pgrep pidof pkill printf ps read readlink
+return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync systemctl systemd-run tail tar tc test time
 timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-bootstrap-objects
 """
 # The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides check-etcd.

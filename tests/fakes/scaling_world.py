@@ -13,7 +13,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
 from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
-from kubedrill.clusters import cluster, endpoint, lifecycle, outage, scaling, surroundings, up
+from kubedrill.clusters import cluster, endpoint, lifecycle, lost_volumes, outage, scaling, surroundings, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
 from kubedrill.host import facts
@@ -135,7 +135,7 @@ def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["192.0.2.53"])
     for module in (bringup, first_control_plane):
         monkeypatch.setattr(module, "Kube", api)
-    for module in (lifecycle, outage):
+    for module in (lifecycle, lost_volumes, outage):
         monkeypatch.setattr(module, "Kube", api)
     monkeypatch.setattr(lifecycle, "look", lambda api: lifecycle.Seen(api.cluster(), {}, (), {}))
     for module in (context, lifecycle, endpoint, scaling):

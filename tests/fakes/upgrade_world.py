@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Literal, cast
 
 import pytest
+import stored_data
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
@@ -182,12 +183,15 @@ class World:
         images = {name: Image(name, {"/program": programs["kubeadm"]}) for name in (PROXY, SERVER)}
         self.cargo = Bundle(AFTER, programs, images)
         self.place = Platform(cast(Engine, Asked(self.refuses)), self.provider, frozenset())
+        self.objects: list[stored_data.Item] = []
         self.provider.events.clear()
 
     def answer(self, node: FakeNode, call: Call) -> Result:
         self.commands += 1
         if self.commands == self.fails_at:
             return Result(1, "", "it broke")
+        if stored := stored_data.answer(self.objects, node, call):
+            return stored
         match call.argv:
             case ("kubectl", "drain", name, *flags):
                 going = [one for one in self.pods if one["spec"]["nodeName"] == name]
@@ -336,6 +340,9 @@ class Api:
 
     def __init__(self, _text: str, timeout: float = 0) -> None:
         self._timeout = timeout
+
+    def items(self, _path: str) -> list[object]:
+        return []
 
     def readyz(self) -> str:
         return "ok"

@@ -30,7 +30,14 @@ from kubedrill.spec import ClusterSpec
 
 
 def up(
-    console: Console, config: str | None, flags: Mapping[str, Any], *, source: str, keep: bool, bare: bool = False
+    console: Console,
+    config: str | None,
+    flags: Mapping[str, Any],
+    *,
+    source: str,
+    keep: bool,
+    bare: bool = False,
+    delete_data: bool = False,
 ) -> None:
     """Bring up a cluster, and print the commands to use and to remove it."""
     asked = spec.load(Path(config) if config else None, typed(flags), console.say)
@@ -42,7 +49,7 @@ def up(
     if not config:
         asked = _as_recorded(place.provider, asked)
     fault_journals.require_no_lab(asked.name)
-    there = bring_up(place, asked, console, source=source, keep=keep, bare=bare)
+    there = bring_up(place, asked, console, source=source, keep=keep, bare=bare, delete_data=delete_data)
     nodes = several(len(there.nodes), "node")
     name = "" if asked.name == ClusterSpec().name else f" --name {asked.name}"
     if bare:
@@ -111,6 +118,8 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
                 console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")
         if fault_journals.has_lab(one.name):
             console.line(f"a lab is open here, for you to repair: invoke course --check --name {one.name}")
+        for claim in one.lost_claims:
+            console.line("\n".join(claim.lines()))
         if one.waits:
             console.line(one.waits)
         if one.hollow:

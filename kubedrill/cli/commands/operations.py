@@ -17,6 +17,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console, several
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults.journal import Journal
+from kubedrill.faults.model import ShrinkBack
 from kubedrill.providers import record
 
 
@@ -138,11 +139,14 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
         console.say(f"the API is now behind the load balancer: {more.server}")
 
 
-def remove_node(console: Console, node: str, name: str) -> None:
+def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     """Remove a node from a cluster."""
     with alone(console, name) as (place, there):
-        require_healed(name)
-        left = scaling.remove(place.provider, there, node, console)
+        # `invoke heal` stops at a node that a drill added, if users have data on it. Only this command can go on.
+        faults, unread = Journal.of(name).read()
+        if unread or not faults or not all(isinstance(one.whole, ShrinkBack) for one in faults):
+            require_healed(name)
+        left = scaling.remove(place.provider, there, node, console, delete_data=delete_data)
         if left.server != there.server:
             manager.renew(left, console.say)  # it reached the API through the load balancer
     console.say(f"removed {node}: {name} has {left.spec.control_planes} control planes and {left.spec.workers} workers")
@@ -150,11 +154,11 @@ def remove_node(console: Console, node: str, name: str) -> None:
         console.say(f"the API no longer has a load balancer: {left.server}")
 
 
-def upgrade(console: Console, to: str, name: str) -> None:
+def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) -> None:
     """Upgrade a cluster to another Kubernetes version."""
     with alone(console, name) as (place, there):
         require_healed(name)
-        now = upgrades.upgrade(place, there, to, console)
+        now = upgrades.upgrade(place, there, to, console, delete_data=delete_data)
     if now is not there:
         nodes = several(len(now.spec.node_keys()), "node")
         etcd = f", {len(now.spec.etcd_keys())} etcd nodes" if now.spec.etcd_keys() else ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from invoke.context import Context
 
 from kubedrill.cli.invoke import NAME, MustName, TakesCommand, console, friendly, task
+from kubedrill.errors import InvalidSpec
 
 
 @task(
@@ -24,6 +25,7 @@ from kubedrill.cli.invoke import NAME, MustName, TakesCommand, console, friendly
         "keep": "keep the nodes if the bring-up fails",
         "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
         "show_commands": "print every command run in a node, as a person would type it there",
+        "delete_data": "create a node whose join is unfinished again, even if it has volumes",
     }
 )
 @friendly
@@ -44,6 +46,7 @@ def up(
     image: str | None = None,
     load_balancer: bool = False,
     bare: bool = False,
+    delete_data: bool = False,
 ) -> None:
     """Create a cluster, or repair one, and add it to your kubeconfig. Builds the node image first if needed."""
     from kubedrill.cli.commands import clusters
@@ -59,7 +62,7 @@ def up(
         "load_balancer": load_balancer or None,
         "host_cluster": {key: word for key, word in (("context", context), ("image", image)) if word} or None,
     }
-    clusters.up(console(show_commands), config, flags, source=source, keep=keep, bare=bare)
+    clusters.up(console(show_commands), config, flags, source=source, keep=keep, bare=bare, delete_data=delete_data)
 
 
 @task(help={"name": "which cluster (default: all)", "json": "print JSON"})
@@ -117,8 +120,13 @@ def logs(c: Context, name: str = "lab", out: str | None = None) -> None:
 
 @task(help={"name": NAME, "all": "remove all clusters, and everything that interrupted runs left"})
 @friendly
-def down(c: Context, name: str = "lab", all: bool = False) -> None:
+def down(c: Context, name: str | None = None, all: bool = False) -> None:
     """Remove a cluster: nodes, disks, checkpoints, network, kubeconfig entry."""
     from kubedrill.cli.commands import clusters
 
-    clusters.down(console(), None if all else name)
+    if all and name is not None:
+        raise InvalidSpec(
+            "give either --name or --all; nothing was removed",
+            todo=["remove one cluster: invoke down --name NAME", "or all of them: invoke down --all"],
+        )
+    clusters.down(console(), None if all else "lab" if name is None else name)

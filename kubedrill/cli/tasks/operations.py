@@ -117,13 +117,20 @@ def add_node(c: Context, control_plane: bool = False, name: str = "lab") -> None
     operations.add_node(console(), name, control_plane=control_plane)
 
 
-@task(help={"node": "the last node of its role: lab-worker-2, or worker-2", "name": NAME}, klass=MustName)
+@task(
+    help={
+        "node": "the last node of its role: lab-worker-2, or worker-2",
+        "name": NAME,
+        "delete_data": "remove it even if pods have data on its disk: PersistentVolumes, hostPath, emptyDir",
+    },
+    klass=MustName,
+)
 @friendly
-def remove_node(c: Context, node: str, name: str = "lab") -> None:
-    """Drain a node, and remove it from the cluster, etcd and the load balancer."""
+def remove_node(c: Context, node: str, name: str = "lab", delete_data: bool = False) -> None:
+    """Drain a node, remove it from the cluster, etcd and the load balancer, and delete its disk."""
     from kubedrill.cli.commands import operations
 
-    operations.remove_node(console(), node, name)
+    operations.remove_node(console(), node, name, delete_data=delete_data)
 
 
 @task(
@@ -131,15 +138,16 @@ def remove_node(c: Context, node: str, name: str = "lab") -> None:
         "to": "the next minor version of Kubernetes, such as 1.37, or a newer patch version",
         "name": NAME,
         "show_commands": "print every command run in a node, as a person would type it there",
+        "delete_data": "drain nodes even if pods have files in emptyDir volumes",
     },
     klass=MustName,
 )
 @friendly
-def upgrade(c: Context, to: str, name: str = "lab", show_commands: bool = False) -> None:
+def upgrade(c: Context, to: str, name: str = "lab", show_commands: bool = False, delete_data: bool = False) -> None:
     """Upgrade a running cluster to the next Kubernetes version, node by node. If interrupted, run it again."""
     from kubedrill.cli.commands import operations
 
-    operations.upgrade(console(show_commands), to, name)
+    operations.upgrade(console(show_commands), to, name, delete_data=delete_data)
 
 
 @task(help={"name": NAME, "remove": "remove the add-on manager"})

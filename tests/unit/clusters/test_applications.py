@@ -53,7 +53,7 @@ def test_a_claim_right_after_up_finds_the_default_class(world: World) -> None:
     seen: list[list[str]] = []
 
     def answer(_node: FakeNode, call: Call) -> None:
-        if call.argv[0] == "systemd-run":
+        if "kubedrill-apply-" in call.line:
             seen.append([*world.kubernetes.classes])
 
     world.kubernetes.answers = answer

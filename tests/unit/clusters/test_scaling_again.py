@@ -105,7 +105,7 @@ class TestRemove:
         balancer.write([File(f"{registry.FOLDER}/lab.yml", registry.config(lab))])
         with pytest.raises(KubedrillError, match="registries with images") as caught:
             world.remove("control-plane-2")
-        assert any(registry.FOLDER in way for way in caught.value.todo)
+        assert any("--delete-data" in way for way in caught.value.todo)
         assert len(world.there.nodes) == len(there.nodes)
 
     def test_nobody_asks_a_registry_that_was_given_up(self, world: World) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+import stored_data
 import upgrade_world
 from upgrade_world import AFTER, BEFORE, NEW, OLD, PROXY, SERVER, World, budget, made, pod
 
@@ -13,6 +14,7 @@ from kubedrill.clusters import upgrade, upgrade_kubelet
 from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.providers import metadata, record
+from kubedrill.providers.base import File
 
 make = upgrade_world.make  # a fixture
 
@@ -51,6 +53,15 @@ def test_others_are_refused(there: str, to: str, why: str) -> None:
 
 class TestRefused:
     """Before anything is changed."""
+
+    def test_files_in_an_empty_dir_need_the_flag(self, make: type[World]) -> None:
+        world = made(make, 1, 1)
+        world.objects.append(stored_data.pod("shop/redis", "lab-worker-1", {"emptyDir": {}}))
+        world.provider.node("lab-worker-1").write([File(stored_data.in_empty_dir("redis"), "orders")])
+        with pytest.raises(KubedrillError, match=rf"shop/redis(.|\n)*upgrade --to {NEW} --name lab --delete-data"):
+            world.run()
+        assert not world.there.upgrading
+        assert upgrade.upgrade(world.place, world.there, NEW, Console(), delete_data=True).spec.version() == AFTER
 
     @pytest.mark.parametrize(
         ("what", "to", "why"),

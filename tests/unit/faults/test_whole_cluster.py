@@ -8,6 +8,8 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+import stored_data
+from fake_node import succeeds
 from fake_provider import FakeProvider
 from faulty_world import DEAD
 
@@ -29,7 +31,9 @@ class World:
     """A cluster of fakes that only changes its size, and how often it was waited for."""
 
     def __init__(self) -> None:
-        self.provider = FakeProvider()
+        self.provider = FakeProvider(
+            script=lambda node, call: stored_data.answer([], node, call) or succeeds(node, call)
+        )
         self.provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": "", "api-port": "6443"}))
         self.resize(control_planes=1, workers=1)
         self.make("control-plane", 1)

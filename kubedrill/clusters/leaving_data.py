@@ -1,0 +1,67 @@
+"""The checks by which `invoke remove-node` deletes no data unasked."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from kubedrill.bootstrap import losses
+from kubedrill.clusters import node_data, outage
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.node_data import Data, Survey
+from kubedrill.console import Reporter
+from kubedrill.providers.base import Node, Provider
+
+
+@dataclass(frozen=True)
+class LeavingData:
+    """The data on a node that is about to be removed. Each method raises DataInTheWay, unless `allowed`.
+
+    Args:
+        name: the node's host name. The node may be missing already.
+    """
+
+    cluster: Cluster
+    name: str
+    console: Reporter
+    allowed: bool
+
+    @property
+    def again(self) -> str:
+        """The command that continues the removal."""
+        return f"{self._command} {node_data.FLAG}" if self.allowed else self._command
+
+    def without_api(self) -> None:
+        """Check the node's disk if the API is down, before etcd is changed to make the API respond."""
+        if self._node and not self.allowed and not outage.answers(self.cluster):
+            found = node_data.on_disk(self.cluster.spec, self._node, None)
+            self._require(found, node_data.how_to_copy(self.cluster.spec.name, self._node))
+
+    def find(self, provider: Provider) -> list[Data]:
+        """Check the node, and return what it takes with it, including bound volumes whose data stays on the host."""
+        spec, name = self.cluster.spec, self.name
+        survey = Survey.of(self.cluster.nodes, self.cluster.slow, [name])
+        used = [one for one in survey.volumes_on(name) if one.in_use]
+        mounted = [one for one in used if node_data.on_host(spec, name, one.path)]
+        if self._node:
+            found = node_data.on_disk(spec, self._node, survey)
+            self._require(found, node_data.how_to_copy(spec.name, self._node))
+            return [*found, *mounted]
+        if disk := losses.lost_disks(provider, spec.name).get(name):
+            for one in used:
+                self.console.say(f"{name} has left its disk {disk}, which is kept until `invoke down`, with: {one}")
+            return mounted
+        return used
+
+    @property
+    def _node(self) -> Node | None:
+        return next((node for node in self.cluster.nodes if node.name == self.name), None)
+
+    @property
+    def _command(self) -> str:
+        cluster = self.cluster.spec.name
+        return f"invoke remove-node {self.name.removeprefix(f'{cluster}-')} --name {cluster}"
+
+    def _require(self, found: Sequence[Data], todo: Sequence[str]) -> None:
+        doing = f"removing {self.name}"
+        node_data.require_allowed(found, doing, self._command, self.console, allowed=self.allowed, todo=todo)

@@ -1,0 +1,113 @@
+"""Read from the API's objects where PersistentVolumes keep their data."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+from typing import Any
+
+Item = Mapping[str, Any]
+Labels = Mapping[str, str]
+
+# Annotations of a PersistentVolume whose node's disk is gone: the node's name, or the host directory with the data.
+LOST, KEPT = "kubedrill.io/data-lost-with", "kubedrill.io/data-kept-in"
+HOSTNAME = "kubernetes.io/hostname"
+
+
+@dataclass(frozen=True)
+class Volume:
+    """A PersistentVolume. `item` is the JSON object from the API."""
+
+    item: Item
+
+    @property
+    def name(self) -> str:
+        """Name of the PersistentVolume."""
+        return str(self.item["metadata"]["name"])
+
+    @property
+    def phase(self) -> str:
+        """Available, Bound, Released or Failed."""
+        return str(self.item.get("status", {}).get("phase", "Pending"))
+
+    @property
+    def policy(self) -> str:
+        """The reclaim policy."""
+        return str(self.item["spec"].get("persistentVolumeReclaimPolicy", "Retain"))
+
+    @property
+    def claim(self) -> str:
+        """NAMESPACE/NAME of the claim that the volume has or had; '' for none."""
+        found = self.item["spec"].get("claimRef")
+        return f"{found['namespace']}/{found['name']}" if found else ""
+
+    @property
+    def local(self) -> bool:
+        """Whether the type is `local`. Unlike a hostPath, the kubelet never creates its directory."""
+        return "local" in self.item["spec"]
+
+    @property
+    def path(self) -> str:
+        """The directory on a node; '' if the type is neither `local` nor hostPath."""
+        source = self.item["spec"].get("local") or self.item["spec"].get("hostPath")
+        return normal(source["path"]) if source else ""
+
+    @property
+    def terms(self) -> Sequence[Item]:
+        """The terms of the node affinity. Without terms, every node can use the volume."""
+        return list(self.item["spec"].get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", []))
+
+    def annotation(self, key: str) -> str:
+        """Return an annotation; '' if it is missing."""
+        return str((self.item["metadata"].get("annotations") or {}).get(key, ""))
+
+    def nodes(self, known: Mapping[str, Labels]) -> list[str]:
+        """Return the nodes that can use the volume. `known` has the labels of all nodes, by name."""
+        terms = self.terms
+        return [name for name, labels in known.items() if not terms or any(_fits(one, name, labels) for one in terms)]
+
+    def used_by(self, pod: Item) -> bool:
+        """Return whether a pod mounts the volume's claim."""
+        claims = [one.get("persistentVolumeClaim", {}).get("claimName") for one in pod["spec"].get("volumes", [])]
+        own = [
+            f"{pod['metadata']['name']}-{one['name']}" for one in pod["spec"].get("volumes", []) if "ephemeral" in one
+        ]
+        namespace, _, name = self.claim.partition("/")
+        return self.phase == "Bound" and pod["metadata"]["namespace"] == namespace and name in (*claims, *own)
+
+
+def labels_of(nodes: Iterable[Item], names: Iterable[str]) -> dict[str, Labels]:
+    """Return the labels of Node objects by name. Each of `names` that the API does not know gets its host name."""
+    known = {node["metadata"]["name"]: node["metadata"].get("labels") or {} for node in nodes}
+    return {**{name: {HOSTNAME: name} for name in names}, **known}
+
+
+def matches(expression: Item, labels: Labels) -> bool:
+    """Evaluate one expression of a selector. As in Kubernetes, NotIn holds if the label is missing."""
+    there = expression["key"] in labels
+    match expression["operator"]:
+        case "DoesNotExist":
+            return not there
+        case "In":
+            return there and labels[expression["key"]] in expression["values"]
+        case "NotIn":
+            return not there or labels[expression["key"]] not in expression["values"]
+        case _:  # Exists. Gt and Lt are read like it, which names a node too many rather than too few
+            return there
+
+
+def normal(path: str) -> str:
+    """Return an absolute path without repeated or trailing slashes."""
+    return posixpath.normpath(f"/{path.lstrip('/')}")
+
+
+def is_below(path: str, directory: str) -> bool:
+    """Return whether a path is a directory, or lies in it."""
+    return PurePosixPath(path).is_relative_to(directory)
+
+
+def _fits(term: Item, name: str, labels: Labels) -> bool:
+    by_label = all(matches(one, labels) for one in term.get("matchExpressions", []))
+    return by_label and all(matches(one, {"metadata.name": name}) for one in term.get("matchFields", []))

@@ -1,0 +1,20 @@
+"""`down` removes what was named, and nothing else."""
+
+from __future__ import annotations
+
+import pytest
+from invoke.context import Context
+from invoke.exceptions import Exit
+
+from kubedrill.cli.commands import clusters as commands
+from kubedrill.cli.tasks import clusters
+
+
+def test_a_name_with_all_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    removed: list[str | None] = []
+    monkeypatch.setattr(commands, "down", lambda _console, name: removed.append(name))
+    with pytest.raises((Exit, SystemExit)):
+        clusters.down(Context(), name="lab", all=True)
+    clusters.down(Context())
+    clusters.down(Context(), all=True)
+    assert removed == ["lab", None]
