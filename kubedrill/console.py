@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import sys
 import threading
 import time
@@ -24,6 +25,8 @@ from kubedrill.shell import pasteable
 
 # If the output is not a terminal: seconds without output before a temporary line is printed.
 _SELDOM = 30
+# A Secret in YAML or JSON.
+_SECRET = re.compile(r"""\bkind["']?: *["']?Secret\b""")
 
 
 class Passing(str):
@@ -180,7 +183,7 @@ class Console:
 
     def redact(self, *words: str) -> None:
         """Hide these words in progress lines and commands from now on."""
-        self._hidden += words
+        self._hidden += filter(None, words)
 
     def redacted(self, text: str) -> str:
         """Return the text with '<secret>' in place of each hidden word."""
@@ -235,4 +238,9 @@ def fail(error: KubedrillError) -> None:
 
 def _typed(argv: Sequence[str], stdin: str | None) -> str:
     line = argv[2] if list(argv[:2]) == ["sh", "-c"] and len(argv) == 3 else pasteable(argv)
-    return f"{line} <<'EOF'\n{stdin.rstrip()}\nEOF" if stdin else line
+    return f"{line} <<'EOF'\n{_without_secrets(stdin).rstrip()}\nEOF" if stdin else line
+
+
+def _without_secrets(manifest: str) -> str:
+    documents = re.split(r"^---\n", manifest, flags=re.MULTILINE)
+    return "---\n".join("# a Secret, which is not shown\n" if _SECRET.search(one) else one for one in documents)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import secrets
 import shlex
@@ -31,8 +32,13 @@ def cache() -> Path:
 
 
 def state() -> Path:
-    """Return the folder for locks, logs and other state of this user's clusters."""
-    return _xdg("XDG_STATE_HOME", ".local/state")
+    """Return the folder for locks, logs and other state of this user's clusters. Only its owner may enter it."""
+    folder = _xdg("XDG_STATE_HOME", ".local/state")
+    # Older versions left it open. This fails for a folder of another user, or on a read-only disk.
+    with contextlib.suppress(OSError):
+        if folder.stat().st_mode & 0o077:
+            folder.chmod(0o700)
+    return folder
 
 
 def known_home() -> Path | None:

@@ -30,6 +30,8 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
 
     Its negative control applies the same manifests once, without a manager.
     """
+    # The manager deletes what has its label and no file.
+    lab.assume_true("no object has the manager's label yet", *_unlabelled(lab))
     workload.run_hello(lab, 2, spread=False)
     lab.change("load the image of metrics-server on nodes without it")
     manager.bring_image(lab.cluster, lambda _: None)

@@ -5,18 +5,30 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from kubedrill.api import CheckResult, KillNode, Lab, NodeSnapshot, PodSnapshot, Target, checks, scenario, workload
+from kubedrill.api import (
+    CheckResult,
+    KillNode,
+    Lab,
+    NodeSnapshot,
+    PodSnapshot,
+    Target,
+    checks,
+    recovery,
+    scenario,
+    workload,
+)
 
 GRACE, TOLERATE = 20, 5
 _DATA = "/data/written"
 
 
-@scenario(workers=2, extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}})
+@scenario(workers=2, extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}, prefers=["extraArgs"])
 def database_node(lab: Lab, *, volume: bool = True) -> None:
     """Kill the node of a database: its pod cannot move, because its volume cannot; with the node, all data is back.
 
     Its negative control has no volume, so the data dies with the pod.
     """
+    grace = recovery.node_grace(lab)
     lab.apply(_database(volume), workload.service("hello", workload.NODE_PORT))
     (pod,) = workload.await_hello(lab, 1, "the database runs, and its volume is bound")
     lab.in_pod(pod.name, f"echo acknowledged >{_DATA}")
@@ -29,15 +41,15 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
             f"{victim.node} is NotReady",
             lab.api.nodes,
             lambda nodes: _gone(nodes, victim.node),
-            within=2 * GRACE + 20,
-            predicted=GRACE - 3,
+            within=2 * grace + 20,
+            predicted=grace - 3,
         )
         lab.expect(
             "the database is marked for deletion, but nobody can confirm its end",
             lambda: lab.pods("hello"),
             lambda pods: (all(one.deleting for one in pods), _where(pods)),
             within=TOLERATE + 40,
-            predicted=GRACE + TOLERATE - 3,
+            predicted=grace + TOLERATE - 3,
         )
         lab.command(f"kubectl delete pod {pod.name} --force")
         lab.kubectl("delete", "pod", pod.name, "--namespace", lab.namespace, "--force", "--grace-period=0")

@@ -291,7 +291,7 @@ def _judge_crash(lab: Lab, crash: tuple[float, float]) -> None:
 
 
 def _require_crash(lab: Lab, crash: tuple[float, float]) -> None:
-    lab.require_downtime("pod-dns", DIED + PROXY, between=crash)
+    lab.require_downtime("pod-dns", DIED + PROXY, between=crash, when="one pod died")
 
 
 def _gap(lab: Lab, part: tuple[float, float]) -> float:

@@ -26,6 +26,8 @@ from kubedrill.api import (
 ELECTION, LEASE, RETRY, BALANCER = 1.5, 15, 2, 1.5
 # The controller manager comes first: etcd's leadership is moved to the node that holds its lease.
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
+# The part of the run for which the limits hold. Without quorum, the API must be down.
+ONE_DOWN = "while one of three is down"
 
 
 @scenario(control_planes=3, workers=2)
@@ -75,7 +77,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     _whole_again(lab)
     if not balanced:
         lab.verify()
-        lab.require_downtime(f"cp-{leader.node.rpartition('-')[2]}", 3, between=one_down)
+        lab.require_downtime(f"cp-{leader.node.rpartition('-')[2]}", 3, between=one_down, when=ONE_DOWN)
         return
 
     leads = targets.etcd_leader(lab.cluster).node
@@ -91,9 +93,9 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     lab.hold(3)
 
     lab.verify()
-    lab.require_downtime("api-read", 3, between=one_down)
-    lab.require_downtime("api-write", 6, between=one_down)
-    lab.require_downtime("service", 2, between=one_down)
+    lab.require_downtime("api-read", 3, between=one_down, when=ONE_DOWN)
+    lab.require_downtime("api-write", 6, between=one_down, when=ONE_DOWN)
+    lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
     lab.require("without a majority no write is acknowledged", silent > 5, f"none for {silent:.1f} s")
     lab.require_writes()
     lab.require_linearizable()

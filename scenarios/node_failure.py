@@ -4,7 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.api import CheckResult, KillNode, Lab, NodeSnapshot, PodSnapshot, Target, checks, scenario, workload
+from kubedrill.api import (
+    CheckResult,
+    KillNode,
+    Lab,
+    NodeSnapshot,
+    PodSnapshot,
+    Target,
+    checks,
+    recovery,
+    scenario,
+    workload,
+)
 from kubedrill.bootstrap.slow_nodes import NODE_GRACE
 from kubedrill.kube import metallb
 
@@ -14,19 +25,19 @@ LEASE, MONITOR = 10, 5
 GRACE, TOLERATE = 20, 5
 DEFAULT_GRACE, DEFAULT_TOLERATE = NODE_GRACE, 300
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
+DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{DEFAULT_GRACE}s"}}
 
 
-@scenario(workers=2, shared=True, extraArgs=TUNED)
+@scenario(workers=2, shared=True, extraArgs=TUNED, prefers=["extraArgs"])
 def node_failure(lab: Lab) -> None:
     """Kill a worker; its pods must be replaced on another node in the time that the settings predict."""
-    # The settings of a cluster that kubedrill did not create are unknown: expect Kubernetes' defaults.
-    run(lab, grace=DEFAULT_GRACE if lab.shared else GRACE, tolerate=TOLERATE)
+    run(lab, grace=recovery.node_grace(lab), tolerate=TOLERATE)
 
 
-@scenario(workers=2, slow=True, extraArgs={"controllerManager": {"node-monitor-grace-period": f"{DEFAULT_GRACE}s"}})
+@scenario(workers=2, slow=True, extraArgs=DEFAULTS, prefers=["extraArgs"])
 def node_failure_default(lab: Lab) -> None:
     """Kill a worker of a cluster with Kubernetes' defaults: replacing its pods takes about six minutes."""
-    run(lab, grace=DEFAULT_GRACE, tolerate=DEFAULT_TOLERATE)
+    run(lab, grace=recovery.node_grace(lab), tolerate=DEFAULT_TOLERATE)
 
 
 def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
@@ -42,16 +53,21 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
         f"prediction: the last lease is {LEASE / 2:g} s old on average, the grace period {grace} s, and the controller "
         f"manager checks every {MONITOR} s: NotReady about {detect:g} s after the kill, eviction {tolerate} s later"
     )
+    workers = [worker.name for worker in lab.workers()]
+    aimed = lab.aim(workers)
     lab.apply(
-        workload.deployment("hello", replicas, tolerate=tolerate, spread=replicas > 1),
+        workload.deployment(
+            "hello", replicas, tolerate=tolerate, spread=replicas > 1, near=aimed.node if aimed else ""
+        ),
         workload.service("hello", workload.NODE_PORT),
     )
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
-    workers = [worker.name for worker in lab.workers()]
     # Elsewhere, some nodes cannot bear the fault, and are not among these workers.
     chosen = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
-    announcer = workload.announce_hello(lab)
-    victim = lab.target(announcer or Target(chosen, "runs a pod of hello", "kubectl get pods"))
+    announcer = None if aimed else workload.announce_hello(lab)
+    victim = lab.target(aimed or announcer or Target(chosen, "runs a pod of hello", "kubectl get pods"))
+    if all(pod.node != victim.node for pod in pods):
+        lab.note(f"{victim.node} takes no pod of hello, so the drill does not show how fast pods are replaced")
     lab.baseline(5, inside=next((name for name in workers if name != victim.node), ""))
 
     killed = lab.now()
@@ -93,14 +109,16 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
         predicted=15,
     )
     workload.await_hello(lab, replicas, "the old pods are gone", predicted=20)
+    lab.await_watched()
     lab.verify()
     lab.fact("from the kill to all pods ready elsewhere", f"{recovered - killed:.1f} s")
     # Until the node is NotReady, kube-proxy sends every second new connection to the dead pod. So single requests fail,
     # but there is no long gap in which nothing succeeds.
-    lab.require_downtime("pod-service" if lab.shared else "service", 5, between=(killed, recovered), by_chance=True)
+    part, when = (killed, recovered), "from the kill until the pods are replaced"
+    lab.require_downtime("pod-service" if lab.shared else "service", 5, between=part, when=when, by_chance=True)
     if announcer:
         speakers = len(workers) + len(lab.control_planes())  # one on each node
-        lab.require_downtime("address", metallb.longest_move(speakers), between=(killed, recovered))
+        lab.require_downtime("address", metallb.longest_move(speakers), between=part, when=when)
     limit = detect + LEASE / 2 + MONITOR + tolerate + 15
     lab.require_within("the pods were replaced", killed, recovered, limit)
 

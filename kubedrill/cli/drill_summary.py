@@ -16,6 +16,7 @@ import pytest
 
 from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
+from kubedrill.results import notes
 from kubedrill.scenario.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 
@@ -30,6 +31,7 @@ class Line:
     Args:
         verdict: passed, failed, inconclusive, skipped, interrupted or not run.
         seconds: None if the drill did not run.
+        notes: printed below the line, and never shortened.
     """
 
     drill: str
@@ -37,6 +39,7 @@ class Line:
     seconds: float | None = None
     reason: str = ""
     report: Path | None = None
+    notes: tuple[str, ...] = ()
 
 
 class Summary:
@@ -114,7 +117,7 @@ def summary(lines: Sequence[Line]) -> list[str]:
         why = textwrap.shorten(one.reason, _LONGEST, placeholder=" ...")
         where = f"report: {one.report}" if one.report else ""
         words = f"{one.drill:{drills}}  {one.verdict:{verdicts}}  {took:>6}  {'; '.join(filter(None, (why, where)))}"
-        text.append(words.rstrip())
+        text += [words.rstrip(), *(f"    {note}" for note in one.notes)]
     counts = Counter(one.verdict for one in lines)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     return [*text, f"{len(lines)} drill{'' if len(lines) == 1 else 's'}: {told}"]
@@ -124,7 +127,7 @@ def _line(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestRep
     name = _name(item)
     if isinstance(item, DrillItem) and item.ended is not None and call.when == "call":
         run, folder = item.ended
-        return Line(name, run.verdict, run.duration, run.reason, folder / "index.html")
+        return Line(name, run.verdict, run.duration, notes.bare(run), folder / "index.html", run.notes)
     error = call.excinfo.value if call.excinfo is not None else None
     if report.skipped:
         # pytest's flags begin with --drill-; those of `invoke scenario` are the same without that word.

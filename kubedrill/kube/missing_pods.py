@@ -6,7 +6,7 @@ import contextlib
 import re
 import time
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube import checks, refusals
@@ -18,6 +18,11 @@ from kubedrill.wait import until
 _LOOK = 5
 # The reason of an Event that tells of a pod which a controller could not create.
 _REFUSED = "FailedCreate"
+# Reasons of Events by which the cluster autoscaler and Karpenter announce a node for a pod.
+_NEW_NODE = ("TriggeredScaleUp", "Nominated")
+# Reasons of Events by which a kubelet tells why it creates no container. The pod's status has no reason then.
+_NO_CONTAINER = ("FailedCreatePodSandBox", "FailedMount", "NetworkNotReady")
+_NO_IMAGE = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 # What controllers write before the API server's own words.
 _BEGINNING = re.compile(
     r"^(\(combined from similar events\): )?(Error creating: |create Pod .*? failed error: )?"
@@ -34,6 +39,8 @@ class MissingPods:
     Args:
         since: refusals from before this moment do not count, in seconds since 1970.
         starting: seconds from then on for which a pod without a node may still get one, because the scheduler starts.
+        foreign: whether kubedrill did not create the cluster. Nobody is about to load an image there, and the user may
+            lack the permission to list nodes.
     """
 
     api: Kube
@@ -42,6 +49,7 @@ class MissingPods:
     namespaces: Sequence[str]
     since: float = field(default_factory=time.time)
     starting: float = 0
+    foreign: bool = False
 
     def why(self, workloads: Collection[str] = ()) -> KubedrillError | None:
         """Return the reason: Hopeless if only a change of the cluster helps, None if Kubernetes gives no reason."""
@@ -75,7 +83,7 @@ class MissingPods:
     def _refused(self, namespace: str, workloads: Collection[str]) -> KubedrillError | None:
         """Return the newest refusal to create a pod, unless a later attempt succeeded."""
         newest: dict[str, EventSnapshot] = {}
-        for event in sorted(self.api.events(namespace), key=lambda event: (event.at, event.reason == _REFUSED)):
+        for event in self._events(namespace):
             if event.reason in (_REFUSED, "SuccessfulCreate") and event.at >= int(self.since):
                 newest[event.subject] = event
         for event in newest.values():
@@ -87,21 +95,50 @@ class MissingPods:
 
     def _waiting(self, namespace: str, workloads: Collection[str]) -> KubedrillError | None:
         """Return why a pod has no node, or why its containers do not start."""
-        pods = [pod for pod in self.api.pods(namespace) if pod.why and not pod.deleting and _is_of(pod.name, workloads)]
+        pods = [pod for pod in self.api.pods(namespace) if not pod.deleting and _is_of(pod.name, workloads)]
+        pods = [pod for pod in map(self._explained, pods) if pod.why]
         if not pods:
             return None
         pod = min(pods, key=lambda pod: bool(pod.node))
+        late = time.time() - self.since >= self.starting
         if pod.node:
             todo = [f"see: kubectl --namespace {pod.namespace} describe pod {pod.name}"]
-            return KubedrillError(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
-        nodes = self.api.nodes()
+            kind = Hopeless if self.foreign and late and pod.why.startswith(_NO_IMAGE) else KubedrillError
+            return kind(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
         why = f"no node takes the pod {pod.name}: {pod.why.partition(' preemption:')[0]}"
-        settled = (
-            time.time() - self.since >= self.starting
-            and checks.nodes_ready(nodes, self.nodes)[0]
-            and not any(each.deleting for each in self.api.pods())
-        )
+        if self.foreign:
+            # Some pod is always about to end in a large cluster. That helps only a pod that lacks room.
+            waits = self._said(pod, _NEW_NODE) or ("Insufficient" in pod.why and self._room_is_coming())
+            return (Hopeless if late and not waits else KubedrillError)(why)
+        nodes = self.api.nodes()
+        settled = late and checks.nodes_ready(nodes, self.nodes)[0] and not self._room_is_coming()
         return (Hopeless if settled else KubedrillError)(why, todo=[*_openings(nodes), *self._room(pod)])
+
+    def _explained(self, pod: PodSnapshot) -> PodSnapshot:
+        """Return a pod with the reason from its Events, if it has a node, waits, and its status has no reason."""
+        if pod.why or not pod.node or pod.phase != "Pending" or not self.foreign:
+            return pod
+        return replace(pod, why=self._said(pod, _NO_CONTAINER))
+
+    def _said(self, pod: PodSnapshot, reasons: Collection[str]) -> str:
+        """Return the newest Event of a pod with one of these reasons; '' if there is none."""
+        found = [
+            one for one in self._events(pod.namespace) if one.subject == f"Pod {pod.name}" and one.reason in reasons
+        ]
+        return f"{found[-1].reason}: {found[-1].message}" if found else ""
+
+    def _events(self, namespace: str) -> list[EventSnapshot]:
+        """Return the Events of a namespace in order; none if the user may not list them."""
+        try:
+            return sorted(self.api.events(namespace), key=lambda event: (event.at, event.reason == _REFUSED))
+        except ApiUnavailable:
+            return []
+
+    def _room_is_coming(self) -> bool:
+        try:
+            return any(each.deleting for each in self.api.pods())
+        except ApiUnavailable:
+            return not self.foreign
 
     def _room(self, pod: PodSnapshot) -> list[str]:
         if "Insufficient" not in pod.why:

@@ -7,21 +7,28 @@ its times into those of the run.
 
 from __future__ import annotations
 
+import base64
 import gzip
 import io
 import json
+import re
 import tarfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import PurePath
+from typing import Any
 
 from kubedrill.images.store import HELLO
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE
+from kubedrill.probes.url_secrets import without_url
 from kubedrill.results.run import Lane, Sample
 
 LOGS = "/var/log/pods"
+# Name of the Secret with the requests that may hold a token.
+SECRET = "probe-requests"
+_QUOTED = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
 @dataclass(frozen=True)
@@ -33,16 +40,25 @@ class PodLane:
         target: a URL such as http://hello.default/, or a DNS name. End the name with a dot: the search list of the pod
             would turn any other name into several queries.
         own: whether the target is a service of the user's, as `OwnService.question` returns it.
+        confidential: whether the pod gets the target from the Secret that `secret` returns.
     """
 
     lane: Lane
     target: str
     own: bool = False
+    confidential: bool = False
 
     def argument(self) -> str:
         """Return the lane as an argument of the program `probe`."""
         kind = "own" if self.own else "dns" if self.lane.kind == "dns" else "http"
-        return f"{kind},{self.lane.name},{self.lane.interval:g}s,{self.target}"
+        # The kubelet expands $(NAME) in a command, and turns $$ into $.
+        target = f"$({self.variable})" if self.confidential else self.target.replace("$", "$$")
+        return f"{kind},{self.lane.name},{self.lane.interval:g}s,{target}"
+
+    @property
+    def variable(self) -> str:
+        """Name of the environment variable, and of the key in the Secret, that holds a confidential target."""
+        return self.lane.name.upper().replace("-", "_")
 
 
 @dataclass(frozen=True)
@@ -67,6 +83,18 @@ def arguments(lanes: Sequence[PodLane], timeout: float) -> list[str]:
         timeout: seconds for each request.
     """
     return ["-timeout", f"{timeout:g}s", *(lane.argument() for lane in lanes)]
+
+
+def secret(lanes: Sequence[PodLane]) -> dict[str, Any] | None:
+    """Return the Secret with the targets of confidential lanes; None if there are none."""
+    data = {one.variable: base64.b64encode(one.target.encode()).decode() for one in lanes if one.confidential}
+    about = {"name": SECRET, "namespace": NAMESPACE}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": about, "data": data} if data else None
+
+
+def environment(lanes: Sequence[PodLane]) -> dict[str, Any]:
+    """Return the fields by which a container reads the Secret of `secret`."""
+    return {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(lanes) else {}
 
 
 def pod_manifest(
@@ -105,6 +133,7 @@ def pod_manifest(
                             "image": image,
                             "imagePullPolicy": "Never",
                             "command": ["/usr/local/bin/probe", *arguments(lanes, timeout)],
+                            **environment(lanes),
                             # Without a CPU request, the pod would be the last on its node to get CPU, and its samples
                             # would be late.
                             "resources": {"requests": {"cpu": "50m"}},
@@ -186,14 +215,15 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
             if told and "cpu" in told:
                 costs[told["began"]] = told["cpu"] / (told["at"] - told["began"]) / told["lanes"]
             elif told:
-                sample = Sample(
-                    told["start"] - started_wall, told["end"] - started_wall, told["outcome"], told["detail"]
-                )
+                detail = without_url(told["detail"])
+                sample = Sample(told["start"] - started_wall, told["end"] - started_wall, told["outcome"], detail)
                 lanes.setdefault(told["lane"], []).append(sample)
             elif text:
                 noise.append(text)
         except (ValueError, KeyError, TypeError, ZeroDivisionError):
             noise.append(text)
+    # The probe quotes an argument that it cannot use.
+    noise = [_QUOTED.sub("", without_url(text)) for text in noise]
     return PodSamples(
         lanes={name: tuple(sorted(samples, key=lambda sample: sample.start)) for name, samples in lanes.items()},
         overhead=max(costs.values(), default=0.0),

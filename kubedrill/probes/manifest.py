@@ -5,6 +5,8 @@ from __future__ import annotations
 from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "kubedrill"
+# Label of the namespaces that kubedrill creates, and of all its objects in other clusters. They are removed by it.
+OWNER = {"app.kubernetes.io/managed-by": "kubedrill"}
 READ = "probe-read"
 # Label of the objects that hold one run's writes.
 RUN_LABEL = "kubedrill/run"

@@ -5,10 +5,11 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+import shlex
 import ssl
 import time
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -16,7 +17,8 @@ from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy
 from kubedrill.probes.base import Answered, Probe, unanswered_read
 from kubedrill.probes.http import Endpoint, Head, Link, Unanswered, ask_once, parse_head
-from kubedrill.results.run import Lane
+from kubedrill.probes.url_secrets import shown as shown
+from kubedrill.results.run import OWN, Lane
 from kubedrill.wait import until
 
 _SERVICE = re.compile(r"(?P<namespace>[a-z0-9-]+)/(?P<name>[a-z0-9-]+)(:(?P<port>[0-9]{1,5}))?(?P<path>/\S*)?")
@@ -41,29 +43,43 @@ class OwnService:
         good: ranges of status codes, with both ends.
         host: name in TLS and in the header Host; '' for that of the URL.
         secure: whether a Service of the cluster speaks TLS; None if its port tells.
+        number: tells services apart whose names differ only in parts that are not shown; 1 for the first.
     """
 
-    text: str
-    url: str
+    text: str = field(repr=False)
+    url: str = field(repr=False)
     inside: bool = False
     good: tuple[tuple[int, int], ...] = ((200, 299),)
-    headers: tuple[tuple[str, str], ...] = ()
+    headers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     host: str = ""
     secure: bool | None = None
+    number: int = 1
+
+    @property
+    def name(self) -> str:
+        """Name for everything that is printed or saved. `text` and `url` may hold a token."""
+        return f"{shown(self.text)}{f' ({self.number})' if self.number > 1 else ''}"
+
+    @property
+    def confidential(self) -> bool:
+        """Whether requests may hold a secret."""
+        return bool(self.headers) or shown(self.text) != self.text
 
     @property
     def lane(self) -> str:
         """Name of the lane with its samples."""
-        name = "own-" + re.sub(r"[^a-z0-9]+", "-", self.text.lower()).strip("-")
+        name = OWN + re.sub(r"[^a-z0-9]+", "-", self.name.lower()).strip("-")
         return name if len(name) <= _LONGEST else f"{name[:_LONGEST]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
 
     @property
     def title(self) -> str:
         """Title of the lane."""
-        return f"{self.text} from {'pods' if self.inside else 'this computer'}"
+        return f"{self.name} from {'pods' if self.inside else 'this computer'}"
 
     def is_called(self, name: str) -> bool:
         """Return whether a user may mean this service: 'shop/cart' is shop/cart:8080/ready, too."""
+        if name == self.name:
+            return True
         if self.inside:
             return "/" in name and re.match(rf"{re.escape(name)}($|[:/])", self.text) is not None
         return name in (self.text, urlsplit(self.url).hostname)
@@ -75,6 +91,14 @@ class OwnService:
     def question(self) -> str:
         """Return the service as the program `probe` reads it (cmd/probe/own.go)."""
         return json.dumps({"url": self.url, "good": self.good, "headers": dict(self.headers), "host": self.host})
+
+
+def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
+    """Return a service with a number by which its lane differs from those of others."""
+    taken = {one.lane for one in others}
+    while service.lane in taken:
+        service = replace(service, number=service.number + 1)
+    return service
 
 
 def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "") -> OwnService:
@@ -97,7 +121,7 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
     except (RequestException, ValueError):
         usable = False
     if not usable:
-        raise InvalidSpec(f"'{text}' is no http or https URL", todo=["write --url https://shop.example/health"])
+        raise InvalidSpec(f"'{shown(text)}' is no http or https URL", todo=["write --url https://shop.example/health"])
     if found.username or found.password:
         raise InvalidSpec(
             "a URL with a password would stand in the report",
@@ -114,7 +138,7 @@ def of_service(text: str, good: str = "", headers: Iterable[str] = (), host: str
     """
     if not _SERVICE.fullmatch(text):
         raise InvalidSpec(
-            f"'{text}' names no Service",
+            f"'{shown(text)}' names no Service",
             todo=["write NAMESPACE/NAME:PORT/PATH, such as --service shop/cart:8080/ready"],
         )
     return OwnService(text, "", True, _codes(good), _headers(headers), host)
@@ -123,8 +147,16 @@ def of_service(text: str, good: str = "", headers: Iterable[str] = (), host: str
 def place(service: OwnService) -> tuple[str, str]:
     """Return the namespace and the name of a Service of the cluster."""
     parts = _SERVICE.fullmatch(service.text)
-    assert parts, service.text
+    assert parts, service.name
     return parts["namespace"], parts["name"]
+
+
+def port(service: OwnService, found: Mapping[str, Any] | None) -> int:
+    """Return the port of a Service of the cluster: the one that the user names, else its first one, else 80."""
+    parts = _SERVICE.fullmatch(service.text)
+    assert parts, service.name
+    ports = (found or {}).get("spec", {}).get("ports") or [{"port": 80}]
+    return int(parts["port"] or ports[0]["port"])
 
 
 def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
@@ -137,23 +169,23 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
         InvalidSpec: the Service has no such port.
     """
     parts = _SERVICE.fullmatch(service.text)
-    assert parts, service.text
+    assert parts, service.name
     ports = {int(one["port"]): one for one in (found or {}).get("spec", {}).get("ports") or ()}
-    port = int(parts["port"] or next(iter(ports), 80))
-    if ports and port not in ports:
+    number = port(service, found)
+    if ports and number not in ports:
         raise InvalidSpec(
-            f"the Service {parts['namespace']}/{parts['name']} has no port {port}",
+            f"the Service {parts['namespace']}/{parts['name']} has no port {number}",
             evidence=[f"its ports: {', '.join(map(str, ports))}"],
         )
-    about = ports.get(port, {})
-    named = port in _SECURE or "https" in (about.get("appProtocol"), about.get("name"))
+    about = ports.get(number, {})
+    named = number in _SECURE or "https" in (about.get("appProtocol"), about.get("name"))
     secure = named if service.secure is None else service.secure
     target = about.get("targetPort")
     if found and found["spec"].get("clusterIP") == "None" and isinstance(target, int):
-        port = target  # the name leads to the pods themselves
+        number = target  # the name leads to the pods themselves
     scheme = ("https" if secure else "http") if parts["path"] else "tcp"
     # The pod's own search list adds the cluster's domain, whatever that is.
-    return replace(service, url=f"{scheme}://{parts['name']}.{parts['namespace']}:{port}{parts['path'] or ''}")
+    return replace(service, url=f"{scheme}://{parts['name']}.{parts['namespace']}:{number}{parts['path'] or ''}")
 
 
 class OwnUrl(Probe):
@@ -191,7 +223,7 @@ def require_good(service: OwnService) -> None:
         return service.is_good(head.status)
 
     try:
-        until(ask, lambda good: (good, "no good answer"), within=_FIRST, every=1, what=f"an answer of {service.text}")
+        until(ask, lambda good: (good, "no good answer"), within=_FIRST, every=1, what=f"an answer of {service.name}")
     except TimedOut:
         raise last[-1] from None
 
@@ -229,10 +261,10 @@ def _head(service: OwnService) -> Head:
 
 
 def _refused(service: OwnService, head: Head) -> KubedrillError:
-    what = f"{service.text} answers {head.status}"
+    what = f"{service.name} answers {head.status}"
     accept = f"or count that as good: --good 200-299,{head.status}"
     if 300 <= head.status < 400 and (target := head.headers.get("location")):
-        return KubedrillError(f"{what}: it redirects to {target}", todo=["watch that address instead", accept])
+        return KubedrillError(f"{what}: it redirects to {shown(target)}", todo=["watch that address instead", accept])
     if head.status in (401, 403):
         login = "send one with each request: --header 'Authorization: Bearer TOKEN'"
         return KubedrillError(f"{what}: it wants a login", todo=[login, accept])
@@ -240,13 +272,13 @@ def _refused(service: OwnService, head: Head) -> KubedrillError:
 
 
 def _unanswered(service: OwnService, error: Unanswered) -> KubedrillError:
-    todo = [f"see what it says: curl --verbose '{service.url}'"]
+    todo = [f"see what it says: curl --verbose {shlex.quote(shown(service.url))}"]
     if "certificate" in error.what or "hostname" in error.what.lower():
         todo = [
             "if a CA of your company has issued its certificate, name that CA's file: SSL_CERT_FILE=FILE invoke ...",
             "if the certificate is for another name: --host NAME",
         ]
-    return KubedrillError(f"{service.text} does not answer: {error.what}", todo=todo)
+    return KubedrillError(f"{service.name} does not answer: {error.what}", todo=todo)
 
 
 def _codes(text: str) -> tuple[tuple[int, int], ...]:

@@ -16,7 +16,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.remote import hand, rights
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.doctor import list_nodes
-from kubedrill.remote.objects import adapted
+from kubedrill.remote.objects import adapted, own_pods
 from kubedrill.remote.platform import platforms
 
 
@@ -83,7 +83,7 @@ def bearable(fault: Fault, cluster: ForeignCluster) -> Fault:
     kubelet is stopped: nothing here could start the node again.
     """
     if isinstance(fault, Drain):
-        return replace(fault, only="app=hello")
+        return replace(fault, only=own_pods("hello"))
     if isinstance(fault, KillNode):
         return SilenceNode(fault.node, platforms(list_nodes(cluster.login.kubectl))[fault.subject].kubelet)
     if isinstance(fault, StaticPod):

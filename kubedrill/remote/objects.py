@@ -8,12 +8,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kubedrill.host import facts
+from kubedrill.probes.in_pod import SECRET
 from kubedrill.probes.manifest import NAMESPACE, RUN_LABEL
+from kubedrill.probes.manifest import OWNER as OWNER
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.rights import Kubectl
 
-# Everything that kubedrill creates has this label, and is removed by it.
-OWNER = {"app.kubernetes.io/managed-by": "kubedrill"}
 # What the Pod Security level `restricted` demands.
 # https://kubernetes.io/docs/concepts/security/pod-security-standards/#restricted
 _POD = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
@@ -46,8 +46,13 @@ def adapted(made: Mapping[str, Any], cluster: ForeignCluster, prefer: Sequence[s
         fields = [[{"key": "metadata.name", "operator": "In", "values": [name]}] for name in prefer]
         terms = [{"weight": 100, "preference": {"matchFields": field}} for field in fields]
         affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
-        changed["spec"]["template"]["spec"]["affinity"] = affinity
+        changed["spec"]["template"]["spec"].setdefault("affinity", affinity)
     return changed
+
+
+def own_pods(app: str) -> str:
+    """Return the selector of a drill's pods. A drain applies it to all namespaces, where others use `app`, too."""
+    return ",".join(f"{key}={value}" for key, value in {"app": app, **OWNER}.items())
 
 
 def remove(kubectl: Kubectl) -> None:
@@ -61,6 +66,8 @@ def remove(kubectl: Kubectl) -> None:
         return
     labels = json.loads(said.stdout)["metadata"].get("labels") or {} if not said.status else {}
     where, ours = ("--namespace", NAMESPACE), ",".join(f"{key}={value}" for key, value in OWNER.items())
+    # A user who may not delete the Secret could not create it.
+    kubectl("delete", "secret", SECRET, *where, "--ignore-not-found", "--wait=false", check=False)
     kinds = "deployments,services,pods,configmaps"
     kubectl("delete", kinds, *where, f"--selector={ours}", "--cascade=foreground", "--timeout=60s")
     kubectl("delete", "configmaps", *where, f"--selector={RUN_LABEL}", "--timeout=60s")

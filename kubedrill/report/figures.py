@@ -13,7 +13,7 @@ PERIODS = ("before", "during", "after")
 COLUMNS = (
     "samples",
     "failed",
-    "unknown",
+    "of them unanswered",
     "down in total",
     "longest gap",
     *(f"p50 / p95 {period}" for period in PERIODS),
@@ -87,7 +87,7 @@ def _row(name: str, lane: Lane | None, figures: LaneFigures | None) -> Row:
         return Row(name, title, note, (NOTHING,) * len(COLUMNS), (), False)
     cells = (
         f"{figures.samples:,}",
-        f"{figures.failed:,}",
+        f"{figures.failed + figures.unknown:,}",
         f"{figures.unknown:,}",
         seconds(figures.downtime),
         bounded(figures.longest, figures.at_most),

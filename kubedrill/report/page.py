@@ -15,6 +15,7 @@ from plotly.offline import get_plotlyjs
 from kubedrill.program_name import hinted
 from kubedrill.report import figures, formatting
 from kubedrill.report.timeline import extent, timeline
+from kubedrill.results import notes
 from kubedrill.results.run import FaultSpan, Run, Sample, Step
 
 if TYPE_CHECKING:
@@ -34,6 +35,7 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
     return template("page.html").render(
         run=run,
         said=formatting.VERDICTS[run.verdict],
+        reason=notes.bare(run),
         headline=figures.headline(run),
         badges={"met": "passed", "not met": "failed", "undecided": "inconclusive"},
         about=_about(run),

@@ -17,6 +17,8 @@ SCHEMA = 1
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]
 Cause = Literal["", "busy", "other"]
+# The beginning of the name of each lane that samples a service of the user's.
+OWN = "own-"
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -229,6 +231,7 @@ class Run:
         ended: why the drill broke off; empty if it ran to its end.
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples prevent a verdict,
             otherwise 'other'. Empty for runs that passed or failed, and in reports of older versions.
+        notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
     """
 
     drill: str
@@ -251,6 +254,7 @@ class Run:
     targets: Mapping[str, str] = field(default_factory=dict)
     facts: Mapping[str, str] = field(default_factory=dict)
     cause: Cause = ""
+    notes: tuple[str, ...] = ()
 
 
 def save(run: Run, folder: Path) -> Path:
@@ -278,6 +282,7 @@ def load(folder: Path) -> Run:
     }
     for key, kind in parts.items():
         content[key] = tuple(kind(**item) for item in content[key])
+    content["notes"] = tuple(content.get("notes", ()))
     content["requirements"] = tuple(map(_requirement, content["requirements"]))
     content["figures"] = tuple(
         LaneFigures(

@@ -35,6 +35,7 @@ class Scenario:
         needs: keys of a cluster configuration. Node counts are minima.
         builds: folders of images/components whose programs the drill uses. They are built before the drill begins.
         shared: whether the drill can run on a cluster that others use, too (see `Lab.shared`).
+        prefers: keys of `needs` that a new cluster gets, and that a cluster with the user's application may lack.
     """
 
     name: str
@@ -45,6 +46,11 @@ class Scenario:
     slow: bool = False
     builds: tuple[str, ...] = ()
     shared: bool = False
+    prefers: tuple[str, ...] = ()
+
+    def lenient(self) -> Scenario:
+        """Return the same drill without the settings that it only prefers."""
+        return replace(self, needs={key: value for key, value in self.needs.items() if key not in self.prefers})
 
     def spec(self, name: str) -> ClusterSpec:
         """Return the configuration of a new cluster for this drill.
@@ -101,6 +107,7 @@ def scenario(
     slow: bool = False,
     builds: Sequence[str] = (),
     shared: bool = False,
+    prefers: Sequence[str] = (),
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Declare a drill.
@@ -112,13 +119,15 @@ def scenario(
         builds: folders of images/components whose programs the drill uses. They are built before the drill begins, so
             the build takes none of its time.
         shared: whether the drill can run on a cluster that others use, too. It must leave their pods alone then.
+        prefers: keys of `settings` that a new cluster gets, but that the drill can do without on the user's cluster.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
         title, _, text = (body.__doc__ or "").strip().partition("\n")
         needs = {"controlPlanes": control_planes, "workers": workers, **settings}
-        return Scenario(body.__name__.replace("_", "-"), title, text.strip(), body, needs, slow, tuple(builds), shared)
+        name = body.__name__.replace("_", "-")
+        return Scenario(name, title, text.strip(), body, needs, slow, tuple(builds), shared, tuple(prefers))
 
     return declare
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -12,11 +13,16 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import Taken
-from kubedrill.probes import manifest
+from kubedrill.kube.kubeconfig import PREFIX
+from kubedrill.kube.network import to_yaml
+from kubedrill.probes import in_pod, manifest
 from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.monitor import POD
+
+_NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
 
 class Caretaker:
@@ -24,6 +30,8 @@ class Caretaker:
 
     def __init__(self, cluster: Cluster, console: Console) -> None:
         self.cluster, self.console = cluster, console
+        # The namespaces that `clear` may delete: none until `prepare` has looked.
+        self._ours: list[str] = []
 
     def settings(self) -> Mapping[str, Any]:
         """Return what the report says about the cluster."""
@@ -47,6 +55,33 @@ class Caretaker:
         """Add the figures of a run to the history."""
         history.append(history.of_run(run, self.cluster.made, taken))
 
+    def prepare(self, lab: Lab) -> None:
+        """Remove what a killed run left, and find out which namespaces are the user's.
+
+        Raises:
+            KubedrillError: the user has a namespace with the name of the drill's, or the API does not respond.
+        """
+        said = lab.order("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
+        found = [one["metadata"] for one in json.loads(said)["items"]] if said.strip() else []
+        others = [one["name"] for one in found if not manifest.OWNER.items() <= (one.get("labels") or {}).items()]
+        if workload.NAMESPACE in others:
+            raise KubedrillError(
+                f"drills delete the namespace {workload.NAMESPACE}, and kubedrill did not create the one that exists",
+                evidence=["nothing was changed"],
+                todo=[
+                    "run the drill on a new cluster: invoke scenario NAME --fresh",
+                    f"if a killed drill left it, delete it: kubectl --context {PREFIX}{self.cluster.spec.name} "
+                    f"delete namespace {workload.NAMESPACE}",
+                ],
+            )
+        self._ours = [name for name in _NAMESPACES if name not in others]
+        self.clear(lab)
+        if manifest.NAMESPACE in self._ours:
+            about = {"name": manifest.NAMESPACE, "labels": manifest.OWNER}
+            made = to_yaml([{"apiVersion": "v1", "kind": "Namespace", "metadata": about}])
+            # Not `apply`: the next one, which has no label, would remove this one.
+            lab.kubectl("create", "-f", "-", stdin=made, check=False)
+
     def clear(self, lab: Lab) -> None:
         """Remove everything that a drill created, so that the next drill finds nothing of it.
 
@@ -54,30 +89,24 @@ class Caretaker:
         only after half of the pods' grace period (ResourcesRemainingError in pkg/controller/namespace). On slow nodes
         each look takes a minute.
         """
-        for namespace in (workload.NAMESPACE, manifest.NAMESPACE):
+        if not self._ours:
+            return
+        limit = f"--timeout={30 * lab.patience:g}s"
+        kinds = "deployments,daemonsets,replicasets,pods"
+        first: list[tuple[str, ...]] = [(kinds, "--all", "--namespace", name) for name in self._ours]
+        if manifest.NAMESPACE not in self._ours:  # an administrator has created it, for `measure` or for a pull Secret
+            probes = (f"pod/{POD}", f"secret/{in_pod.SECRET}", f"configmap/{manifest.READ}", "--ignore-not-found")
+            writes = ("configmaps", f"--selector={manifest.RUN_LABEL}")
+            first += [(*what, "--namespace", manifest.NAMESPACE) for what in (probes, writes)]
+        for what in first:
             # This may fail: only the removal of the namespace matters.
             with contextlib.suppress(KubedrillError):
-                lab.kubectl(
-                    "delete",
-                    "deployments,daemonsets,replicasets,pods",
-                    "--all",
-                    "--namespace",
-                    namespace,
-                    f"--timeout={30 * lab.patience:g}s",
-                    timeout=60,
-                )
+                lab.kubectl("delete", *what, limit, timeout=60)
         try:
-            lab.kubectl(
-                "delete",
-                "namespace",
-                workload.NAMESPACE,
-                manifest.NAMESPACE,
-                "--ignore-not-found",
-                f"--timeout={60 * lab.patience:g}s",
-                timeout=90,
-            )
+            limit = f"--timeout={60 * lab.patience:g}s"
+            lab.kubectl("delete", "namespace", *self._ours, "--ignore-not-found", limit, timeout=90)
         except KubedrillError as error:
             self.console.say(
                 f"the objects of the drill could not be removed: {error.what}; remove them later: "
-                f"kubectl delete namespace {workload.NAMESPACE} {manifest.NAMESPACE}"
+                f"kubectl delete namespace {' '.join(self._ours)}"
             )

@@ -3,45 +3,44 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
+from kubedrill.errors import CommandFailed, NotFound, TimedOut
 from kubedrill.faults.injection import going_back, inject
 from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import Fault, LeftOut, Target, Whole
-from kubedrill.faults.nodes import EngineOff, KillNode, PowerOff, StopNode
+from kubedrill.faults.network import DropForward, PacketLoss, Partition
+from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
 from kubedrill.faults.vms import KernelPanic, PowerCut
 from kubedrill.kube import client, kubeconfig, refusals, retry
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import API_PORT
 from kubedrill.probes import manifest as probes
-from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
 from kubedrill.providers.base import Computers, Node
 from kubedrill.providers.base import names as names
 from kubedrill.results.run import FaultSpan
 from kubedrill.scenario import dns as resolving
 from kubedrill.scenario import workload
-from kubedrill.scenario.lab_expectations import Expectations
 from kubedrill.scenario.lab_expectations import T as T
+from kubedrill.scenario.lab_services import Services
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
 from kubedrill.scenario.run_verdict import Inconclusive, busy
 from kubedrill.scenario.trial import SHORTEST
 from kubedrill.shell import Result
 
-# The probe of older images says so about services of the user's.
-_OLD_PROBE = "is neither http nor dns"
+# Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
+_OFF = KillNode | StopNode | PowerOff | PowerCut | KernelPanic | EngineOff
+_CUT = Partition | PacketLoss | DropForward
 # Seconds in which each lane must succeed again if it is silent at the end of the baseline.
 AGAIN = 30
 
 
-class Lab(Expectations):
+class Lab(Services):
     """The cluster under test, and everything that a drill may do with it.
 
     Args:
@@ -132,39 +131,6 @@ class Lab(Expectations):
         """Run a shell command line in a pod of the drill's namespace."""
         return self.kubectl("exec", "--namespace", self.namespace, pod, "--", "sh", "-c", command, check=check)
 
-    def watch(self, what: str, *, good: str = "", headers: Sequence[str] = (), host: str = "") -> str:
-        """Sample a service of the user's, too. Call this before `baseline`.
-
-        Args:
-            what: a URL that this computer can open, or a Service that pods ask: NAMESPACE/NAME:PORT/PATH. Without a
-                path, an open connection is enough.
-            good: status codes that count as good answers: '200-299,401'.
-            headers: each as 'NAME: VALUE'.
-            host: name in TLS and in the header Host, if it is not that of the URL.
-
-        Returns:
-            The name of the lane, for requirements.
-
-        Raises:
-            KubedrillError: the service does not exist, or does not answer well even now.
-        """
-        make = own_service.of_url if "://" in what else own_service.of_service
-        return self.add_service(make(what, good, headers, host))
-
-    def add_service(self, service: OwnService) -> str:
-        """Sample a service as `watch` does."""
-        if service.inside:
-            namespace, name = own_service.place(service)
-            said = self.kubectl("get", "service", name, "--namespace", namespace, "--output=json", check=False)
-            if "(NotFound)" in said.output:
-                see = f"see which there are: kubectl get services --namespace {namespace}"
-                raise NotFound(f"there is no Service {namespace}/{name}", todo=[see])
-            service = own_service.located(service, json.loads(said.stdout) if said.status == 0 else None)
-        else:
-            own_service.require_good(service)
-        self.monitor.own.append(service)
-        return service.lane
-
     def pods(self, name: str) -> tuple[client.PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads."""
         self._awaited.add(name)
@@ -188,6 +154,7 @@ class Lab(Expectations):
 
         Raises:
             Inconclusive: the cluster does not work even before any fault.
+            Unmet: a watched Service has no ready pod.
         """
         self._narrator.enter("baseline")
         self.from_now()
@@ -207,12 +174,15 @@ class Lab(Expectations):
             self.fact("each lane is asked", pace)
             self.say(f"each lane is sampled {pace}")
         self.say(f"sampling {', '.join(self.monitor.names())} for {seconds:g} s before anything is broken")
+        if inside:
+            self._await_probes()
         began = self.now()
         self.hold(seconds)
+        self._watched.begin(self.api)
         for pod in self.read(lambda: self.api.pods(probes.NAMESPACE)):
             if pod.phase == "Failed":  # it has a node already, so nobody would schedule it elsewhere
                 raise Inconclusive(f"{pod.node} does not run the pod that samples from inside: {pod.why}")
-        if any(service.inside for service in self.monitor.own):
+        if inside and any(service.inside for service in self.monitor.own):
             self._hear_services()
         try:
             self.expect_quietly(self._silent, lambda names: (not names, ", ".join(names)), within=AGAIN)
@@ -226,18 +196,13 @@ class Lab(Expectations):
             excuse = self.excuse() if worked else busy(self.monitor.cores.taken([(began, self.now())]))
             raise Inconclusive(why, excuse) from error
 
-    def _hear_services(self) -> None:
-        """Raise if pods get no good answer from a service of the user's even before any fault."""
-        found = self.read(self.monitor.heard)
-        if any(_OLD_PROBE in line for one in found for line in one.noise):
-            raise KubedrillError(
-                "the probe in the cluster's image is too old to ask your services",
-                todo=["write the new image: invoke build --image probe.tar", "then load it: invoke load probe.tar"],
-            )
-        for service in self.monitor.own:
-            samples = [sample for one in found for sample in one.lanes.get(service.lane, ())]
-            if samples and not any(sample.outcome == "ok" for sample in samples):
-                raise Inconclusive(f"before any fault, {service.text} gave pods no good answer: {samples[-1].detail}")
+    def _await_probes(self) -> None:
+        """Wait until pods sample, if the scheduler has to place them."""
+
+    def verify(self) -> None:
+        """Stop sampling, and begin to check requirements. Call this once all faults are undone and all is settled."""
+        super().verify()
+        self._watched.look(self.api)  # the drill may go on to restore a checkpoint
 
     def _servers(self) -> dict[str, Kube]:
         """Return the API of each control plane, bypassing the load balancer.
@@ -311,8 +276,12 @@ class Lab(Expectations):
         for fault, entry, start in began:
             healed = None if self._journal.has(entry) else self._reference
             done = fault.fault if isinstance(fault, LeftOut) else fault
-            if isinstance(done, KillNode | StopNode | PowerOff | PowerCut | KernelPanic | EngineOff):
-                self.monitor.was_down(done.subject, start, math.inf if healed is None else healed)
+            lasted = (start, math.inf if healed is None else healed)
+            if isinstance(done, _OFF):
+                self.monitor.was_down(done.subject, *lasted)
+            if isinstance(done, _OFF | PauseNode | _CUT):
+                nodes = [self.node(name).name for name in done.subject.replace(",", " ").split()]
+                self._watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed))
         if undone := [span.name for span in self.spans[len(self.spans) - len(began) :] if span.healed is not None]:
             self._narrator.step("undone: " + ", ".join(undone), "heal")

@@ -24,6 +24,9 @@ from kubedrill.wait import CheckResult, until
 T = TypeVar("T")
 # Errors that only mean "not yet" while a cluster is broken on purpose.
 _TRANSIENT = (ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
+# Seconds after which a pod without a node begins to count as hopeless on another cluster. Together with the time for
+# which `until` lets a reason stand, that is two rounds of the cluster autoscaler, which announces a new node.
+_AUTOSCALER = 9
 
 
 class Expectations(Requirements):
@@ -42,6 +45,8 @@ class Expectations(Requirements):
         super().__init__(cluster, monitor, narrator, now)
         self.patience = speed.patience(cluster.slow)
         self._reference = 0.0
+        # When the newest wait of `expect` began.
+        self._since = 0.0
         self._awaited: set[str] = set()
 
     def change(self, text: str) -> None:
@@ -98,13 +103,22 @@ class Expectations(Requirements):
         """
         began, early = self.now(), self._narrator.phase in ("assumptions", "baseline")
         self._awaited.clear()
-        told = [began]
+        told, reasons = [began], set[str]()
+        self._since = began
 
         def waiting(seen: str) -> None:
             # One line every few seconds shows that the drill is alive. One line per change would be too many.
             if self.now() - told[0] > 5:
                 told[0] = self.now()
                 self._narrator.waiting(what, seen)
+
+        def because() -> KubedrillError | None:
+            found = self._missing(early)
+            # Before any fault, Kubernetes' reason is news. The wait itself may go on for minutes.
+            if early and found is not None and found.what.partition(":")[0] not in reasons:
+                reasons.add(found.what.partition(":")[0])
+                self._narrator.waiting(what, found.what)
+            return found
 
         try:
             state = until(
@@ -115,7 +129,7 @@ class Expectations(Requirements):
                 what=what,
                 transient=_TRANSIENT,
                 seen=waiting,
-                because=lambda: self._missing(early),
+                because=because,
             )
         except Hopeless as error:
             self._narrator.step(f"{what}: {error.what}", "fail")
@@ -131,9 +145,9 @@ class Expectations(Requirements):
     def _missing(self, early: bool) -> KubedrillError | None:
         """Return why the pods are missing that were read last. While something is broken, that may change any time."""
         nodes = [node.name for node in self.cluster.nodes if node.role in KUBERNETES]
-        # Other clusters may get new nodes when pods need them.
-        starting = math.inf if self.shared else 0
-        find = MissingPods(self.api, self.cluster.spec.name, nodes, [self.namespace], since=0, starting=starting)
+        starting = math.inf if self.shared and self.now() - self._since < _AUTOSCALER else 0
+        name, spaces = self.cluster.spec.name, [self.namespace]
+        find = MissingPods(self.api, name, nodes, spaces, since=0, starting=starting, foreign=self.shared)
         found = find.why(self._awaited) if self._awaited else None
         return found if early or found is None else KubedrillError(found.what, todo=found.todo)
 

@@ -32,6 +32,7 @@ class Requirements:
             requirements are undecided.
         spans: the faults, with the times of their injection and undo.
         facts: further lines of the report, by name.
+        notes: what the verdict says beside its reason.
     """
 
     def __init__(self, cluster: Cluster, monitor: Monitor, narrator: Narrator, now: Callable[[], float]) -> None:
@@ -43,6 +44,9 @@ class Requirements:
         self.excuses: list[str] = []
         self.spans: list[FaultSpan] = []
         self.facts: dict[str, str] = {}
+        self.notes: list[str] = []
+        # Lanes whose limit the run has not put to the test, each with the reason.
+        self._untested: dict[str, str] = {}
         self._narrator = narrator
 
     def say(self, text: str) -> None:
@@ -56,6 +60,12 @@ class Requirements:
     def fact(self, name: str, value: object) -> None:
         """Add a named fact to the report."""
         self.facts[name] = str(value)
+
+    def note(self, text: str) -> None:
+        """Add a line to the story that the verdict repeats: what the run has left out, or has not hit."""
+        if text not in self.notes:
+            self.notes.append(text)
+            self.say(text)
 
     def verify(self) -> None:
         """Stop sampling, and begin to check requirements. Call this once all faults are undone and all is settled."""
@@ -101,7 +111,7 @@ class Requirements:
         Args:
             at_most: the limit in seconds; with 0, every request of the lane must have succeeded.
             between: count only gaps that began, or may have begun, in this part of the run.
-            when: describes that part, for the report.
+            when: describes that part, for the report; '' names its start and end.
             by_chance: single requests fail by chance, as long as some of them still go to a dead pod. On a busy
                 computer requests are rare, and many in a row may fail without an outage.
         """
@@ -215,10 +225,18 @@ class Requirements:
             return None
         return Excuse(f"the sampler of {', of '.join(heavy)}, at most {MAX_OVERHEAD:.0%} is allowed", "other")
 
+    def _had_no_pod(self, one: Requirement, moments: Sequence[tuple[float, float]]) -> bool:
+        """Return whether a requirement is missed because a Service of the user's had no ready pod."""
+        return "lane" in one.rule and rules.refused(self.figures(one.rule["lane"]), moments)
+
     def _add(self, one: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0) -> None:
+        if untested := self._untested.get(one.rule.get("lane", "")):
+            one = rules.excused(one, untested)
         if one.state == "undecided" and (why := self.monitor.unasked(one.rule.get("lane", ""))):
             one = rules.excused(one, why)
         timed = not one.ok and not one.excuse and one.kind in rules.TIMED
+        if timed and one.state == "not met" and not self.too_slow() and self._had_no_pod(one, moments):
+            timed = False
         if timed and (excuse := self.excuse(moments, at_most) or self._costly()):
             self.excuses.append(f"{one.text}: {one.measured} ({excuse})")
             one = rules.excused(one, excuse.reason, excuse.cause)

@@ -6,12 +6,13 @@ import re
 from collections.abc import Callable
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.results import notes
 from kubedrill.scenario import Scenario, workload
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.wait import until
 
-NAME = "measure"
+NAME = notes.MEASURE
 _UNITS = {"h": 3600, "m": 60, "s": 1}
 # Seconds without an answer after which the story says so.
 _SILENT = 1.0
@@ -37,7 +38,7 @@ def measurement(seconds: float) -> Scenario:
         workload.await_hello(lab, 2, within=300, every=1)
         try:
             lab.baseline(5)
-        except Inconclusive as error:
+        except (Inconclusive, Unmet) as error:
             if not lab.monitor.names():  # sampling could not begin
                 raise
             lab.say(f"the cluster works badly already: {error}")
@@ -47,11 +48,20 @@ def measurement(seconds: float) -> Scenario:
         except KeyboardInterrupt:
             lab.say("Ctrl-C has ended the measurement")
         lab.verify()
+        _tell_outages(lab)
         if busy := lab.excuse():
             lab.say(f"outages may be this computer's own: {busy}")
         lab.require_writes()
 
     return Scenario(NAME, "Measure what users notice while somebody changes the cluster.", "", body, {"workers": 0})
+
+
+def _tell_outages(lab: Lab) -> None:
+    """Tell of each lane with failed requests. Pods report theirs too late for `_wait`."""
+    for name in lab.monitor.samples():
+        if (figures := lab.figures(name)).windows:
+            began, _ = max(figures.windows, key=lambda window: window[1] - window[0])
+            lab.say(f"{lab.monitor.lane(name).title}: failed requests: {notes.failed(figures)}, from {began:.0f} s on")
 
 
 def _wait(lab: Lab, seconds: float) -> None:

@@ -131,7 +131,7 @@ class Monitor:
         self._inside = inside
         way = access(self._cluster.admin_conf())
         why = self._fit(way, every)
-        self._create(in_pod.pod_manifest(POD, inside, self._pod_lanes(), timeout=self._timeout) if inside else "")
+        self._create(service_lanes.pod(POD, inside, self._pod_lanes(), self._timeout) if inside else "")
         for probe in self._probes(way, self._run):
             self._sampler(probe)
         self._noting = Sampler(Cores(self.cores), RunPace(self._now))

@@ -106,8 +106,10 @@ class DrillItem(pytest.Item):
             runner.build(self.drill, pool.console)
         except KubedrillError as error:
             raise DrillInconclusive(f"{NOT_BUILT}: {error}", "other") from error
+        # A new cluster would lack the user's Services.
+        theirs = self.config.getoption("--drill-cluster") or any(one.inside for one in self._watching().services)
         try:
-            cluster = pool.cluster(self.drill.within(settings))
+            cluster = pool.cluster((self.drill.lenient() if theirs else self.drill).within(settings))
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
         try:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
+import re
 from collections.abc import Callable, Collection, Sequence
 
+from kubedrill.bootstrap import slow_nodes
 from kubedrill.faults import targets
 from kubedrill.faults.model import Target
 from kubedrill.kube import checks, etcd
+from kubedrill.kube.client import ApiUnavailable
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.wait import CheckResult
 
@@ -14,6 +18,22 @@ _LANES = ("api-read", "api-write")
 # A working API never leaves a lane without an answer for this many seconds. Slow nodes are sampled less often, so their
 # limit is longer.
 _SILENT = 2
+_GRACE = "node-monitor-grace-period"
+_UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
+
+
+def node_grace(lab: Lab) -> int:
+    """Return the seconds without a heartbeat after which the cluster marks a node NotReady.
+
+    If the controller manager cannot be seen, as in a managed cluster, that is Kubernetes' default.
+    """
+    flags = [f"--{key}={value}" for key, value in lab.cluster.spec.extra_args.get("controllerManager", {}).items()]
+    with contextlib.suppress(ApiUnavailable):
+        pods = lab.api.items("/api/v1/namespaces/kube-system/pods", labelSelector="component=kube-controller-manager")
+        flags += [word for pod in pods for one in pod["spec"]["containers"] for word in one.get("command") or ()]
+    given = [word.partition("=")[2] for word in flags if word.startswith(f"--{_GRACE}=")]
+    parts = re.findall(r"([0-9.]+)(ms|[hms])", given[-1]) if given else []
+    return round(sum(float(number) * _UNITS[unit] for number, unit in parts)) or slow_nodes.NODE_GRACE
 
 
 def silent(lab: Lab) -> Callable[[float], CheckResult]:

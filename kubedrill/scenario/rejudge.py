@@ -11,7 +11,7 @@ from kubedrill import report
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.probes.write import ledger, load_found
-from kubedrill.results import availability, linearizability, porcupine, run
+from kubedrill.results import availability, linearizability, notes, porcupine, run
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Run
@@ -71,16 +71,17 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
         return porcupine.check(linearizability.load(folder), restored, folder, lambda _: None)
 
     titles = {lane.name: lane.title for lane in saved.lanes}
-    excused, final = _excused(saved)
+    excused, final = _excused(replace(saved, reason=notes.bare(saved)))
     requirements = tuple(
         rules.again(one, titles, figures, check, judge_order) for one in excused if one.kind != rules.ANSWERED
     )
     if dead := rules.answered({titles[name]: one for name, one in figures.items()}):
         requirements = (*requirements, dead)
-    now = replace(saved, requirements=requirements, figures=tuple(figures.values()))
+    now = replace(saved, reason=notes.bare(saved), requirements=requirements, figures=tuple(figures.values()))
     if not final:
         judged = judge(Ending(saved.ended), requirements, [])
         now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause)
+    now = notes.noted(now)
     run.save(now, folder)
     report.write(now, samples, folder)
     return saved, now

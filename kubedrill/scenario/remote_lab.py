@@ -18,7 +18,7 @@ from kubedrill.providers.base import Node
 from kubedrill.remote import hand, objects, rights
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.doctor import list_nodes
-from kubedrill.remote.faults import bearable
+from kubedrill.remote.faults import SilenceNode, bearable
 from kubedrill.remote.node import RemoteComputers, RemoteNode
 from kubedrill.remote.objects import OWNER, adapted
 from kubedrill.remote.safeguards import needed, refusals
@@ -26,7 +26,8 @@ from kubedrill.remote.switch import SelfHealing
 from kubedrill.results.run import Run
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.remote_monitor import RemoteMonitor
+from kubedrill.scenario.monitor import POD
+from kubedrill.scenario.remote_monitor import LABEL, RemoteMonitor
 from kubedrill.scenario.runner import Parts
 from kubedrill.scenario.stop_when import Limit
 from kubedrill.shell import Result
@@ -107,6 +108,9 @@ class RemoteLab(Lab):
         for fault in gentle:
             if isinstance(fault, OnNode) and (why := needed(self.read(self.api.nodes), fault.subject)):
                 raise FaultRefused(f"no fault on {fault.subject} now: {why}", todo=["see: kubectl get nodes"])
+        for fault in gentle:
+            if isinstance(fault, SilenceNode) and self._watched.on(fault.subject):
+                self.note(f"only the kubelet of {fault.subject} was stopped: your pods there kept running")
         kept = self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
         with kept, super().fault(*gentle, role=role):
             yield
@@ -114,9 +118,21 @@ class RemoteLab(Lab):
     def _missing(self, early: bool) -> KubedrillError | None:
         """Return why pods are missing. What keeps them away is there for others, so nothing says how to remove it."""
         found = super()._missing(early)
-        if found is None or all(hint.startswith("see") for hint in found.todo):
+        if found is None or (found.todo and all(hint.startswith("see") for hint in found.todo)):
             return found
         return type(found)(found.what, todo=["others may need it this way: ask the administrator of the cluster"])
+
+    def _await_probes(self) -> None:
+        def probes() -> tuple[PodSnapshot, ...]:
+            self._awaited.add(POD)
+            return self.api.pods(NAMESPACE, f"app={LABEL}")
+
+        if isinstance(self.monitor, RemoteMonitor) and self.monitor.without_secret:
+            self.say(f"you may not create Secrets in {NAMESPACE}, so headers and URLs stand in the probe pods there")
+        self.expect("a probe pod runs", probes, lambda pods: (any(pod.started for pod in pods), "none"), within=300)
+
+    def _context(self) -> str:
+        return self._foreign.login.context
 
     def has_lane(self, name: str) -> bool:
         """Return whether a lane is sampled here. If not, the report says so."""
@@ -159,6 +175,10 @@ class RemoteCaretaker(Caretaker):
         planes, workers = self.cluster.spec.control_planes, self.cluster.spec.workers
         counts = {"controlPlanes": planes, "workers": workers} if self.cluster.nodes else {}
         return {"context": self._foreign.login.context, "server": self.cluster.server, **counts}
+
+    def prepare(self, lab: Lab) -> None:
+        """Remove what a killed run left."""
+        self.clear(lab)
 
     def unhealthy(self, lab: Lab) -> list[str]:
         """Return nothing: others may be working on the cluster."""

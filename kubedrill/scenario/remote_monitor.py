@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import CpuLog
 from kubedrill.kube import checks
 from kubedrill.kube.client import Kube
@@ -31,6 +32,8 @@ class RemoteMonitor(Monitor):
     """The samplers of a run on a cluster that is known by a kubeconfig alone. Arguments are those of `Monitor`."""
 
     namespace = manifest.NAMESPACE
+    # Whether headers and URLs stand in the pods themselves, because the user may not create their Secret.
+    without_secret = False
 
     def __init__(self, cluster: ForeignCluster, *parts: Any) -> None:
         super().__init__(cluster, *parts)
@@ -60,8 +63,24 @@ class RemoteMonitor(Monitor):
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": manifest.READ}, "data": {}}
         ]
         if pod:
-            objects.append(_deployment(in_pod.arguments(self._pod_lanes(), self._timeout)))
+            objects.append(_deployment(self._with_secret(self._pod_lanes()), self._timeout))
+        self._apply(objects)
+
+    def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
         self._kubectl("apply", "-f", "-", stdin=to_yaml([adapted(one, self._foreign) for one in objects]))
+
+    def _with_secret(self, lanes: list[in_pod.PodLane]) -> list[in_pod.PodLane]:
+        """Create the Secret that lanes need. If the user may not, return lanes that do without it."""
+        try:
+            if secret := in_pod.secret(lanes):
+                self._apply([secret])
+        except CommandFailed as error:
+            if "(Forbidden)" not in error.output:
+                # kubectl may quote the object.
+                raise KubedrillError(f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created") from None
+            self.without_secret = True
+            return [replace(one, confidential=False) for one in lanes]
+        return lanes
 
     def _work(self, took: float) -> float:
         return min(took, _WORK)  # the rest is the way to a cluster elsewhere
@@ -104,7 +123,7 @@ class RemoteMonitor(Monitor):
         return "" if said.status else said.stdout
 
 
-def _deployment(arguments: Sequence[str]) -> dict[str, Any]:
+def _deployment(lanes: Sequence[in_pod.PodLane], timeout: float) -> dict[str, Any]:
     """Return the pods that sample. A drain moves them, because a controller replaces them."""
     labels = {"app": LABEL}
     spread = {
@@ -115,7 +134,8 @@ def _deployment(arguments: Sequence[str]) -> dict[str, Any]:
     }
     container = {
         "name": "probe",
-        "command": ["/usr/local/bin/probe", *arguments],
+        "command": ["/usr/local/bin/probe", *in_pod.arguments(lanes, timeout)],
+        **in_pod.environment(lanes),
         "resources": {"requests": {"cpu": "50m"}},
         "lifecycle": {"preStop": {"exec": {"command": ["sleep", str(LINGER)]}}},
     }

@@ -9,7 +9,7 @@ from typing import Any
 
 from kubedrill.results.availability import SHORTEST_LIMIT, Restored, WritesCheck, error_share, together
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Cause, Gap, LaneFigures, Requirement
+from kubedrill.results.run import OWN, Cause, Gap, LaneFigures, Requirement
 
 # Kinds of requirements whose limits are meant for real hardware. If slow nodes miss them, that says nothing.
 TIMED = ("gap", "no-failure", "within")
@@ -24,6 +24,8 @@ USUAL = 0.1
 IN_A_ROW = 50
 # Samples that a lane needs. With fewer, it began when everything was over, or never, and shows nothing.
 FEWEST = 5
+# Why a limit that was kept is undecided.
+NOT_HIT = "the drill hit none of its pods"
 
 
 def counted(figures: LaneFigures, between: tuple[float, float] | None) -> tuple[Gap, ...]:
@@ -79,10 +81,38 @@ def gap(
     Args:
         at_most: the limit in seconds; with 0, every request must have succeeded.
         between: count only gaps that may have begun in this part of the run; None for all.
-        when: describes that part, for the report.
+        when: describes that part, for the report; '' names its start and end.
         unseen: seconds for which requests may have been late if `at_most` is 0.
         in_a_row: so many requests must fail in a row to prove an outage.
     """
+    if between and not when:
+        when = f"from {between[0]:.0f} s to {between[1]:.0f} s of the run"
+    one = _gap(title, figures, at_most, between, when, unseen, in_a_row)
+    return replace(one, measured=one.measured + _beside(figures, between))
+
+
+def _beside(figures: LaneFigures, between: tuple[float, float] | None) -> str:
+    """Return what the length of a gap does not tell: failed requests, and a longer gap in another part of the run."""
+    bad, found = figures.failed + figures.unknown, counted(figures, between)
+    # Reports of older versions do not say in which gap a request failed.
+    then = sum(one.bad for one in found) if figures.gaps else bad
+    told = f"; {bad} of {figures.samples} requests failed" if bad else ""
+    if then != bad:
+        told = f"; {then} requests failed then, {bad} of {figures.samples} in the whole run"
+    if between and figures.longest > max((one.measured for one in found), default=0.0) + 0.005:
+        told += f"; another part of the run has a gap of {figures.longest:.2f} s"
+    return told
+
+
+def _gap(
+    title: str,
+    figures: LaneFigures,
+    at_most: float,
+    between: tuple[float, float] | None,
+    when: str,
+    unseen: float,
+    in_a_row: int,
+) -> Requirement:
     found = counted(figures, between)
     measured = max((one.measured for one in found), default=0.0)
     shortest = max((one.shortest for one in found if one.bad >= in_a_row), default=0.0)
@@ -169,6 +199,15 @@ def _enough(one: Requirement, figures: LaneFigures) -> Requirement:
 
 def _undecided(one: Requirement, cause: Cause) -> Requirement:
     return replace(one, ok=False, undecided=cause)
+
+
+def refused(figures: LaneFigures, moments: Sequence[tuple[float, float]]) -> bool:
+    """Return whether a service of the user's refused a connection during one of these outages.
+
+    It had no ready pod then, or one that did not listen. Busy cores delay a response, but refuse no connection.
+    """
+    during = (start <= last and first <= end for start, end in moments for first, last in figures.refused)
+    return figures.lane.startswith(OWN) and any(during)
 
 
 def excused(one: Requirement, excuse: str, cause: Cause = "other") -> Requirement:
@@ -335,4 +374,9 @@ def again(
             new = linearizable(judge(restored), restored)
         case _:
             return one
-    return excused(new, one.excuse, one.undecided) if one.excuse and not new.ok else new
+    if one.undecided == "busy" and "lane" in rule and new.state == "not met":
+        part = tuple(rule["between"]) if rule.get("between") else None
+        if refused(figures[lanes[0]], gaps(figures[lanes[0]], part, rule.get("at_most", 0))):
+            return new
+    stays = one.excuse and (not new.ok or one.excuse == NOT_HIT)
+    return excused(new, one.excuse, one.undecided) if stays else new

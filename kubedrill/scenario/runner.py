@@ -21,11 +21,11 @@ from kubedrill.host.clock import RunClock
 from kubedrill.images import components
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.locks import Owner, only_one
-from kubedrill.results import live
+from kubedrill.results import live, notes
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run
-from kubedrill.scenario import Scenario, engine_cores
+from kubedrill.scenario import Scenario, engine_cores, kept_secrets
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import Monitor
@@ -126,8 +126,7 @@ def _run(
     try:
         # Remove what a killed run left. This run would take it for its own, and could not turn the old pods into its
         # own.
-        caretaker.clear(lab)
-        console.redact(*(value for one in watching.services for _, value in one.headers))
+        caretaker.prepare(lab)
         with console.keeping_commands(folder / "commands.txt"):
             ending = _body(drill, lab, watching)
     except BaseException:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
@@ -145,9 +144,10 @@ def _run(
     # been late.
     if ending.late and not left and (excuse := busy(lab.monitor.cores.excuse())):
         ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
+    lab.conclude()
     for limit in watching.judged():
         if limit.lane in monitor.samples():
-            lab.require_downtime(limit.lane, limit.seconds)
+            lab.require_limit(limit.lane, limit.seconds)
         elif sampled:
             doubts.append(f"nobody asked {limit.lane}, which has a limit: this drill runs no pod that could")
     lab.require_trustworthy(clock.jumps())
@@ -157,9 +157,8 @@ def _run(
         lab.fact("this computer's cores were", taken.words)
     judged = judge(ending, lab.requirements, doubts)
     if judged.verdict != "passed":
-        if any(one.inside and one.headers for one in monitor.own):
-            caretaker.clear(lab)  # the arguments of the probe's process have these headers, which may be secrets
         caretaker.keep_logs(folder / "logs")
+        kept_secrets.remove_from_logs(folder / "logs", monitor.own)
     done = Run(
         drill=drill.name,
         title=drill.title,
@@ -173,7 +172,7 @@ def _run(
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),
-        events=_events(lab.api, clock),
+        events=kept_secrets.without(_events(lab.api, clock), monitor.own),
         lanes=tuple(monitor.lanes()) if monitor.names() else (),
         figures=tuple(monitor.figures(name, lab.windows()) for name in monitor.samples()),
         requirements=tuple(lab.requirements),
@@ -181,7 +180,9 @@ def _run(
         targets=lab.targets,
         facts=lab.facts,
         cause=judged.cause,
+        notes=tuple(lab.notes),
     )
+    done = notes.noted(done)
     try:
         history.save(done, folder)
         report.write(done, monitor.samples(), folder)
@@ -254,7 +255,7 @@ def _summary(done: Run, folder: Path, console: Console) -> None:
         (
             one.lane,
             str(one.samples),
-            str(one.failed),
+            str(one.failed + one.unknown),
             str(one.unknown),
             f"{one.downtime:.2f} s",
             f"{one.longest:.2f} s",
@@ -264,6 +265,9 @@ def _summary(done: Run, folder: Path, console: Console) -> None:
         )
         for one in done.figures
     ]
-    console.table(("lane", "samples", "failed", "unknown", "down", "longest", "at most", "p50 before", "cost"), rows)
-    console.line(f"{done.drill}: {done.verdict.upper()} in {done.duration:.0f} s: {done.reason}")
+    columns = ("lane", "samples", "failed", "of them unanswered", "down", "longest", "at most", "p50 before", "cost")
+    console.table(columns, rows)
+    console.line(f"{done.drill}: {done.verdict.upper()} in {done.duration:.0f} s: {notes.bare(done)}")
+    for note in done.notes:
+        console.line(f"    {note}")
     console.line(f"report: {folder / 'index.html'}")

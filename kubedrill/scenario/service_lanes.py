@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kubedrill.kube.network import to_yaml
+from kubedrill.probes import in_pod
 from kubedrill.probes.base import Probe
 from kubedrill.probes.in_pod import PodLane
 from kubedrill.probes.own_service import OwnService, OwnUrl
@@ -21,8 +23,14 @@ def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float) -
     return [
         PodLane(Lane("pod-service", "Service from inside a pod", interval, "service", "new"), f"http://{host}/"),
         PodLane(Lane("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
-        *(PodLane(_lane(one, interval), one.question(), own=True) for one in services if one.inside),
+        *(PodLane(_lane(one, interval), one.question(), True, one.confidential) for one in services if one.inside),
     ]
+
+
+def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float) -> str:
+    """Return the manifest of the pod that samples lanes, after that of its Secret if it needs one."""
+    secret = in_pod.secret(lanes)
+    return (f"{to_yaml([secret])}---\n" if secret else "") + in_pod.pod_manifest(name, node, lanes, timeout=timeout)
 
 
 def _lane(service: OwnService, interval: float) -> Lane:

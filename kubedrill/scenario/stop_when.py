@@ -12,7 +12,7 @@ from types import FrameType
 from kubedrill import endings
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import OwnService, shown
 from kubedrill.scenario.measure import duration
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.spec import nearest
@@ -40,13 +40,14 @@ class Limit:
             InvalidSpec: the text names no lane or no duration.
         """
         name, _, seconds = text.strip().partition(" ")
-        own = [one.lane for one in services if one.is_called(name)]
+        meant = [one for one in services if one.text == name] or [one for one in services if one.is_called(name)]
+        own = [one.lane for one in meant]
         if len(own) > 1:
-            raise InvalidSpec(f"'{name}' may mean several services", todo=["write it as in --service or --url"])
+            raise InvalidSpec(f"'{shown(name)}' may mean several services", todo=["write it as in --service or --url"])
         if not own and name not in LANES:
-            known = [*LANES, *(one.text for one in services)]
+            known = [*LANES, *(one.name for one in services)]
             raise InvalidSpec(
-                f"there is no lane '{name}'{nearest(name, known)}",
+                f"there is no lane '{shown(name)}'{nearest(shown(name), known)}",
                 evidence=[f"lanes: {', '.join(known)}"],
                 todo=['write "service 10s"', "to sample a service of yours: --service shop/cart:8080/ready"],
             )

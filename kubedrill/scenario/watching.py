@@ -44,9 +44,12 @@ class Watching:
         found += [own_service.of_service(text, good, headers, host) for text in services]
         if not found and (good or headers or host):
             raise InvalidSpec("--good, --header and --host go with --url or --service", todo=["name what to ask"])
-        if len({one.lane for one in found}) < len(found):
+        if len({one.text for one in found}) < len(found):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
-        made = cls(tuple(found), tuple(limits))
+        distinct: list[OwnService] = []
+        for one in found:
+            distinct.append(own_service.beside(one, distinct))
+        made = cls(tuple(distinct), tuple(limits))
         made.judged()
         return made
 

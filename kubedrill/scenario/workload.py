@@ -11,6 +11,7 @@ from kubedrill.faults.model import Target
 from kubedrill.images.store import HELLO
 from kubedrill.kube import checks, metallb
 from kubedrill.kube.network import to_yaml
+from kubedrill.probes.manifest import OWNER
 
 if TYPE_CHECKING:
     from kubedrill.kube.client import PodSnapshot
@@ -82,6 +83,7 @@ def deployment(
     linger: str = "5s",
     grace: int = 15,
     everywhere: bool = False,
+    near: str = "",
 ) -> dict[str, Any]:
     """Return a Deployment of the `hello` image.
 
@@ -93,6 +95,7 @@ def deployment(
             a node whose API server is slow, kube-proxy hears of that more than 2 s later.
         grace: seconds until a pod that does not terminate is killed.
         everywhere: whether pods may also run on control planes.
+        near: name of a node that the pods prefer.
     """
     labels = {"app": name}
     env: list[dict[str, Any]] = [
@@ -131,6 +134,10 @@ def deployment(
     if everywhere:
         taint = {"key": "node-role.kubernetes.io/control-plane", "operator": "Exists", "effect": "NoSchedule"}
         pod["tolerations"] = [*pod.get("tolerations", []), taint]
+    if near:
+        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [near]}]}
+        preferred = [{"weight": 100, "preference": term}]
+        pod["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
     if spread:
         pod["topologySpreadConstraints"] = [
             {
@@ -149,7 +156,7 @@ def deployment(
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": labels}, "spec": pod},
+            "template": {"metadata": {"labels": {**labels, **OWNER}}, "spec": pod},
         },
     }
 
@@ -214,7 +221,7 @@ def budget(name: str, at_least: int) -> dict[str, Any]:
 
 def namespace() -> dict[str, Any]:
     """Return the namespace for everything that drills create."""
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": dict(OWNER)}}
 
 
 def manifest(*objects: dict[str, Any]) -> str:

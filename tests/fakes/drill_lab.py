@@ -11,7 +11,9 @@ from kubedrill.providers.base import Node
 from kubedrill.scenario.run_verdict import Inconclusive
 
 # What a drill calls without a result.
-SILENT = re.compile("apply|baseline|command|fact|hold|kubectl|require_(linearizable|no_failure|writes)|say|verify")
+SILENT = re.compile(
+    "apply|await_watched|baseline|command|fact|hold|kubectl|require_(linearizable|no_failure|writes)|say|verify"
+)
 
 
 class DrillLab:

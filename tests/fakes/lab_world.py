@@ -78,7 +78,7 @@ class FakeMonitor:
         self.gaps: tuple[tuple[float, float], ...] = ()
         self.refused: dict[str, tuple[tuple[float, float], ...]] = {}
         self.bad = (0, 0)
-        self.samples = 200
+        self.count = 200
         self.overhead = 0.0
         self.check = WritesCheck(9, (), (), 2, 1)
         self.judgement = Judgement("linearizable", "all of it", 20, 9)
@@ -106,6 +106,9 @@ class FakeMonitor:
     def names(self) -> list[str]:
         return ["api-read", "service"]
 
+    def samples(self) -> dict[str, Any]:
+        return dict.fromkeys(self.names(), ())
+
     def works(self, name: str) -> bool:
         return name not in self.silent
 
@@ -121,7 +124,7 @@ class FakeMonitor:
         longest = max((end - start for start, end in self.gaps), default=0)
         return LaneFigures(
             name,
-            self.samples,
+            self.count,
             failed,
             unknown,
             0,

@@ -51,7 +51,7 @@ def run(drill, cluster, console, *, slow, watching):
         raise KeyboardInterrupt
     if drill.title == "bug":
         drill.body(None)
-    run = SimpleNamespace(verdict=drill.title, reason=f"why {drill.name}", cause="", duration=12.3)
+    run = SimpleNamespace(verdict=drill.title, reason=f"why {drill.name}", cause="", duration=12.3, notes=())
     return run, Path("/runs") / drill.name
 
 

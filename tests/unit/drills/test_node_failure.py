@@ -13,6 +13,8 @@ from fake_provider import FakeProvider
 
 from kubedrill.faults import KillNode, Target
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.scenario import recovery
+from kubedrill.spec import load
 
 ADDRESS = "172.28.0.200"
 
@@ -22,17 +24,20 @@ class FakeLab(DrillLab):
 
     shared, namespace = False, "drill"
 
-    def __init__(self, *, metallb: bool) -> None:
+    def __init__(self, *, metallb: bool, aimed: str = "") -> None:
         super().__init__(FakeProvider().lab(planes=1, workers=2))
         self.api = SimpleNamespace(nodes=self._nodes, has_namespace=lambda _: metallb, items=self._items)
         self.monitor = SimpleNamespace(address="")
         self.applied: list[dict[str, Any]] = []
+        self.aimed = aimed
         self.downtimes: dict[str, float] = {}
 
     def _nodes(self) -> list[NodeSnapshot]:
         return [NodeSnapshot(one.name, True, "", False, False, (), one.address, "") for one in self.cluster.nodes]
 
     def _items(self, path: str, **query: str) -> list[dict[str, Any]]:
+        if path.endswith("/pods"):
+            return []
         if path.endswith("/services"):
             assert query == {"fieldSelector": "metadata.name=hello-address"}
             return [{"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}}]
@@ -44,6 +49,9 @@ class FakeLab(DrillLab):
 
     def pods(self, name: str) -> list[PodSnapshot]:
         return [PodSnapshot("drill", name, one.name, "", "Running", True, 0, False, {}) for one in self.workers()]
+
+    def aim(self, nodes: list[str]) -> Target | None:
+        return Target(self.aimed, "runs a pod of shop/till", "") if self.aimed in nodes else None
 
     def target(self, found: Target) -> Target:
         return found
@@ -72,6 +80,29 @@ def test_the_node_that_announces_the_address_is_the_one_that_dies(drill: ModuleT
     announced = lab.applied[-1]["spec"]
     assert (announced["type"], announced["externalTrafficPolicy"]) == ("LoadBalancer", "Local")
     assert lab.downtimes == {"service": 5, "address": 10}
+
+
+@pytest.mark.parametrize("metallb", [False, True])
+def test_the_node_of_a_watched_service_is_the_one_that_dies(drill: ModuleType, metallb: bool) -> None:
+    lab = FakeLab(metallb=metallb, aimed="lab-worker-2")
+    drill.node_failure.body(lab)
+    assert lab.faults == [("lab-worker-2", "runs a pod of shop/till")]
+    assert "lab-worker-2" in str(lab.applied[0]["spec"]["template"]["spec"]["affinity"]), "hello has a pod there, too"
+
+
+def test_a_plain_cluster_fits_if_it_is_the_users_and_a_new_one_is_tuned(drill: ModuleType) -> None:
+    plain = load(None, {})
+    assert drill.node_failure.misfits(plain)
+    assert not drill.node_failure.lenient().misfits(plain)
+    assert drill.node_failure.lenient().misfits(load(None, {"workers": 1})) == ["workers: 1, at least 2 needed"]
+
+
+@pytest.mark.parametrize(("flag", "seconds"), [("", 50), ("20s", 20), ("1m30s", 90)])
+def test_the_grace_period_is_that_of_the_cluster(flag: str, seconds: int) -> None:
+    lab: Any = FakeLab(metallb=False)
+    command = ["kube-controller-manager", *([f"--node-monitor-grace-period={flag}"] if flag else [])]
+    lab.api.items = lambda *_, **__: [{"spec": {"containers": [{"command": command}]}}]
+    assert recovery.node_grace(lab) == seconds
 
 
 def test_a_cluster_without_load_balancer_has_no_such_lane(drill: ModuleType) -> None:

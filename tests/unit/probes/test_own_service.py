@@ -158,7 +158,7 @@ def test_no_manner(more: dict[str, Any]) -> None:
 
 def test_names_of_lanes_are_names_of_files() -> None:
     assert of_service("shop/cart:8080/ready").lane == "own-shop-cart-8080-ready"
-    long = [of_url(f"https://shop.example/{'x' * 300}{end}").lane for end in "ab"]
+    long = [of_url(f"https://{'x' * 60}.{'y' * 60}.{end}").lane for end in "ab"]
     assert long[0] != long[1]
     assert all(len(one) < 80 for one in long)
 

@@ -109,7 +109,18 @@ def judged(one: Requirement) -> tuple[str, str, object]:
     ],
 )
 def test_a_gap(figures: LaneFigures, at_most: float, expected: tuple[str, str, object]) -> None:
-    assert judged(rules.gap("API", figures, at_most, None)) == expected
+    state, measured, cause = expected
+    failed = f"; {figures.failed} of {figures.samples} requests failed" if figures.failed else ""
+    assert judged(rules.gap("API", figures, at_most, None)) == (state, measured + failed, cause)
+
+
+def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
+    one = rules.gap("API", asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
+    assert (one.text, one.ok) == ("API: no gap longer than 3 s (while one is down)", True)
+    assert one.measured == (
+        "longest gap 1.00 s, at most 1.10 s; 10 requests failed then, 160 of 300 in the whole run; "
+        "another part of the run has a gap of 15.00 s"
+    )
 
 
 def test_no_failure() -> None:
@@ -127,7 +138,7 @@ def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
     figures = availability.figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
     said = "longest gap 2.00 s, but it may have been 3.00 s, since requests were 1 s apart; 2.5 s are allowed"
-    assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", said, "busy")
+    assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", f"{said}; 2 of 30 requests failed", "busy")
     assert rules.gap("API", figures, 4, None).ok
 
 

@@ -15,6 +15,7 @@ import pytest
 
 from kubedrill import report
 from kubedrill.paths import repository
+from kubedrill.results import notes
 from kubedrill.results import run as history
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.rejudge import rejudge
@@ -52,15 +53,16 @@ def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) 
     saved, now = rejudge(folder)
     assert saved.verdict == "inconclusive"
     reads, writes, service, kept = now.requirements
-    assert writes.measured == "longest gap 1.40 s, at most 1.60 s"
+    assert writes.measured == "longest gap 1.40 s, at most 1.60 s; 7 of 60 requests failed"
     assert (service.state, service.measured) == ("met", "longest gap 0.00 s")
     assert kept.measured.startswith("53 acknowledged, 0 lost")
     if name == "late":
-        assert (now.verdict, now.reason, now.cause) == ("passed", "4 requirements met", "")
-        assert reads.measured == "longest gap 1.20 s, at most 1.40 s"
+        assert (now.verdict, now.cause) == ("passed", "")
+        assert now.reason.startswith("4 requirements met; failed requests: api-read (6 of 60, longest outage 1.20 s)")
+        assert reads.measured == "longest gap 1.20 s, at most 1.40 s; 6 of 60 requests failed"
     else:
         assert (now.verdict, now.cause, reads.state) == ("inconclusive", "busy", "undecided")
-        assert now.reason.endswith("taken by its host: too busy for a verdict on this)")
+        assert notes.bare(now).endswith("taken by its host: too busy for a verdict on this)")
     assert history.load(folder) == now
     assert rejudge(folder)[1] == now, "once more"
 
@@ -72,7 +74,7 @@ def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path)
     history.save(replace(run, requirements=(replace(reads, rule={**reads.rule, "at_most": 0.5}), *others)), folder)
     _, now = rejudge(folder)
     assert (now.verdict, now.cause) == ("failed", "")
-    assert "no gap longer than 0.5 s: longest gap 1.20 s, at least 1.00 s" in now.reason
+    assert "no gap longer than 0.5 s (from 4 s to 9 s of the run): longest gap 1.20 s, at least 1.00 s" in now.reason
 
 
 @pytest.mark.parametrize("name", ["late"], indirect=True)
@@ -87,7 +89,7 @@ def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path)
 def test_what_broke_off_is_not_mended_by_adding_up_again(folder: Path, reason: str, ended: str) -> None:
     history.save(replace(history.load(folder), reason=reason, ended=ended), folder)
     _, now = rejudge(folder)
-    assert (now.verdict, now.reason) == ("inconclusive", reason)
+    assert (now.verdict, notes.bare(now)) == ("inconclusive", reason)
 
 
 def test_a_requirement_whose_state_is_in_its_rule(folder: Path) -> None:

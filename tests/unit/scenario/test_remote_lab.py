@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
 import fake_shell
 import pytest
 import yaml
-from lab_world import FakeKube, FakeMonitor
+from lab_world import Clock, FakeKube, FakeMonitor
 from remote_world import FakeLogin, foreign
 
 from kubedrill.console import Console
@@ -19,11 +20,13 @@ from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
 from kubedrill.faults.scheduling import Drain
 from kubedrill.kube.client import EventSnapshot, NodeSnapshot, PodSnapshot
-from kubedrill.scenario import lab, remote_lab, workload
+from kubedrill.scenario import lab, lab_expectations, remote_lab, workload
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
 from kubedrill.scenario.remote_lab import RemoteCaretaker, RemoteLab
+from kubedrill.scenario.run_verdict import Inconclusive
 from kubedrill.shell import Result
+from kubedrill.wait import until
 
 GET = "get namespace kubedrill --ignore-not-found"
 NAME, JSON = f"{GET} --output=name", f"{GET} --output=json"
@@ -74,10 +77,13 @@ def test_who_may_not_create_it_learns_what_an_administrator_has_to_do(make: Make
     ("said", "deleted"),
     [
         (Result(0, "", ""), []),
-        (Result(0, '{"metadata": {"labels": {"app.kubernetes.io/managed-by": "kubedrill"}}}', ""), ["o", "w", "n"]),
-        (Result(0, '{"metadata": {"labels": {"team": "web"}}}', ""), ["o", "w"]),
-        (Result(0, '{"metadata": {}}', ""), ["o", "w"]),
-        (FORBIDDEN, ["o", "w"]),
+        (
+            Result(0, '{"metadata": {"labels": {"app.kubernetes.io/managed-by": "kubedrill"}}}', ""),
+            ["s", "o", "w", "n"],
+        ),
+        (Result(0, '{"metadata": {"labels": {"team": "web"}}}', ""), ["s", "o", "w"]),
+        (Result(0, '{"metadata": {}}', ""), ["s", "o", "w"]),
+        (FORBIDDEN, ["s", "o", "w"]),
     ],
     ids=["there is none", "kubedrill's own", "another's", "without labels", "unknown"],
 )
@@ -85,6 +91,7 @@ def test_only_what_kubedrill_created_is_removed(make: Make, said: Result, delete
     there, login = make({JSON: said})
     RemoteCaretaker(foreign(login), Console()).clear(there)
     lines = {
+        "s": "delete secret probe-requests --namespace kubedrill --ignore-not-found --wait=false",
         "o": "delete deployments,services,pods,configmaps --namespace kubedrill "
         "--selector=app.kubernetes.io/managed-by=kubedrill --cascade=foreground --timeout=60s",
         "w": "delete configmaps --namespace kubedrill --selector=kubedrill/run --timeout=60s",
@@ -126,7 +133,7 @@ def test_nobody_is_told_to_remove_what_others_need(make: Make, monkeypatch: pyte
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
     found = there._missing(early=True)
-    assert type(found) is KubedrillError, "the cluster may get another node"
+    assert type(found) is KubedrillError, "an autoscaler may still announce another node"
     assert "no node takes the pod hello-1" in found.what
     assert found.todo == ("others may need it this way: ask the administrator of the cluster",)
     denied = 'Error creating: admission webhook "sign.example.com" denied the request: unsigned'
@@ -167,7 +174,8 @@ def test_a_drain_evicts_the_drills_own_pods_and_can_be_undone_by_another_process
             ("uncordon", "ip-10-0-0-1")
         ]
     assert login.lines() == [
-        "drain ip-10-0-0-1 --ignore-daemonsets --pod-selector=app=hello --timeout=120s",
+        "drain ip-10-0-0-1 --ignore-daemonsets --pod-selector=app=hello,app.kubernetes.io/managed-by=kubedrill "
+        "--timeout=120s",
         "--request-timeout=10s uncordon ip-10-0-0-1",
     ]
     assert Journal.of("shop").is_empty()
@@ -197,3 +205,32 @@ def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) 
     there.require_no_failure("api-read")
     assert [one.text for one in there.requirements] == ["The api-read: no failed request"]
     assert there.facts == {"not measured on this cluster: service": "it needs the addresses of nodes"}
+
+
+@pytest.mark.parametrize(
+    ("node", "why", "event", "ends"),
+    [
+        ("", "0/2 nodes are available: 2 node(s) had untolerated taint(s).", "", True),
+        ("", "0/2 nodes are available: 2 Insufficient cpu.", "", True),
+        ("", "0/2 nodes are available: 2 Insufficient cpu.", "TriggeredScaleUp", False),
+        ("ip-10-0-0-1", "ImagePullBackOff: not found", "", True),
+        ("ip-10-0-0-1", "", "FailedCreatePodSandBox", False),
+    ],
+)
+def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
+    make: Make, monkeypatch: pytest.MonkeyPatch, node: str, why: str, event: str, ends: bool
+) -> None:
+    """The API of this test has no nodes to list, as for a user with one Role."""
+    there, _ = make({})
+    clock, told = Clock(), dict[str, float]()
+    there.now = clock.monotonic
+    monkeypatch.setattr(lab_expectations, "until", partial(until, clock=clock))
+    monkeypatch.setattr(there._narrator, "_tell", lambda line: told.setdefault(line, clock.time))
+    pod = PodSnapshot("kubedrill", "hello-1", node, "", "Pending", False, 0, False, {}, why=why)
+    monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
+    monkeypatch.setattr(there.api, "events", lambda *_: (EventSnapshot(1, "Pod hello-1", event, "said"),))
+    there.monitor.cores.taken = lambda moments: ""  # type: ignore[method-assign]
+    with pytest.raises(Inconclusive):
+        workload.await_hello(there, 2, within=300)
+    assert min(at for line, at in told.items() if "the pod hello-1" in line and (why or event) in line) < 6
+    assert (clock.time < 25) == ends

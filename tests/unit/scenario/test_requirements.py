@@ -41,7 +41,7 @@ class TestRequire:
             ((), None, "0.00", True),
             (((10, 13),), None, "3.00", True),
             (((10, 13.01),), None, "3.01", False),
-            (((1, 2), (10, 17), (20, 21)), (0, 10), "1.00", True),
+            (((1, 2), (10, 17), (20, 21)), (0, 10), "1.00 s; another part of the run has a gap of 7.00", True),
             (((1, 2), (10, 17), (20, 21)), (10, 20), "7.00", False),
         ],
     )
@@ -55,7 +55,8 @@ class TestRequire:
     ) -> None:
         world.monitor.gaps = gaps
         world.lab.require_downtime("api-read", 3, between=between)
-        text = "The api-read: no gap longer than 3 s"
+        part = f" (from {between[0]} s to {between[1]} s of the run)" if between else ""
+        text = f"The api-read: no gap longer than 3 s{part}"
         assert world.required() == [(text, f"longest gap {longest} s", ok, "gap")]
 
     @pytest.mark.parametrize(
@@ -159,14 +160,14 @@ class TestRequire:
         assert rules.again(one, {}, figures, lambda _: full.monitor.check, full.monitor.judge) == one
 
     def test_lanes_without_samples_are_not_never_together(self, world: World) -> None:
-        world.monitor.samples = 0
+        world.monitor.count = 0
         world.lab.require_never_together(["api-read", "service"], "API servers")
         (one,) = world.lab.requirements
         assert (one.ok, rules.proven(one)) == (False, False)
         assert one.measured == "never two; no requests on api-read, service"
 
     def test_a_lane_without_samples_is_not_without_failure(self, world: World) -> None:
-        world.monitor.samples = 0
+        world.monitor.count = 0
         world.lab.require_no_failure("service")
         world.lab.require_downtime("service", 3)
         assert [one.state for one in world.lab.requirements] == ["undecided", "undecided"]
@@ -267,7 +268,7 @@ class TestFullCores:
 
 def test_a_lane_whose_own_node_was_down_is_no_busy_computer(full: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(full.monitor, "unasked", lambda name: "worker-1 was down" if name == "pod-dns" else "")
-    full.monitor.samples = 2
+    full.monitor.count = 2
     full.lab.require_no_failure("pod-dns")
     (one,) = full.lab.requirements
     assert (one.state, one.excuse, one.undecided) == ("undecided", "worker-1 was down", "other")

@@ -1,0 +1,144 @@
+"""The pods behind the user's Services during a run: where they are, and whether a fault has hit them."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from kubedrill.faults.model import Target
+from kubedrill.kube import objects, unreachable
+from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.objects import Object
+from kubedrill.probes import own_service
+from kubedrill.probes.own_service import OwnService
+from kubedrill.scenario.diagnosis import pods_of
+from kubedrill.wait import CheckResult
+
+
+@dataclass
+class _Seen:
+    """What is known of a Service's pods.
+
+    Args:
+        found: the Service object; None if the user may not read it.
+        pods: the ready pods before the first fault; None if they are unknown.
+    """
+
+    service: OwnService
+    found: Object | None
+    pods: list[Object] | None = None
+    hit: bool = False
+
+    @property
+    def name(self) -> str:
+        return "/".join(own_service.place(self.service))
+
+    @property
+    def nodes(self) -> set[str]:
+        return {pod["spec"]["nodeName"] for pod in self.pods or ()}
+
+    def read(self, api: Kube) -> list[Object] | None:
+        """Return the ready pods; None if they cannot be known now."""
+        if self.found and self.found["spec"].get("selector"):
+            with contextlib.suppress(ApiUnavailable):
+                return unreachable.serving(pods_of(api, self.found))
+        return None
+
+
+class Watched:
+    """The user's Services that pods sample.
+
+    Attributes:
+        aimed: whether the drill has tried to choose the node of its fault by their pods.
+    """
+
+    def __init__(self) -> None:
+        self._seen: dict[str, _Seen] = {}
+        # (start, end) of each time in which a node was down, in seconds of the run.
+        self._down: dict[str, list[tuple[float, float]]] = {}
+        self.aimed = False
+
+    def add(self, service: OwnService, found: Object | None) -> None:
+        """Add a Service with its object; None if the user may not read it."""
+        self._seen[service.lane] = _Seen(service, found)
+
+    def found(self, lane: str) -> Object | None:
+        """Return the Service object of a lane; None if the user may not read it."""
+        return self._seen[lane].found
+
+    def begin(self, api: Kube) -> None:
+        """Note the ready pods before anything is broken."""
+        for one in self._seen.values():
+            one.pods = one.read(api)
+
+    def aim(self, api: Kube, nodes: Sequence[str]) -> Target | None:
+        """Return the node that runs pods of the most Services; of several, the one that leaves the fewest pods."""
+        self.aimed = True
+        self.begin(api)
+
+        def there(node: str) -> list[_Seen]:
+            return [one for one in self._seen.values() if node in one.nodes]
+
+        def left(node: str) -> int:
+            return min(sum(pod["spec"]["nodeName"] != node for pod in one.pods or ()) for one in there(node))
+
+        node = min(filter(there, nodes), key=lambda node: (-len(there(node)), left(node)), default=None)
+        if node is None:
+            return None
+        return Target(node, f"runs a pod of {', '.join(dict.fromkeys(one.name for one in there(node)))}", "")
+
+    def on(self, node: str) -> bool:
+        """Return whether a node had a pod of one of the Services before the first fault."""
+        return any(node in one.nodes for one in self._seen.values())
+
+    def struck(self, nodes: Collection[str], down: tuple[float, float] | None) -> None:
+        """Record a fault that concerns all pods of some nodes.
+
+        Args:
+            down: when the nodes were down; None if they only lost packets.
+        """
+        for one in self._seen.values():
+            one.hit = one.hit or not one.nodes.isdisjoint(nodes)
+        if down:
+            for node in nodes:
+                self._down.setdefault(node, []).append(down)
+
+    def look(self, api: Kube) -> None:
+        """Record which Services have a pod that is gone, has restarted, or was not ready for a while."""
+        for one in self._seen.values():
+            if one.pods and not one.hit and (now := one.read(api)) is not None:
+                one.hit = not set(map(_state, one.pods)) <= set(map(_state, now))
+
+    def back(self, api: Kube) -> CheckResult:
+        """Return whether each Service has as many ready pods as before the first fault."""
+        few = [one.name for one in self._seen.values() if one.pods and len(one.read(api) or ()) < len(one.pods)]
+        return not few, ", ".join(dict.fromkeys(few))
+
+    def was_down(self, lane: str, moments: Sequence[tuple[float, float]]) -> bool:
+        """Return whether the nodes of all pods of a lane's Service were down during one of these times."""
+        nodes = self._seen[lane].nodes if lane in self._seen else set()
+        for node in nodes:
+            both = [(max(start, at), min(end, to)) for start, end in moments for at, to in self._down.get(node, ())]
+            moments = [(start, end) for start, end in both if start < end]
+        return bool(nodes and moments)
+
+    def missed(self, lane: str) -> bool:
+        """Return whether the drill aimed at the pods of a lane's Service, and has hit no pod of any Service."""
+        known = lane in self._seen and bool(self._seen[lane].pods)
+        return self.aimed and known and not any(one.hit for one in self._seen.values())
+
+    def spared(self) -> list[str]:
+        """Return a sentence for each Service whose pods no fault is known to have hit."""
+        told = []
+        for one in self._seen.values():
+            if one.pods is None:
+                why = "it has no selector" if one.found and not one.found["spec"].get("selector") else "no access"
+                told.append(f"it is unknown whether a pod of {one.name} was hit ({why})")
+            elif one.pods and not one.hit:
+                told.append(f"no pod of {one.name} was hit (none was stopped, evicted or cut off)")
+        return list(dict.fromkeys(told))
+
+
+def _state(pod: Object) -> tuple[str, int, str]:
+    return pod["metadata"]["uid"], objects.restarts(pod), objects.ready(pod).get("lastTransitionTime", "")

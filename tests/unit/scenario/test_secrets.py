@@ -1,0 +1,145 @@
+"""Tokens in the URLs and headers of the user's services are neither printed nor saved."""
+
+from __future__ import annotations
+
+import base64
+import json
+import stat
+from pathlib import Path
+
+import pytest
+import yaml
+from lab_world import FakeKube
+from remote_world import FakeLogin, foreign
+
+from kubedrill import paths
+from kubedrill.console import Console
+from kubedrill.errors import CommandFailed, InvalidSpec
+from kubedrill.probes import in_pod
+from kubedrill.probes.own_service import located, of_service, shown
+from kubedrill.results.run import ClusterEvent
+from kubedrill.scenario import kept_secrets, remote_monitor, service_lanes
+from kubedrill.scenario.watching import Watching
+
+TOKEN = "opensesame"
+CART = located(of_service(f"shop/cart:80/ready?key={TOKEN}", headers=['X-Key: "quoted-word"', "X-Canary: 1"]), None)
+
+
+@pytest.mark.parametrize(
+    ("text", "public"),
+    [
+        ("https://shop.example/health", "https://shop.example/health"),
+        ("shop/cart:8080/api/v1/ready", "shop/cart:8080/api/v1/ready"),
+        ("shop/cart/", "shop/cart/"),
+        (f"https://shop.example/health?key={TOKEN}", "https://shop.example/health?..."),
+        (f"https://shop.example?{TOKEN}", "https://shop.example?..."),
+        (f"https://shop.example/{TOKEN}/ping#{TOKEN}", "https://shop.example/.../ping#..."),
+        (f"shop/cart:80/health;id={TOKEN}", "shop/cart:80/..."),
+        (f"shop/cart/?next=http://a/{TOKEN}", "shop/cart/?..."),
+        (f"shop.example/{TOKEN}", "shop.example/..."),
+        (f"/{TOKEN}", "/..."),
+        (f"ftp://me:{TOKEN}@shop.example/", "ftp://shop.example/"),
+    ],
+)
+def test_what_is_shown(text: str, public: str) -> None:
+    assert shown(text) == public
+
+
+def test_services_that_differ_in_a_token_have_lanes_and_limits_of_their_own() -> None:
+    urls = [f"https://shop.example/health?key={TOKEN}{number}" for number in "ab"]
+    watching = Watching.of(urls, [], [f"{urls[1]} 2s", f"{urls[0]} 3s"])
+    lanes = ["own-https-shop-example-health", "own-https-shop-example-health-2"]
+    assert [one.lane for one in watching.services] == lanes
+    assert [one.lane for one in watching.judged()] == lanes[::-1]
+    assert TOKEN not in f"{watching.services} {[one.title for one in watching.services]}"
+
+
+@pytest.mark.parametrize(
+    ("urls", "services", "limits"),
+    [
+        ([f"htp://shop.example/?key={TOKEN}"], [], []),
+        ([], [f"shop/cart:80?key={TOKEN}"], []),
+        ([], [f"https://shop.example/{TOKEN}"], []),
+        ([f"https://shop.example/{TOKEN}"], [], [f"https://shop.exampl/{TOKEN} 2s"]),
+    ],
+)
+def test_no_error_has_one(urls: list[str], services: list[str], limits: list[str]) -> None:
+    with pytest.raises(InvalidSpec) as caught:
+        Watching.of(urls, services, limits)
+    assert TOKEN not in str(caught.value)
+
+
+def test_the_pod_gets_them_from_a_secret_that_no_log_of_commands_has(tmp_path: Path) -> None:
+    manifest = service_lanes.pod("probe", "worker", service_lanes.pod_lanes("drill", [CART], 0.1), 1)
+    secret, pod = yaml.safe_load_all(manifest)
+    ((key, value),) = secret["data"].items()
+    assert base64.b64decode(value).decode() == CART.question()
+    (container,) = pod["spec"]["containers"]
+    assert container["command"][-1].endswith(f",$({key})")
+    assert container["envFrom"] == [{"secretRef": {"name": secret["metadata"]["name"]}}]
+    console = Console()
+    with console.keeping_commands(tmp_path / "commands.txt"):
+        console.command("worker-1", ["kubectl", "apply", "-f", "-"], manifest)
+    kept = (tmp_path / "commands.txt").read_text()
+    assert "kind: Pod" in kept
+    assert not [word for word in (TOKEN, "quoted-word", value[:20]) if word in kept]
+
+
+@pytest.mark.parametrize("allowed", [True, False])
+def test_a_user_who_may_not_create_secrets_can_measure(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, allowed: bool
+) -> None:
+    applied: list[str] = []
+
+    def kubectl(*_: str, stdin: str) -> None:
+        if "kind: Secret" in stdin and not allowed:
+            raise CommandFailed("kubectl apply", 1, "Error from server (Forbidden): secrets is forbidden", "here")
+        applied.append(stdin)
+
+    monkeypatch.setattr(remote_monitor, "Kube", FakeKube)
+    monitor = remote_monitor.RemoteMonitor(foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, kubectl)
+    monitor.own, monitor._inside = [CART], "any"
+    monitor._create("a pod")
+    assert ("secretRef" in applied[-1], TOKEN in applied[-1]) == (allowed, not allowed)
+    assert monitor.without_secret != allowed
+
+
+def test_errors_of_the_probe_lose_their_url() -> None:
+    detail = f'Get "{CART.url}": context deadline exceeded'
+    sample = json.dumps({"lane": "own", "start": 1, "end": 2, "outcome": "unknown", "detail": detail})
+    unknown = f'{json.dumps(f"own,own,1s,{CART.question()}")}: "own" is neither http nor dns'
+    found = in_pod.parse([f"t stdout F {sample}\n", f"t stderr F {unknown}\n"], 0)
+    assert found.lanes["own"][0].detail == "context deadline exceeded"
+    assert found.noise == ('"own" is neither http nor dns',)
+
+
+def test_logs_and_events_lose_them_and_keep_the_rest(tmp_path: Path) -> None:
+    files = {
+        "pods/shop_cart-1_uid/0.log": f'1 GET /ready?key={TOKEN} "\\"quoted-word\\"" 1.1 s',
+        "pods/kubedrill_probe_uid/0.log": "the URL of an earlier run",
+        "processes.txt": "12 /usr/local/bin/probe -timeout 1s own,...\n13 kubelet",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    kept_secrets.remove_from_logs(tmp_path, [CART])
+    assert sorted(file.read_text() for file in tmp_path.rglob("*.*")) == [
+        '1 GET <secret> "<secret>" 1.1 s',
+        "12 /usr/local/bin/probe ...\n13 kubelet",
+    ]
+    (event,) = kept_secrets.without([ClusterEvent(1, "Pod cart-1", "Unhealthy", f"key={TOKEN}: refused")], [CART])
+    assert event.message == "<secret>: refused"
+
+
+def test_an_empty_word_hides_nothing() -> None:
+    console = Console()
+    console.redact("")
+    assert console.redacted("worker-1") == "worker-1"
+
+
+@pytest.mark.parametrize("old", [False, True])
+def test_only_its_owner_enters_the_state_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old: bool) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    if old:
+        (tmp_path / "kubedrill").mkdir(mode=0o755)
+    assert stat.S_IMODE(paths.state().stat().st_mode) == 0o700

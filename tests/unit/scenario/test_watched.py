@@ -1,0 +1,116 @@
+"""A verdict is about the user's Services: the aim of a fault, what was not hit, and what busy cores do not excuse."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import lab_world
+import pytest
+import shop_api
+from lab_world import World
+from shop_api import ShopApi, pod, policy
+
+from kubedrill.faults import KillNode
+from kubedrill.probes.in_pod import PodSamples
+from kubedrill.results.run import Sample
+from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.run_verdict import Inconclusive, Unmet
+from kubedrill.shell import Result
+
+make, world = lab_world.make, lab_world.world  # fixtures
+ONE, TWO = "lab-worker-1", "lab-worker-2"
+LANE = "own-shop-cart"
+
+
+def watching(world: World, api: ShopApi, *names: str, outcome: Any = "ok") -> None:
+    """Let the lab watch Services, whose requests all have one outcome."""
+    world.broken = lambda call: (
+        Result(0, json.dumps(shop_api.service(call.argv[3])), "") if call.argv[1:3] == ("get", "service") else None
+    )
+    world.lab.api.items = api.items  # type: ignore[method-assign,assignment]
+    lanes = [world.lab.watch(f"shop/{name}") for name in names or ["cart"]]
+    samples = dict.fromkeys(lanes, tuple(Sample(at, at + 1, outcome, "i/o timeout") for at in range(9)))
+    heard = [PodSamples(samples, 0, ())]
+    world.monitor.__dict__.update(heard=lambda: heard, samples=lambda: samples, inside_names=lambda: lanes)
+
+
+def test_the_aim_is_the_node_whose_loss_is_felt_most(world: World) -> None:
+    watching(world, ShopApi([pod(ONE, "menu"), pod(TWO, "menu"), pod(TWO)]), "menu", "cart")
+    aimed = world.lab.aim([ONE, TWO])
+    assert aimed
+    assert (aimed.node, aimed.role) == (TWO, "runs a pod of shop/menu, shop/cart")
+    assert world.lab.aim(["lab-worker-3"]) is None
+
+
+@pytest.mark.parametrize(("killed", "hit"), [("worker-1", True), (TWO, False)])
+def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool) -> None:
+    watching(world, ShopApi([pod(ONE)]))
+    world.lab.baseline(1)
+    with world.lab.fault(KillNode(killed)):
+        pass
+    world.lab.conclude()
+    world.lab.require_limit(LANE, 5)
+    assert [note.partition(" (")[0] for note in world.lab.notes] == ([] if hit else ["no pod of shop/cart was hit"])
+    assert world.lab.requirements[0].ok
+
+
+@pytest.mark.parametrize("evicted", [True, False])
+def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evicted: bool) -> None:
+    api = ShopApi([pod("lab-control-plane-1")])
+    watching(world, api)
+    world.lab.aim([ONE, TWO])
+    world.lab.baseline(1)
+    if evicted:
+        api.objects["pods"] = [pod(TWO)]
+    world.lab.conclude()
+    world.lab.require_limit(LANE, 5)
+    (one,) = world.lab.requirements
+    assert (one.state, one.excuse) == (("met", "") if evicted else ("undecided", rules.NOT_HIT))
+
+
+def test_pods_that_cannot_be_read_are_not_called_spared(world: World) -> None:
+    watching(world, ShopApi([pod()], forbidden="pods"))
+    world.lab.baseline(1)
+    world.lab.conclude()
+    assert world.lab.notes == ["it is unknown whether a pod of shop/cart was hit (no access)"]
+
+
+@pytest.mark.parametrize(
+    ("refused", "killed", "state"),
+    [(True, [], "not met"), (False, [ONE, TWO], "not met"), (False, [ONE], "undecided"), (False, [], "undecided")],
+)
+def test_busy_cores_do_not_excuse_a_service_without_a_pod(
+    world: World, refused: bool, killed: list[str], state: str
+) -> None:
+    watching(world, ShopApi([pod(ONE), pod(TWO)]))
+    world.lab.baseline(1)
+    began = world.clock.time
+    with world.lab.fault(*map(KillNode, killed)):
+        world.clock.sleep(12)
+    world.monitor.cores.full, world.monitor.bad = "cores were 95% busy", (11, 0)
+    world.monitor.gaps = ((began + 1, began + 12),)
+    world.monitor.refused = {LANE: world.monitor.gaps} if refused else {}
+    world.lab.require_downtime(LANE, 5)
+    world.lab.require_no_failure(LANE)
+    assert [one.state for one in world.lab.requirements] == [state, state]
+
+
+@pytest.mark.parametrize(
+    ("api", "error", "says", "state"),
+    [
+        (ShopApi([pod()], policy("deny")), Inconclusive, "the network policy shop/deny", "undecided"),
+        (ShopApi([pod(ready=False)]), Unmet, "no ready pod", "not met"),
+    ],
+)
+def test_a_service_that_never_responds(
+    world: World, api: ShopApi, error: type[Exception], says: str, state: str
+) -> None:
+    watching(world, api, outcome="failed")
+    with pytest.raises(error, match="no good response from shop/cart"):
+        world.lab.baseline(1)
+    assert says in world.lab.notes[0]
+    world.monitor.cores.full, world.monitor.gaps = "cores were 95% busy", ((0, 9),)
+    world.lab.conclude()
+    world.lab.require_limit(LANE, 5)
+    assert {one.state for one in world.lab.requirements} == {state}
