@@ -49,7 +49,7 @@ def owner(item: Object) -> str:
 def second_pod(workload: Workload, there: Inventory) -> str:
     """Return why a workload with one pod must not simply get a second one."""
     if sign := state.holds(workload):
-        return f"{sign}; a second pod would have other data, or write the same files"
+        return f"{sign}; a second pod might have other data, or write the same files"
     if never_two(workload):
         return f"{never_two(workload)}, so probably only one pod may run"
     if re.search(r"leader.?elect\w*[= ]false", str(workload.template["containers"]), re.IGNORECASE):

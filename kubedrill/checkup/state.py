@@ -94,8 +94,8 @@ def _store(workload: Workload) -> str:
     for number in (*numbers, *(one.target for one in workload.ports)):
         if number in _PORTS:
             return f"it has port {number}, that of {_PORTS[number]}"
-    for name in (workload.name, *(one["name"] for one in containers)):
-        if not _words(name) & _AROUND_STORES and (found := _words(name) & (_STORES | _ROLES)):
+    for name, signs in ((workload.name, _STORES | _ROLES), *((one["name"], _ROLES) for one in containers)):
+        if not _words(name) & _AROUND_STORES and (found := _words(name) & signs):
             return f"'{min(found)}' in its name suggests data"
     return ""
 
@@ -104,8 +104,10 @@ def _program(container: Object) -> frozenset[str]:
     """Return the words that name what a container runs; none if it only works with a store."""
     image = re.split("[:@]", str(container.get("image", "")).rpartition("/")[2])[0]
     command = str((container.get("command") or [""])[0]).rpartition("/")[2]
-    found = _words(f"{container['name']} {image} {command}")
-    return frozenset() if found & _AROUND_STORES else found
+    if _words(f"{container['name']} {image} {command}") & _AROUND_STORES:
+        return frozenset()
+    # A container named redis-master is Redis; one named php-redis is a client.
+    return _words(f"{container['name'].partition('-')[0]} {image} {command}")
 
 
 def _written(workload: Workload) -> Iterator[tuple[Object, str]]:

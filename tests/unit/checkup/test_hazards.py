@@ -71,6 +71,7 @@ def test_pods_with_data_are_neither_doubled_nor_replaced(sign: str) -> None:
         mounting({"emptyDir": {}}, "/var/cache/nginx"),
         mounting({"emptyDir": {}}, readOnly=True),
         mounting({"configMap": {"name": "settings"}}),
+        {"containers": [{**BARE, "name": "php-redis", "image": "frontend:5"}]},
         {"containers": [{**BARE, "image": "redis_exporter:1", "args": ["--cache=redis:6379"]}]},
     ],
 )
