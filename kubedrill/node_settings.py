@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
+from kubedrill import node_paths
 from kubedrill.node_kinds import CONTAINERS as CONTAINERS
 from kubedrill.node_kinds import KINDS
 from kubedrill.node_kinds import PODS as PODS
@@ -115,11 +116,17 @@ class Frozen(BaseModel):
 
 
 class PortMapping(Frozen):
-    """Port of a node that is published on 127.0.0.1 of the host."""
+    """Port of a node that is published on Docker's host.
+
+    Args:
+        listen_address: 127.0.0.1 keeps the port there, even if this machine then cannot reach it. The provider stores
+            this, because released versions refuse a cluster whose spec has an unknown key.
+    """
 
     node_port: Annotated[Number, AfterValidator(_host_port)] = Field(alias="nodePort")
     host_port: Annotated[Number, AfterValidator(_host_port)] = Field(alias="hostPort")
     protocol: Annotated[Literal["tcp", "udp"], Word] = "tcp"
+    listen_address: Literal["", "127.0.0.1"] = Field(default="", alias="listenAddress", exclude=True)
 
 
 class Mount(Frozen):
@@ -134,6 +141,8 @@ class Mount(Frozen):
         for path in (self.host_path, self.node_path):
             if not path.startswith("/"):
                 raise ValueError(f"'{path}': mounts need absolute paths")
+            if "\0" in path:
+                raise ValueError(f"{path!r}: a path cannot contain the character NUL")
         return self
 
 
@@ -207,6 +216,25 @@ def port_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]) -> l
                 problems.append((key, f"host port {port.host_port} is published {who}"))
             published.setdefault(taken, key)
     return problems
+
+
+def mount_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...], *, flannel: bool) -> list[tuple[str, str]]:
+    """Return an error for each mount that hides what a node needs, or has the same nodePath as another one."""
+    problems = [
+        (key, f"{key}: mounts: {why}; choose another nodePath, such as /mnt/data")
+        for key, settings in nodes.items()
+        for mount in settings.mounts
+        if (why := node_paths.clash(mount.node_path, flannel=flannel))
+    ]
+    for key in keys:
+        where = key if key in nodes and nodes[key].mounts else key.rpartition("-")[0]
+        taken: dict[str, str] = {}
+        for mount in settings_of(nodes, key).mounts:
+            path = node_paths.normal(mount.node_path)
+            if path in taken:
+                problems.append((where, f"{where}: mounts: {taken[path]} and {mount.host_path} are both at {path}"))
+            taken.setdefault(path, mount.host_path)
+    return list(dict.fromkeys(problems))
 
 
 def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[str, str]]:

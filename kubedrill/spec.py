@@ -30,12 +30,13 @@ from kubedrill.node_settings import (
     NodeSettings,
     PortMapping,
     VmSettings,
+    mount_problems,
     port_problems,
     settings_of,
     unsupported,
 )
 from kubedrill.value_types import MAX_NAME as MAX_NAME
-from kubedrill.value_types import Argument, Arguments, Gates, Number, Word, as_number, valid_subnet
+from kubedrill.value_types import Argument, Arguments, Gates, Number, Truth, Word, as_number, valid_subnet
 from kubedrill.value_types import valid_name as valid_name
 
 # The addresses of nodes come from one /24 (kube/network.py). A single computer runs out of cores long before.
@@ -131,7 +132,7 @@ class ClusterSpec(Frozen):
     # `none` leaves the pod network, and network policies, to a plugin that the user installs.
     network: Annotated[Literal["flannel", "none"], Word] = "flannel"
     flannel_backend: Annotated[Literal["vxlan", "host-gw"], Word] = Field(default="vxlan", alias="flannelBackend")
-    load_balancer: bool = Field(default=False, alias="loadBalancer")
+    load_balancer: Truth = Field(default=False, alias="loadBalancer")
     feature_gates: Gates = Field(default_factory=dict, alias="featureGates")
     extra_args: dict[str, Arguments] = Field(default_factory=dict, alias="extraArgs")
     nodes: dict[str, NodeSettings] = Field(default_factory=dict)
@@ -193,6 +194,8 @@ class ClusterSpec(Frozen):
             single = [key for key in nodes if re.fullmatch(_ROLE, key) and key not in ROLES]
             problems += [(key, f"there is no '{key}' in this cluster") for key in single if key not in keys]
             problems += port_problems(nodes, keys)
+            if info.context != _THERE:
+                problems += mount_problems(nodes, keys, flannel=info.data.get("network") != "none")
         problems += unsupported(nodes, info.data.get("provider", ""))
         if problems:
             raise _Problems(problems)

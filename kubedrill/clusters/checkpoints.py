@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from kubedrill.clusters import cluster as clusters
-from kubedrill.clusters import fault_journals, lifecycle, publishing, status
+from kubedrill.clusters import fault_journals, lifecycle, publishing, status, volatile
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Reporter
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, NotFound
@@ -60,6 +60,9 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
                     f"or save it as it is, but stop it first: invoke stop --name {whose}",
                 ],
             )
+    volatile.tell_losses(cluster, console.say)
+    for mount in volatile.outside(cluster.spec):
+        console.say(f"not in the checkpoint: {mount}")
     try:
         if found != {"stopped"}:
             lifecycle.stop(cluster, console)
@@ -85,14 +88,19 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
         KubedrillError: the nodes are not containers, or the restore failed, or the cluster did not start. Another call
             begins the restore again.
     """
-    need(provider, whose, name)
+    before = need(provider, whose, name)
     keeper = keeper_of(provider)
+    saved = next(one for one in keeper.saved(whose) if one.name == name)
+    if later := [node.name for node in before.nodes if node.name not in saved.nodes]:
+        console.say(f"removing nodes that were added after the checkpoint, with their disks: {', '.join(later)}")
     with console.step(f"{whose} restored to checkpoint {name}"):
         keeper.put_back(whose, name)
     # Faults that were injected after the checkpoint do not exist in the restored cluster.
     if forget:
         fault_journals.forget(whose)
     restored = clusters.attach(provider, whose)
+    for mount in volatile.outside(restored.spec):
+        console.say(f"not restored, and left as it is: {mount}")
     problem: KubedrillError | None = None
     try:
         publishing.republish(restored)

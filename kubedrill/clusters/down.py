@@ -7,6 +7,7 @@ from kubedrill.console import Reporter
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.locks import only_one
 from kubedrill.providers.base import CheckpointStore, Provider
+from kubedrill.providers.errors import DisksInUse
 from kubedrill.spec import valid_name
 
 
@@ -18,6 +19,7 @@ def down(provider: Provider, name: str, console: Reporter) -> bool:
 
     Raises:
         InvalidSpec: no cluster can have that name.
+        DisksInUse: all is removed but the volumes that containers of the user mount.
         Busy: another process is changing the cluster.
         KubedrillError: the cluster is removed, but its kubeconfig entry could not be. Another call removes the entry.
     """
@@ -29,7 +31,11 @@ def down(provider: Provider, name: str, console: Reporter) -> bool:
         kept = [one.name for one in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
         if kept:
             console.say(f"also removing the checkpoints of {name}: {', '.join(kept)}")
-        removed = provider.remove_cluster(name)
+        in_use = None
+        try:
+            removed = provider.remove_cluster(name)
+        except DisksInUse as error:
+            removed, in_use = error.removed, error
         fault_journals.forget(name)
         for thing in removed:
             console.say(f"removed {thing}")
@@ -41,6 +47,8 @@ def down(provider: Provider, name: str, console: Reporter) -> bool:
                 evidence=error.evidence,
                 todo=[*error.todo, f"then: invoke down --name {name}"],
             ) from error
+    if in_use:
+        raise in_use
     return bool(removed) or published
 
 

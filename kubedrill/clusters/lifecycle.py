@@ -368,16 +368,21 @@ def _etcd_serves(node: Node, within: float) -> None:
 def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
     """Call `do` for several nodes at the same time. If it fails for one node, the others still finish."""
 
-    def attempt(node: Node) -> str:
+    def attempt(node: Node) -> KubedrillError | None:
         try:
             do(node)
         except KubedrillError as error:
-            return f"{node.name}: {' '.join(str(error).split())}"
-        return ""
+            return error
+        return None
 
     with ThreadPoolExecutor(max_workers=16) as pool:
-        failed = [why for why in pool.map(attempt, nodes) if why]
+        failed = {node.name: error for node, error in zip(nodes, pool.map(attempt, nodes), strict=True) if error}
     if failed:
         raise KubedrillError(
-            "the command failed on some nodes", evidence=failed, todo=["see their state: invoke status"]
+            "the command failed on some nodes",
+            evidence=[f"{name}: {line}" for name, error in failed.items() for line in (error.what, *error.evidence)],
+            todo=[
+                *dict.fromkeys(hint for error in failed.values() for hint in error.todo),
+                "see their state: invoke status",
+            ],
         )

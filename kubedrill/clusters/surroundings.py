@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from ipaddress import IPv4Network
+from urllib.parse import urlsplit
 
 from kubedrill.console import Reporter
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
@@ -12,8 +13,9 @@ from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.images import node_image, rootfs, workshop
 from kubedrill.kube import subnets
+from kubedrill.providers import record, way
 from kubedrill.providers.base import Provider
-from kubedrill.providers.docker import engine_host, trial
+from kubedrill.providers.docker import engine_host, ports, trial
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.spec import ClusterSpec
 
@@ -43,6 +45,20 @@ def require_image(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
             node_image.ensure_rootfs(engine, rootfs.choose(), console.say)
         else:
             workshop.image(engine, console.say)
+
+
+def tell_open_ports(provider: Provider, engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
+    """Say at which addresses an existing cluster's ports are published, and who else reaches them."""
+    metadata = record.stored(provider, spec.name)
+    if spec.kind.shares_kernel:
+        for line in ports.told(engine_host.place(engine), metadata, spec):
+            console.say(line)
+    elif record.PROXY in metadata and way.is_open_to_all(metadata[record.PROXY]):
+        console.say(
+            f"warning: the proxy of {spec.name} has no password, so whoever reaches port "
+            f"{urlsplit(metadata[record.PROXY]).port} of a host reaches all ports of its nodes; "
+            "create the cluster again, with an image of this kubedrill: invoke build --pod-image"
+        )
 
 
 def computer(engine: Engine, spec: ClusterSpec) -> Computer:

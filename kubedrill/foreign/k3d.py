@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from kubedrill.foreign import mounts
 from kubedrill.foreign.translation import Part, Translation, ipv4
 from kubedrill.node_settings import may_set
 
 _REASONS = {
     "env": "nodes get no environment variables",
-    "kubeAPI": "the API is published on 127.0.0.1 alone, at a free port",
+    "kubeAPI": "kubedrill chooses the address and port of the API",
     "registries": "set up registries with: invoke registry",
 }
 # Flags of k3s that hold a flag of a component.
@@ -53,8 +54,6 @@ def translate(to: Translation) -> None:
     ]
     if image := top.text("image"):
         to.kubernetes(image, ("image",))
-    for volume in top.parts("volumes"):
-        _volume(to, volume, nodes)
     for port in top.parts("ports"):
         _port(to, port, nodes)
     options = top.part("options")
@@ -67,8 +66,13 @@ def translate(to: Translation) -> None:
     if any("flannel-backend=none" in str(one.left.get("arg")) for one in arguments):
         # Without flannel, kubedrill leaves network policies to the user's network plugin, too.
         arguments = [one for one in arguments if "disable-network-policy" not in str(one.left.get("arg"))]
+    written = [str(one.left.get("arg")).lstrip("-").partition("=") for one in arguments]
+    storage = [value for name, _, value in written if name == "default-local-storage-path"]
+    storage += [f"{value}/storage" for name, _, value in written if name == "data-dir"]
     for argument in arguments:
         _argument(to, argument, nodes)
+    for volume in top.parts("volumes"):
+        _volume(to, volume, nodes, storage)
     for part in (k3s, options, top):
         to.leave_out_rest(part, _REASONS, {})
 
@@ -93,14 +97,17 @@ def _chooses(chosen: re.Match[str], key: str) -> bool:
     return int(chosen["first"] or 0) <= index <= int(chosen["last"] or index)
 
 
-def _volume(to: Translation, part: Part, nodes: Sequence[str]) -> None:
+def _volume(to: Translation, part: Part, nodes: Sequence[str], storage: Sequence[str]) -> None:
     host, _, rest = part.text("volume").partition(":")
     target, _, mode = rest.partition(":")
+    target = mounts.of_k3d(target)
     if not target or not host.startswith(("/", ".")):
-        to.leave_out(part.path, "only folders of this computer can be mounted")
+        why = f"{host} is not a path, and Docker's volumes cannot be mounted" if target else "write HOSTPATH:NODEPATH"
+        kept = mounts.holds_volumes(target or host, storage)
+        to.leave_out(part.path, f"{why}; {mounts.KEEP_VOLUMES}" if kept else why)
         return
     for key in _selected(to, part, nodes):
-        to.mount(key, host, target, part.path, read_only="ro" in mode.split(","))
+        mounts.translate(to, key, host, target, part.path, read_only="ro" in mode.split(","), storage=storage)
 
 
 def _port(to: Translation, part: Part, nodes: Sequence[str]) -> None:
@@ -119,8 +126,7 @@ def _port(to: Translation, part: Part, nodes: Sequence[str]) -> None:
             to.tell(part.path, f"{keys[0]} alone publishes port {found['host']}, since there is no load balancer")
     for key in keys[:1]:
         mapping = {"nodePort": found["node"], "hostPort": found["host"], "protocol": found["protocol"] or "tcp"}
-        to.add(("nodes", key, "ports"), mapping, part.path)
-        to.published(found["address"] or "", part.path)
+        to.port(key, mapping, found["address"] or "", part.path)
 
 
 def _label(to: Translation, text: str, part: Part, nodes: Sequence[str]) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import PurePosixPath
 from typing import Any
 
+from kubedrill.foreign import mounts
 from kubedrill.foreign.translation import Keys, Part, Translation, ipv4, joined
 from kubedrill.node_settings import CONTROL_PLANE_TAINT
 
@@ -19,7 +20,7 @@ _USUAL = {
     "kubeProxyMode": "iptables",
 }
 _REASONS = {
-    "apiServerAddress": "the API is published on 127.0.0.1 alone",
+    "apiServerAddress": "kubedrill chooses the address of the API",
     "apiServerPort": "the API gets a free port",
     "containerdConfigPatches": "set up registries with: invoke registry",
     "ipFamily": "clusters have IPv4 alone",
@@ -109,7 +110,7 @@ def _node(to: Translation, key: str, node: Part) -> None:
         to.put(("nodes", key, "labels", name), value, (*node.path, "labels", name))
     for mount in node.parts("extraMounts"):
         read_only = mount.text("readOnly").lower() == "true"
-        to.mount(key, mount.text("hostPath"), mount.text("containerPath"), mount.path, read_only=read_only)
+        mounts.translate(to, key, mount.text("hostPath"), mount.text("containerPath"), mount.path, read_only=read_only)
         to.leave_out_rest(mount, _REASONS, _USUAL)
     for port in node.parts("extraPortMappings"):
         target, host, protocol = port.text("containerPort"), port.text("hostPort"), port.text("protocol", "tcp")
@@ -120,8 +121,7 @@ def _node(to: Translation, key: str, node: Part) -> None:
             to.leave_out(port.path, "only TCP and UDP ports can be published")
         else:
             mapping = {"nodePort": target, "hostPort": host, "protocol": protocol}
-            to.add(("nodes", key, "ports"), mapping, port.path)
-            to.published(address, port.path)
+            to.port(key, mapping, address, port.path)
         to.leave_out_rest(port, _REASONS, _USUAL)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kubedrill.foreign.mounts import KEEP_VOLUMES
 from kubedrill.foreign.translation import Translation
 
 # Components in minikube's ExtraOptions.
@@ -26,12 +27,12 @@ _REASONS = {
     "insecure-registry": "set up registries with: invoke registry",
     "RegistryMirror": "set up registries with: invoke registry",
     "ExposedPorts": "write ports below nodes",
-    "ContainerVolumeMounts": "write mounts below nodes",
-    "MountString": "write mounts below nodes",
+    "ContainerVolumeMounts": f"write mounts below nodes; {KEEP_VOLUMES}",
+    "MountString": f"write mounts below nodes; {KEEP_VOLUMES}",
     "DNSDomain": "names in the cluster end in cluster.local",
-    "APIServerName": "the API is published on 127.0.0.1 alone",
-    "APIServerNames": "the API is published on 127.0.0.1 alone",
-    "APIServerIPs": "the API is published on 127.0.0.1 alone",
+    "APIServerName": "kubedrill chooses the address of the API",
+    "APIServerNames": "kubedrill chooses the address of the API",
+    "APIServerIPs": "kubedrill chooses the address of the API",
     "ImageRepository": "choose the source of images with --source or KUBEDRILL_MIRROR",
     "Driver": "nodes are containers; for VMs: --provider vagrant",
     "driver": "nodes are containers; for VMs: --provider vagrant",

@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from kubedrill import node_paths
 from kubedrill.config_file import ConfigFile
 from kubedrill.errors import InvalidSpec
 from kubedrill.node_settings import CONTROL_PLANE_TAINT
@@ -16,6 +17,7 @@ from kubedrill.value_types import as_arguments, as_text
 from kubedrill.versions import ABOUT
 
 Keys = tuple[object, ...]
+_LOOPBACK = ("127.0.0.1", "localhost", "::1")
 
 
 class Part:
@@ -120,6 +122,16 @@ class Translation:
         mount = {"hostPath": str(Path(host).absolute()) if host else "", "nodePath": target, "readOnly": read_only}
         self.add(("nodes", node, "mounts"), mount, origin)
 
+    def is_mounted(self, node: str, target: str, host: str = "") -> bool:
+        """Return whether a node has a mount at a path already: any, or that of a given host path."""
+        mounts = self._settings.get("nodes", {}).get(node, {}).get("mounts", ())
+        there = [mount["hostPath"] for mount in mounts if node_paths.normal(mount["nodePath"]) == target]
+        return str(Path(host).absolute()) in there if host else bool(there)
+
+    def has_flannel(self) -> bool:
+        """Return whether the cluster gets flannel, as far as the file is translated."""
+        return self._settings.get("network") != "none"
+
     def kubernetes(self, written: str, origin: Keys) -> None:
         """Set the Kubernetes version from text that contains it, such as the name of an image."""
         # A registry before the last slash has a port, which is no version.
@@ -155,8 +167,14 @@ class Translation:
         Args:
             address: the address in the file; '' if it has none. The other tools then take all addresses.
         """
-        if address not in ("127.0.0.1", "localhost"):
-            self.tell(origin, "ports are published on 127.0.0.1 alone: other computers do not reach them")
+        if address not in _LOOPBACK:
+            self.tell(origin, "if Docker runs on this machine, other hosts do not reach published ports (127.0.0.1)")
+
+    def port(self, node: str, mapping: Mapping[str, str], address: str, origin: Keys) -> None:
+        """Publish a port of a node. If the file keeps it on the loopback address, it stays there on any host."""
+        listen = {"listenAddress": _LOOPBACK[0]} if address in _LOOPBACK else {}
+        self.add(("nodes", node, "ports"), {**mapping, **listen}, origin)
+        self.published(address, origin)
 
     def open_control_planes(self, origin: Keys) -> None:
         """Let control planes run pods beside workers."""

@@ -38,11 +38,13 @@ class Place:
         why: why this process does not reach containers at their own addresses. Empty if it does.
         host: where this process reaches ports that the engine publishes. Empty if it does not reach them.
         publish: the address of the engine's computer on which these ports are published.
+        ssh: the ssh:// address through which these ports must be forwarded to this machine. Empty if there is none.
     """
 
     why: str = ""
     host: str = _LOOPBACK
     publish: str = _LOOPBACK
+    ssh: str = ""
 
 
 def remedies() -> tuple[str, ...]:
@@ -110,6 +112,8 @@ def place(
     """
     host = docker_socket.real_host() if host is None else host
     if host and not mine(host):
+        if (address := docker_socket.address()).startswith("ssh://"):
+            return Place(f"the engine is on {host}", ssh=address)
         return Place(f"the engine is on {host}", host, _ANY)
     known = list(gateways)
     same = info.get("KernelVersion", platform.release()) == platform.release()

@@ -32,8 +32,8 @@ class NodeSpec:
         image: the container image, or the path of the box for a VM.
         stores: the image stores that the node mounts, by Kubernetes version: a volume, or the path of a disk for a VM.
             The node uses the first one.
-        publish: ports of the node that are published on 127.0.0.1 of the host: {(node port, protocol): host port}.
-        mounts: folders of the host: (host path, node path, read-only).
+        publish: ports of the node that are published on Docker's host: {(node port, protocol): host port}.
+        mounts: files and directories of the host: (host path, node path, read-only).
         memory: MiB of a VM; 0 for the default of the role. Containers share the memory of this machine.
         cpus: virtual processors of a VM; 0 for the default of the role.
     """

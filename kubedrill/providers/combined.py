@@ -37,8 +37,8 @@ class AllProviders:
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if this machine lacks something that the nodes of a cluster need."""
-        if isinstance(other := self._others.get(spec.provider), Particular):
-            other.check_for(spec)
+        if isinstance(provider := self._others.get(spec.provider, self._containers), Particular):
+            provider.check_for(spec)
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return what the provider of a new cluster needs, and its name. Containers are those without a name."""

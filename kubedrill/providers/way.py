@@ -1,7 +1,9 @@
-"""Wait until this computer reaches the HTTP proxy that leads into a cluster's network."""
+"""Check the HTTP proxy that leads into a cluster's network."""
 
 from __future__ import annotations
 
+import contextlib
+import http.client
 import socket
 from urllib.parse import urlsplit
 
@@ -11,6 +13,16 @@ from kubedrill.wait import until
 _SECONDS = 2.0
 # Seconds until a port that has just been published answers.
 _OPEN = 30
+
+
+def is_open_to_all(proxy: str) -> bool:
+    """Return whether a proxy serves requests without a password, as those of clusters in pods once did."""
+    way = urlsplit(proxy)
+    connection = http.client.HTTPConnection(way.hostname or "", way.port, timeout=_SECONDS)
+    with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+        connection.request("GET", "/")
+        return connection.getresponse().status != http.HTTPStatus.PROXY_AUTHENTICATION_REQUIRED
+    return False
 
 
 def require_open(proxy: str, closed: KubedrillError) -> None:

@@ -11,14 +11,14 @@ import pytest
 from verdicts import demand
 
 from kubedrill import paths
-from kubedrill.clusters import checkpoints, cluster, down, lifecycle, status, up
+from kubedrill.clusters import checkpoints, cluster, down, lifecycle, status, up, volatile
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube
 from kubedrill.providers.docker.checkpoints import DockerCheckpoints
-from kubedrill.providers.docker.labels import CLUSTER, HELPS, disk
+from kubedrill.providers.docker.labels import CLUSTER, HELPS, disk, network
 from kubedrill.scenario import Scenario, discovery, runner, workload
 from kubedrill.scenario.pool import Pool
 from kubedrill.wait import until
@@ -78,6 +78,10 @@ def cordoned(lab: Cluster) -> Iterator[str]:
 def test_stop_and_up_again(lab: Cluster, place: Platform, console: Console) -> None:
     put(lab, "stopped", "kept")
     uids, addresses = two_pods(lab, 0), [node.address for node in lab.nodes]
+    worker, said = lab.node("worker-1"), list[str]()
+    worker.run(["sh", "-c", "echo kept | tee /tmp/stopped /var/tmp/stopped /dev/shm/stopped"])
+    volatile.tell_losses(lab, said.append)
+    assert said == [f"lost when {worker.name} stops: files (/dev/shm is in memory)"]
     lifecycle.stop(lab, console)
     found = status.cluster_status(lab)
     assert {node.state for node in found.nodes} == {"stopped"}
@@ -87,6 +91,7 @@ def test_stop_and_up_again(lab: Cluster, place: Platform, console: Console) -> N
     there = up.up(place, lab.spec, console)
     assert (there.api_port, [node.address for node in there.nodes]) == (lab.api_port, addresses)
     assert word_of(there, "stopped") == "kept"
+    assert worker.run(["cat", "/tmp/stopped", "/var/tmp/stopped"]).stdout == "kept\nkept\n"
     assert two_pods(there, began) == uids
     assert status.cluster_status(there).healthy
 
@@ -105,6 +110,7 @@ def test_pause_and_resume(lab: Cluster, console: Console) -> None:
 def test_a_checkpoint_put_back(lab: Cluster, place: Platform, console: Console) -> None:
     """Also where what came after it was a disaster, and twice."""
     put(lab, "before", "kept")
+    lab.node("worker-1").run(["sh", "-c", "echo kept >/tmp/before"])
     checkpoints.create(place.provider, lab, "clean", console)
     uids = two_pods(lab, 0)
     for _ in range(2):
@@ -117,6 +123,7 @@ def test_a_checkpoint_put_back(lab: Cluster, place: Platform, console: Console) 
         restored = checkpoints.restore(place.provider, lab.spec.name, "clean", console)
         assert not left(), "what copied disks for a killed run had them"
         assert (word_of(restored, "before"), word_of(restored, "after")) == ("kept", "")
+        assert restored.node("worker-1").run(["cat", "/tmp/before"]).stdout == "kept\n"
         assert two_pods(restored, began) == uids
         assert status.cluster_status(restored).healthy
     # What is new works too, on each node: images, the network, names.
@@ -177,7 +184,21 @@ def test_the_drill_fails_where_the_kubelet_is_not_started_at_boot(lab: Cluster, 
 def test_after_down_nothing_of_a_checkpoint_is_left(place: Platform, console: Console, lab: Cluster) -> None:
     assert place.engine.images(f"{CLUSTER}={lab.spec.name}"), "what the nodes that were put back are made of"
     left = left_by_a_killed_run(place, lab)
-    down.down(place.provider, lab.spec.name, console)
+    guest = f"guest-of-{lab.spec.name}"
+    base = next(
+        tag for one in place.engine.images() for tag in one["RepoTags"] or () if tag.startswith("kubedrill/node:")
+    )
+    place.engine.create_container(
+        guest, base, host={}, network=network(lab.spec.name), address="", entrypoint=["sleep", "600"]
+    )
+    try:
+        place.engine.act("start", guest)
+        (connection,) = place.engine.inspect_container(guest)["NetworkSettings"]["Networks"].values()
+        assert connection["IPAddress"].endswith(".64"), "the first address that no node needs"
+        down.down(place.provider, lab.spec.name, console)
+        assert place.engine.inspect_container(guest)["State"]["Running"]
+    finally:
+        place.engine.remove_container(guest)
     assert not left()
     label = f"{CLUSTER}={lab.spec.name}"
     for found in (place.engine.containers, place.engine.volumes, place.engine.images, place.engine.networks):

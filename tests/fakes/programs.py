@@ -80,6 +80,7 @@ _OTHERS = """
 ip iptables journalctl jq kill ln logger ls mkdir mount mv nft openssl paste pgrep pidof pkill printf ps read readlink
 return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync systemctl systemd-run tail tar tc test time
 timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-bootstrap-objects
+find findmnt realpath
 """
 # The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides check-etcd.
 _PHASES = {

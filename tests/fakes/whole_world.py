@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
 
 import pytest
 from fake_kubernetes import ADMIN
 from fake_node import FakeNode, Stored
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters import cluster, lifecycle, outage, status
+from kubedrill.clusters import cluster, lifecycle, outage, status, volatile
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.lifecycle import Seen
 from kubedrill.kube.client import ApiUnavailable, ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
@@ -38,6 +38,7 @@ class World:
             if node.role == "control-plane":
                 node.disk["/etc/kubernetes/admin.conf"] = Stored(ADMIN.encode(), 0o600)
         self.seen: Seen | None = whole_as_of(float("inf"))
+        self.objects: dict[str, list[dict[str, Any]]] = {}
         self.provider.events.clear()
 
     @property
@@ -101,8 +102,12 @@ def world(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> World:
         def pods(self, _namespace: str) -> tuple[PodSnapshot, ...]:
             return made.told().pods
 
+        def items(self, path: str, patience: float = 1) -> list[dict[str, Any]]:
+            made.told()
+            return made.objects.get(path, [])
+
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    for module in (lifecycle, outage, status):
+    for module in (lifecycle, outage, status, volatile):
         monkeypatch.setattr(module, "Kube", Api)
     monkeypatch.setattr(lifecycle, "look", lambda _: made.told())
     monkeypatch.setattr(lifecycle, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))

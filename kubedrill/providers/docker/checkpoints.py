@@ -18,7 +18,7 @@ from typing import Any
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, NetworkSpec
-from kubedrill.providers.docker import engine_host
+from kubedrill.providers.docker import engine_host, guests, mounts
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, LOST, disk, network
@@ -26,6 +26,7 @@ from kubedrill.providers.metadata import RESTORING
 
 # Label of the volume that completes a checkpoint.
 INDEX = "kubedrill.checkpoint.index"
+_IMAGES = "kubedrill/checkpoint:"
 # This script copies everything as it is: owners, hard links, and the attributes and devices by which overlayfs marks
 # deleted files. Unlike `cp --archive`, it fails if that is impossible.
 _COPY = """\
@@ -103,6 +104,9 @@ class DockerCheckpoints:
         recipes: Mapping[str, Any] = index["nodes"]
         self.drop_helpers(cluster)
         self._need_volumes(cluster, checkpoint, recipes)
+        mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
+        mounts.require_usable(self._engine, mounted, "nothing was restored")
+        self._require_unused_disks(cluster)
         label = f"{CLUSTER}={cluster}"
         found = docker_labels.read(self._engine, cluster)
         docker_labels.change(self._engine, cluster, {**(found.metadata if found else {}), RESTORING: checkpoint})
@@ -159,12 +163,24 @@ class DockerCheckpoints:
         label = f"{CLUSTER}={cluster}"
         used = {found["ImageID"] for found in self._engine.containers(label)}
         whole = {one.name for one in self.saved(cluster)}
-        for image in self._engine.images(label):
+        for image in images_of(self._engine, cluster):
             named = any("<none>" not in tag for tag in image["RepoTags"] or [])
             if image["Id"] not in used and not (named and image["Labels"].get(CHECKPOINT) in whole):
                 # The engine refuses to remove an image while another image is based on it.
                 with contextlib.suppress(KubedrillError):
                     self._engine.remove_image(image["Id"])
+
+    def _require_unused_disks(self, cluster: str) -> None:
+        """Raise if a container of the user has a node's disk. The restore would fail when the nodes are gone."""
+        users = {
+            name: volume for volume in self._disks(cluster) for name in guests.users_of(self._engine, cluster, volume)
+        }
+        if users:
+            raise KubedrillError(
+                f"disks of {cluster} are in use; nothing was restored",
+                evidence=[f"your container {name} mounts the volume {volume}" for name, volume in users.items()],
+                todo=["remove these containers when you no longer need them, then run the command again"],
+            )
 
     def _disks(self, cluster: str) -> list[str]:
         """Return the volumes that are disks of a cluster's nodes, including missing nodes."""
@@ -229,6 +245,18 @@ class DockerCheckpoints:
             )
 
 
+def images_of(engine: Engine, cluster: str) -> list[Mapping[str, Any]]:
+    """Return the images of a cluster's checkpoints.
+
+    An image that the user has committed from a node has the cluster's label too, but a name of the user's.
+    """
+    return [
+        image
+        for image in engine.images(f"{CLUSTER}={cluster}")
+        if CHECKPOINT in image["Labels"] and all(tag.startswith((_IMAGES, "<none>")) for tag in image["RepoTags"] or ())
+    ]
+
+
 def _subnet(recipes: Mapping[str, Any]) -> str:
     """Return the subnet of the nodes. Every cluster has a /24."""
     address = next(iter(recipes.values()))["labels"][ADDRESS]
@@ -242,7 +270,7 @@ def _copy(cluster: str, checkpoint: str, node: str) -> str:
 
 
 def _image(cluster: str, checkpoint: str, node: str) -> str:
-    return f"kubedrill/checkpoint:{cluster}.{checkpoint}.{node.removeprefix(f'{cluster}-')}"
+    return f"{_IMAGES}{cluster}.{checkpoint}.{node.removeprefix(f'{cluster}-')}"
 
 
 def _image_of(made: Mapping[str, Mapping[str, Any]]) -> str:

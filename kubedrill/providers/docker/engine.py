@@ -18,7 +18,7 @@ import requests.exceptions
 
 from kubedrill.errors import BuildFailed, KubedrillError, NotFound
 from kubedrill.host import docker_socket
-from kubedrill.providers.docker import isolation
+from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker import stream as docker_stream
 from kubedrill.providers.docker.engine_errors import stopped_is_not_found, translated, unavailable
 from kubedrill.providers.files import save_file
@@ -189,8 +189,8 @@ class Engine:
     def create_network(
         self, name: str, subnet: str, gateway: str, labels: Mapping[str, str], options: Mapping[str, str] | None = None
     ) -> None:
-        """Create a bridge network with a subnet of its own."""
-        pool = docker.types.IPAMPool(subnet=subnet, gateway=gateway)
+        """Create a bridge network with a subnet of its own. Containers without a fixed address get no node's."""
+        pool = docker.types.IPAMPool(subnet=subnet, gateway=gateway, iprange=bridges.free_range(subnet))
         with translated():
             self._api.create_network(
                 name,

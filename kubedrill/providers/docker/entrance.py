@@ -14,10 +14,11 @@ from kubedrill.host import facts
 from kubedrill.host.engine_check import Place
 from kubedrill.providers import way
 from kubedrill.providers.docker import labels as docker_labels
+from kubedrill.providers.docker import refusals
 from kubedrill.providers.docker.engine import Engine
 
 # Label of the container: the cluster's name. It is not a node, and so lacks the label of nodes.
-LABEL = "kubedrill.entrance"
+LABEL = docker_labels.ENTRANCE
 _PROGRAM = "entrance"
 _PORT = 3128
 # The entrance's number in the cluster's subnet. The gateway is 1, the load balancer 2, and nodes begin at 11.
@@ -76,7 +77,13 @@ def reopen(engine: Engine, cluster: str) -> bool:
     there = engine.containers(f"{LABEL}={cluster}")
     for container in there:
         if container["State"] != "running":
-            engine.act("start", container["Id"])
+            try:
+                engine.act("start", container["Id"])
+            except KubedrillError as error:
+                network = docker_labels.read(engine, cluster)
+                address = str(IPv4Network(network.subnet)[_NUMBER]) if network else ""
+                what = f"the proxy of {cluster} could not be started"
+                raise refusals.explained(engine, cluster, address, what, error) from error
     return bool(there)
 
 

@@ -26,6 +26,8 @@ CHECKPOINT = "kubedrill.checkpoint"
 LOST = "kubedrill.lost"
 # Label of a helper container, which works on a cluster's disks for a moment and is not a node: the cluster's name.
 HELPS = "kubedrill.helps"
+# Label of the container with a cluster's proxy: the cluster's name.
+ENTRANCE = "kubedrill.entrance"
 
 
 def read(engine: Engine, cluster: str) -> NetworkSpec | None:

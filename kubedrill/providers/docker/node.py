@@ -8,10 +8,10 @@ import uuid
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound
+from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, NotFound
 from kubedrill.host import docker_socket
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
-from kubedrill.providers.docker import attached
+from kubedrill.providers.docker import attached, mounts, refusals
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.docker.labels import CLUSTER
@@ -107,8 +107,7 @@ class DockerNode(NamedNode):
         unpack = ["tar", "--extract", "--file", "-", "--directory", "/"]
         result = self._through_shell(unpack, archive)
         if result is None:
-            # Files in /run and /tmp cannot be written this way: the engine unpacks under the tmpfs that covers these
-            # folders.
+            # Files in /run cannot be written this way: Docker unpacks under the tmpfs that covers it.
             self._engine.put_archive(self._name, "/", archive)
         elif result.status != 0:
             raise CommandFailed(self._pasteable(unpack), result.status, result.output, self._name)
@@ -142,9 +141,23 @@ class DockerNode(NamedNode):
         self._engine.act("stop", self._name, timeout=_STOP_SECONDS)
 
     def start(self) -> None:
-        """Start the node again after `stop` or `kill`."""
+        """Start the node again after `stop` or `kill`.
+
+        Raises:
+            InvalidSpec: the host path of a mount has vanished.
+            KubedrillError: Docker refuses.
+        """
         self._shells.forget(self._name)
-        self._engine.act("start", self._name)
+        found = self._engine.inspect_container(self._name)
+        mounted = {self._name: mounts.of_container(found["HostConfig"])}
+        mounts.require_usable(self._engine, mounted, "the node was not started")
+        try:
+            self._engine.act("start", self._name)
+        except (NotFound, EngineUnavailable):
+            raise
+        except KubedrillError as error:
+            cluster, what = found["Config"]["Labels"][CLUSTER], f"the node {self._name} could not be started"
+            raise refusals.explained(self._engine, cluster, self._address, what, error) from error
 
     def kill(self) -> None:
         """Stop the node at once, as a power cut would."""

@@ -9,17 +9,20 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, cast
 
+from kubedrill import node_paths
 from kubedrill.errors import EngineUnavailable, KubedrillError
+from kubedrill.host import ssh_ports
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer, Role
-from kubedrill.providers.docker import bridges, engine_host, entrance
+from kubedrill.providers.docker import bridges, engine_host, entrance, guests, mounts, ports, refusals
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.checkpoints import DockerCheckpoints
+from kubedrill.providers.docker.checkpoints import DockerCheckpoints, images_of
 from kubedrill.providers.docker.disks import DockerDisks
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.labels import ADDRESS, CLUSTER, META, ROLE
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.shells import SHELL, Shells
+from kubedrill.providers.errors import DisksInUse
 from kubedrill.providers.nodes import in_order
 from kubedrill.providers.record import PROXY
 from kubedrill.spec import ClusterSpec
@@ -54,11 +57,20 @@ class DockerProvider:
             )
 
     def check_for(self, spec: ClusterSpec) -> None:
-        """Do nothing: `check` suffices."""
+        """Raise if a mount of a node that has yet to be created cannot be used."""
+        wanted = {
+            f"{spec.name}-{key}": [(one.host_path, one.node_path, one.read_only) for one in spec.settings(key).mounts]
+            for key in spec.node_keys()
+        }
+        if any(wanted.values()):
+            there = {node.name for node in self.nodes(spec.name)}
+            new = {name: its for name, its in wanted.items() if name not in there}
+            mounts.require_usable(self._engine, new, "nothing was created")
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the URL of the cluster's entrance, if this computer will not reach its nodes without one."""
-        return {PROXY: entrance.url(engine_host.place(self._engine))} if engine_host.is_away(self._engine) else {}
+        """Return the URL of the cluster's proxy, if this machine will not reach its nodes without one."""
+        place = engine_host.place(self._engine)
+        return {PROXY: entrance.url(place), **ports.settings(spec, place)} if place.why else {}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the volumes with image stores that a cluster's nodes mount."""
@@ -89,6 +101,7 @@ class DockerProvider:
         found = docker_labels.read(self._engine, cluster)
         if found and PROXY in found.metadata:
             entrance.reopen(self._engine, cluster)
+            ports.forward(engine_host.place(self._engine), cluster, found.metadata)
         if found:
             self._slowness[cluster] = float(found.metadata.get(SLOWNESS, 1))
         return found
@@ -115,7 +128,8 @@ class DockerProvider:
         """Create a container and start it."""
         labels = {CLUSTER: cluster, ROLE: spec.role, ADDRESS: spec.address}
         self._shells.forget(spec.name)  # shells of an earlier node with this name
-        self._open(cluster, spec.image)
+        mounts.require_usable(self._engine, {spec.name: spec.mounts}, "the node was not created")
+        metadata = self._open(cluster, spec.image)
         disk = docker_labels.disk(spec.name)
         # An existing disk may hold data that somebody needs. If the node cannot be created, only a new disk is removed.
         new = disk not in {volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")}
@@ -125,7 +139,7 @@ class DockerProvider:
             self._engine.create_container(
                 spec.name,
                 spec.image,
-                host=self._host(spec),
+                host=self._host(spec, metadata),
                 network=docker_labels.network(cluster),
                 address=spec.address,
                 labels=labels,
@@ -145,18 +159,18 @@ class DockerProvider:
             with contextlib.suppress(KubedrillError):
                 if new:
                     self._engine.remove_volume(disk)
-            raise KubedrillError(
-                f"the node {spec.name} could not be created", evidence=[str(error)], todo=["run: invoke doctor"]
-            ) from error
+            what = f"the node {spec.name} could not be created"
+            raise refusals.explained(self._engine, cluster, spec.address, what, error) from error
         return DockerNode(self._engine, self._shells, spec.name, spec.role, spec.address, self._observer)
 
-    def _open(self, cluster: str, image: str) -> None:
-        """Start the cluster's entrance if it needs one that is missing."""
+    def _open(self, cluster: str, image: str) -> Mapping[str, str]:
+        """Start the cluster's proxy if it needs one that is missing. Return the metadata of a cluster with a proxy."""
         with self._turn:  # nodes are created at the same time
             network = self.network(cluster) if engine_host.is_away(self._engine) else None
             if network and PROXY in network.metadata:
-                place = engine_host.place(self._engine)
+                place = ports.place_of(engine_host.place(self._engine), network.metadata)
                 entrance.ensure(self._engine, cluster, network.subnet, network.metadata[PROXY], image, place)
+            return network.metadata if network else {}
 
     def nodes(self, cluster: str) -> Sequence[Node]:
         """Return the cluster's nodes, running or not, in the order of their roles and numbers."""
@@ -171,7 +185,10 @@ class DockerProvider:
     def remove_cluster(self, cluster: str) -> Sequence[str]:
         """Remove everything with the cluster's label: containers, volumes, checkpoints and network.
 
+        The user's own containers stay. They are disconnected from the network.
+
         Raises:
+            DisksInUse: all is removed but the volumes that containers of the user mount.
             TimedOut: something could not be removed. The evidence says what, and why.
         """
         removed: list[str] = []
@@ -184,6 +201,11 @@ class DockerProvider:
             every=0.3,
             what=f"the removal of {cluster}",
         )
+        if ssh := engine_host.place(self._engine).ssh:
+            ssh_ports.end(ssh, cluster)
+        volumes = [volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")]
+        if used := {name: users for name in volumes if (users := guests.users_of(self._engine, cluster, name))}:
+            raise DisksInUse(cluster, removed, used)
         return removed
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
@@ -213,8 +235,9 @@ class DockerProvider:
     def _remove_all(self, label: str, removed: list[str]) -> list[str]:
         """Try once to remove everything with a label, and return what could not be removed."""
         engine, left = self._engine, list[str]()
-        self._checkpoints.drop_helpers(label.partition("=")[2])
-        entrance.remove(engine, label.partition("=")[2])
+        cluster = label.partition("=")[2]
+        self._checkpoints.drop_helpers(cluster)
+        entrance.remove(engine, cluster)
 
         def remove(kind: str, name: str, work: Callable[[], None]) -> None:
             try:
@@ -227,37 +250,38 @@ class DockerProvider:
         with ThreadPoolExecutor(max_workers=8) as pool:
             names = [container["Names"][0].lstrip("/") for container in engine.containers(label)]
             list(pool.map(lambda name: remove("node", name, lambda: engine.remove_container(name)), names))
-            disks = [volume["Name"] for volume in engine.volumes(label)]
+            disks = [one["Name"] for one in engine.volumes(label) if not guests.users_of(engine, cluster, one["Name"])]
             list(pool.map(lambda name: remove("volume", name, lambda: engine.remove_volume(name)), disks))
-        for image in engine.images(label):  # after the nodes: a restored node uses such an image
+        for image in images_of(engine, cluster):  # after the nodes: a restored node uses such an image
             identity = image["Id"]
             remove("checkpoint", identity, lambda identity=identity: engine.remove_image(identity))  # type: ignore[misc]
         for found in engine.networks(label):
+            with contextlib.suppress(KubedrillError):  # the network's removal then says what is in the way
+                removed += guests.disconnect(engine, cluster)
             identity = found["Id"]
             remove("network", found["Name"], lambda identity=identity: engine.remove_network(identity))  # type: ignore[misc]
         return left
 
-    def _host(self, spec: NodeSpec) -> dict[str, Any]:
+    def _host(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
         binds = [f"{docker_labels.disk(spec.name)}:/var"]
         binds += [f"{volume}:{STORES}/{version}:ro" for version, volume in spec.stores.items()]
-        binds += [f"{host}:{node}:{'ro' if read_only else 'rw'}" for host, node, read_only in spec.mounts]
         computer = engine_host.of(self._engine)
-        if computer.has("/lib/modules"):
-            binds.append("/lib/modules:/lib/modules:ro")
-        if computer.has("/dev/mapper"):
-            # The kubelet looks up the device that holds its files by a name that is missing in a container's own /dev.
-            binds.append("/dev/mapper:/dev/mapper:ro")
-        published = engine_host.place(self._engine).publish
+        taken = {node_paths.normal(node) for _, node, _ in spec.mounts}
+        binds += [f"{path}:{path}:ro" for path in mounts.OF_EVERY_NODE if computer.has(path) and path not in taken]
+        place = engine_host.place(self._engine)
         return {
             **engine_host.rights(self._engine, self._missing),
             # If the engine's settings ask for an init of its own, systemd would not be the first process.
             "init": False,
             "binds": binds,
-            "tmpfs": {"/run": "", "/tmp": ""},
+            "Mounts": mounts.for_docker(spec.mounts),
+            # /tmp is on the container's own disk, and so in a checkpoint: pods store data there.
+            "tmpfs": {"/run": ""},
             # The kubelet needs a kernel log. If the host has none, the entrypoint provides a substitute.
             "devices": ["/dev/kmsg"] if computer.has("/dev/kmsg") else [],
             "port_bindings": {
-                f"{port}/{protocol}": (published, host) for (port, protocol), host in spec.publish.items()
+                f"{port}/{protocol}": (ports.address(place, metadata, host, protocol), host)
+                for (port, protocol), host in spec.publish.items()
             },
             # The engine starts containers again after a restart of the engine or the host, but not after `stop` or
             # `kill`.

@@ -81,7 +81,8 @@ class HostCluster:
         """Choose where this computer will reach the entrance of a new lab.
 
         Returns:
-            The URL of a port that is probably free, at a node that answers if any does.
+            The URL of a port that is probably free, at a node that answers if any does. It has a password, because
+            the port is open on every host.
 
         Raises:
             KubedrillError: no node is Ready.
@@ -89,7 +90,8 @@ class HostCluster:
         addresses = addresses_of(self.get("nodes"))
         if not addresses:
             raise KubedrillError(f"no node of {self.context} is Ready", todo=["see: kubectl get nodes"])
-        return f"http://{(reachable(addresses) or addresses)[0]}:{random.choice(_NODE_PORTS)}"
+        host = (reachable(addresses) or addresses)[0]
+        return f"http://lab:{secrets.token_hex(16)}@{host}:{random.choice(_NODE_PORTS)}"
 
 
 def addresses_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:

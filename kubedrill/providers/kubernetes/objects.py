@@ -7,9 +7,11 @@ import json
 from collections.abc import Mapping
 from ipaddress import IPv4Network
 from typing import Any
+from urllib.parse import urlsplit
 
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec, NodeSpec
+from kubedrill.providers.record import PROXY
 from kubedrill.spec import ClusterSpec
 
 Object = dict[str, Any]
@@ -76,6 +78,8 @@ def furniture(
         **_container(namespace, network.subnet, _address(network.subnet, _ENTRANCE_NUMBER), image, "entrance"),
         "readinessProbe": {"tcpSocket": {"port": PORT}, "periodSeconds": 1},
     }
+    if (proxy := urlsplit(network.metadata.get(PROXY, ""))).password:
+        container["env"].append({"name": "ENTRANCE_LOGIN", "value": f"{proxy.username}:{proxy.password}"})
     return [
         network_map(network),
         _config_map(SCRIPT, {f"{SCRIPT}.sh": script}),

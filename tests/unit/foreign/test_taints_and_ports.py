@@ -77,7 +77,7 @@ def test_servers_of_k3s_and_minikube_run_pods() -> None:
 def test_ports_of_kind_are_open_to_other_computers(address: str, told: bool) -> None:
     ports = "".join(f"  - {{containerPort: {port}, hostPort: {port}{address}}}\n" for port in (30080, 30443))
     _, said = read(f"{KIND}nodes:\n- extraPortMappings:\n{ports}")
-    assert said == ["ports are published on 127.0.0.1 alone: other computers do not reach them"] * told
+    assert said == ["if Docker runs on this machine, other hosts do not reach published ports (127.0.0.1)"] * told
 
 
 def test_variables_are_replaced_in_the_whole_file_of_k3d(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,69 @@
+"""Paths that a node needs for itself, and that a mount must therefore not hide."""
+
+from __future__ import annotations
+
+import posixpath
+from pathlib import PurePosixPath
+
+# The directory with the data of PersistentVolumes (kube/storage.py).
+VOLUMES = "/var/local-path"
+
+_SYSTEM = "the node's operating system"
+# A mount at one of these paths, or above it, hides what the node needs. The node would also write its own files into
+# the user's directory, and remove files there.
+_NEEDED = {
+    **dict.fromkeys(("/usr/bin", "/usr/sbin", "/usr/lib/systemd", "/usr/local/bin", "/usr/local/sbin"), _SYSTEM),
+    **dict.fromkeys(("/bin", "/sbin", "/lib", "/lib64", "/sys/fs/cgroup", "/etc/systemd/system"), _SYSTEM),
+    "/etc/machine-id": "the node's own ID",
+    "/run/systemd": "the sockets of the node's services",
+    "/run/containerd": "containerd's sockets",
+    "/etc/containerd/config.toml": "containerd's configuration",
+    "/etc/containerd/conf.d": "containerd's configuration",
+    "/etc/kubernetes/manifests": "the static pods",
+    "/etc/kubernetes/pki": "the cluster's certificates",
+    "/var/lib/kubelet/config.yaml": "the kubelet's configuration",
+    "/var/lib/kubelet/pki": "the kubelet's certificates",
+}
+# The same, and nothing may be mounted below these either.
+_CLOSED = {
+    "/proc": _SYSTEM,
+    "/var/lib/containerd": "containerd's images",
+    "/var/lib/etcd": "etcd's data",
+    "/var/lib/kubelet/pods": "the volumes of running pods",
+    "/var/lib/kubedrill": "kubedrill's own files",
+    "/etc/kubedrill": "kubedrill's own files",
+    "/opt/kubedrill": "the image store",
+}
+_OF_FLANNEL = dict.fromkeys(("/opt/cni/bin", "/etc/cni/net.d", "/run/flannel"), "flannel's files")
+# Paths that may be mounted over, but only by the same kind of thing.
+_DIRECTORIES = {
+    *("/boot", "/dev", "/home", "/media", "/mnt", "/root", "/srv", "/tmp", "/usr/share", "/usr/src", "/etc/ssl"),
+    *("/etc/ssl/certs", "/etc/containerd/certs.d", "/lib/modules", "/var/cache", "/var/log", "/var/tmp", VOLUMES),
+}
+_FILES = {"/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/etc/localtime", "/var/lib/kubelet/config.json"}
+
+
+def normal(path: str) -> str:
+    """Return the one spelling of a path in a node: without '..', repeated slashes, and the link /var/run."""
+    plain = PurePosixPath(posixpath.normpath(f"/{path.lstrip('/')}"))
+    return str("/run" / plain.relative_to("/var/run") if plain.is_relative_to("/var/run") else plain)
+
+
+def is_within(path: str, directory: str) -> bool:
+    """Return whether a path in a node is a directory, or is below it."""
+    return PurePosixPath(normal(path)).is_relative_to(normal(directory))
+
+
+def clash(path: str, *, flannel: bool = True) -> str:
+    """Return why nothing can be mounted at a path in a node; '' if something can."""
+    for needed, what in {**_NEEDED, **_CLOSED, **(_OF_FLANNEL if flannel else {})}.items():
+        if is_within(needed, path) or (needed in _CLOSED and is_within(path, needed)):
+            return f"a mount at {path} would hide {what} ({needed})"
+    return ""
+
+
+def mismatch(path: str, *, directory: bool) -> str:
+    """Return what a path is in every node, 'directory' or 'file', if the mount is the other kind; '' otherwise."""
+    if directory:
+        return "file" if normal(path) in _FILES else ""
+    return "directory" if normal(path) in _DIRECTORIES or path.endswith("/") else ""

@@ -1,0 +1,49 @@
+"""The user's own containers in a cluster's network, or with one of its volumes. kubedrill never removes them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from kubedrill.providers.docker import labels as docker_labels
+from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPS
+
+
+def holder(engine: Engine, cluster: str, address: str) -> str:
+    """Return the name of the user's container that has an address in a cluster's network; '' if none has."""
+    network = docker_labels.network(cluster)
+    found = _of(engine, cluster).items()
+    return next((name for name, one in found if _networks(one).get(network, {}).get("IPAddress") == address), "")
+
+
+def users_of(engine: Engine, cluster: str, volume: str) -> list[str]:
+    """Return the names of the user's containers that mount a volume, running or not."""
+    found = _of(engine, cluster).items()
+    return [name for name, one in found if volume in [mount.get("Name") for mount in one.get("Mounts") or ()]]
+
+
+def disconnect(engine: Engine, cluster: str) -> list[str]:
+    """Take the user's containers out of a cluster's network, so that it can be removed. Return what was removed."""
+    network, removed = docker_labels.network(cluster), []
+    for name, container in _of(engine, cluster).items():
+        if network in (networks := _networks(container)):
+            engine.act("disconnect_container_from_network", name, net_id=network, force=True)
+            alone = f", without a network: docker network connect bridge {name}" if len(networks) == 1 else ""
+            removed.append(f"the connection of your container {name} to {network}; the container stays{alone}")
+    return removed
+
+
+def _of(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
+    """Return all containers that are no part of a cluster, by name."""
+
+    def is_own(labels: Mapping[str, str]) -> bool:
+        return BUILDER in labels or cluster in (labels.get(CLUSTER), labels.get(ENTRANCE), labels.get(HELPS))
+
+    found = [one for one in engine.containers() if one["Names"] and not is_own(one.get("Labels") or {})]
+    # A container that another one links to also has names such as /other/alias.
+    return {min(one["Names"], key=lambda name: name.count("/")).lstrip("/"): one for one in found}
+
+
+def _networks(container: Mapping[str, Any]) -> Mapping[str, Mapping[str, Any]]:
+    return (container.get("NetworkSettings") or {}).get("Networks") or {}

@@ -1,0 +1,23 @@
+"""Errors of providers that their callers handle."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from kubedrill.errors import KubedrillError
+
+
+class DisksInUse(KubedrillError):
+    """Removal of a cluster that left volumes, because containers of the user mount them.
+
+    Args:
+        used: the names of these containers, by volume.
+    """
+
+    def __init__(self, cluster: str, removed: Sequence[str], used: Mapping[str, Sequence[str]]) -> None:
+        super().__init__(
+            f"{cluster} is removed, except for volumes that your own containers mount",
+            evidence=[f"{volume}: mounted by {', '.join(users)}" for volume, users in used.items()],
+            todo=[f"when you have removed these containers: invoke down --name {cluster}"],
+        )
+        self.removed = removed

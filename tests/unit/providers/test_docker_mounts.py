@@ -1,0 +1,94 @@
+"""The host paths of mounts are checked before Docker gets them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from kubedrill import spec
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.host.engine_check import Place
+from kubedrill.providers.base import NodeSpec
+from kubedrill.providers.combined import AllProviders
+from kubedrill.providers.docker import engine_host, mounts
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.node import DockerNode
+from kubedrill.providers.docker.provider import DockerProvider
+
+
+@pytest.fixture
+def engine(tmp_path: Path) -> Mock:
+    (tmp_path / "project" / "src").mkdir(parents=True)
+    (tmp_path / "a:b").mkdir()
+    (tmp_path / "file").touch()
+    made = Mock(spec=Engine)
+    made.info.return_value = {}
+    for listing in (made.bridges, made.containers, made.volumes):
+        listing.return_value = []
+    return made
+
+
+def check(engine: Mock, *pairs: tuple[Path, str]) -> None:
+    listed = [{"hostPath": str(host), "nodePath": node} for host, node in pairs]
+    providers = AllProviders(DockerProvider(engine, frozenset()), Mock())
+    providers.check_for(spec.load(None, {"nodes": {"worker": {"mounts": listed}}}))
+
+
+@pytest.mark.parametrize("typed", ["porject/src", "project/srcs", "Project/src"])
+def test_a_misspelt_path(engine: Mock, tmp_path: Path, typed: str) -> None:
+    with pytest.raises(InvalidSpec, match="nothing was created") as caught:
+        check(engine, (tmp_path / typed, "/src"))
+    (line,) = caught.value.evidence
+    assert line.startswith(f"lab-worker-1, lab-worker-2: {tmp_path / typed} does not exist")
+    assert line.endswith(f"did you mean {tmp_path}/project/src?")
+    assert not (tmp_path / typed).exists()
+
+
+@pytest.mark.parametrize(
+    ("host", "node", "why"),
+    [("file", "/tmp", "is a file, but /tmp is a directory"), ("project", "/etc/hosts", "is a directory, but")],
+)
+def test_a_file_for_a_directory(engine: Mock, tmp_path: Path, host: str, node: str, why: str) -> None:
+    with pytest.raises(InvalidSpec, match=why):
+        check(engine, (tmp_path / host, node))
+
+
+def test_a_mount_inside_another_needs_its_mount_point(engine: Mock, tmp_path: Path) -> None:
+    check(engine, (tmp_path / "project", "/app"), (tmp_path / "a:b", "/app/src"))
+    with pytest.raises(InvalidSpec, match=f"{tmp_path}/project/cache must exist"):
+        check(engine, (tmp_path / "project", "/app"), (tmp_path / "a:b", "/app/cache"))
+
+
+def test_existing_nodes_are_not_checked(engine: Mock, tmp_path: Path) -> None:
+    labels = {"kubedrill.role": "worker", "kubedrill.address": ""}
+    engine.containers.return_value = [{"Names": [f"/lab-worker-{number}"], "Labels": labels} for number in (1, 2)]
+    check(engine, (tmp_path / "vanished", "/data"))
+
+
+def test_docker_on_another_host_is_asked(engine: Mock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(engine_host, "place", lambda _: Place("the engine is on big", "big", "0.0.0.0"))
+    engine.run_once.side_effect = KubedrillError("refused", evidence=["stat /kubedrill-trial: no such file"])
+    check(engine, (tmp_path / "only-there", "/data"))
+    said = f"bind source path does not exist: {tmp_path}/project"
+    engine.run_once.side_effect = KubedrillError("refused", evidence=[said])
+    with pytest.raises(InvalidSpec, match="not available on Docker's host, only on this machine"):
+        check(engine, (tmp_path / "project", "/data"))
+
+
+def test_docker_gets_mounts_that_create_nothing_and_no_tmpfs_at_tmp(engine: Mock, tmp_path: Path) -> None:
+    given = [(str(tmp_path / "a:b"), "/tmp", True), (str(tmp_path), "/lib/modules", False)]
+    DockerProvider(engine, frozenset()).create_node("lab", NodeSpec("lab-worker-1", "worker", "", "i", mounts=given))
+    host = engine.create_container.call_args.kwargs["host"]
+    assert mounts.of_container({"Mounts": host["Mounts"], "Binds": host["binds"]}) == given
+    assert not [bind for bind in host["binds"] if "/lib/modules" in bind]
+    assert list(host["tmpfs"]) == ["/run"]
+
+
+def test_an_older_node_does_not_start_without_its_mount(engine: Mock, tmp_path: Path) -> None:
+    binds = ["kubedrill-lab-worker-1-var:/var", f"{tmp_path}/vanished:/data:rw"]
+    engine.inspect_container.return_value = {"HostConfig": {"Binds": binds}}
+    with pytest.raises(InvalidSpec, match="vanished does not exist"):
+        DockerNode(engine, Mock(), "lab-worker-1", "worker", "", Mock()).start()
+    engine.act.assert_not_called()

@@ -1,0 +1,111 @@
+"""Where ports are published if Docker is on another host, and that proxies have a password."""
+
+from __future__ import annotations
+
+import http.server
+import threading
+from pathlib import Path
+from unittest.mock import Mock
+from urllib.parse import urlsplit
+
+import pytest
+
+from kubedrill import shell, spec
+from kubedrill.errors import KubedrillError
+from kubedrill.host import engine_check, ssh_ports
+from kubedrill.host.engine_check import Place
+from kubedrill.providers import way
+from kubedrill.providers.base import NetworkSpec
+from kubedrill.providers.docker import entrance, ports
+from kubedrill.providers.kubernetes import host_cluster, objects
+from kubedrill.providers.record import PROXY, SPEC
+
+KIND = """
+nodes:
+- extraPortMappings:
+  - {containerPort: 80, hostPort: 8080}
+  - {containerPort: 81, hostPort: 8081, listenAddress: 127.0.0.1}
+  - {containerPort: 53, hostPort: 8053, protocol: UDP}
+"""
+
+
+@pytest.fixture
+def asked(tmp_path: Path) -> spec.ClusterSpec:
+    (tmp_path / "kind.yaml").write_text(KIND)
+    return spec.load(tmp_path / "kind.yaml", {})
+
+
+def created(address: str, asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch) -> tuple[Place, dict[str, str]]:
+    monkeypatch.setenv("DOCKER_HOST", address)
+    place = engine_check.place({}, [], mine=lambda _: False, host="big")
+    return place, {SPEC: asked.to_json(), PROXY: entrance.url(place), **ports.settings(asked, place)}
+
+
+def test_with_tcp_the_real_address_is_told(asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch) -> None:
+    place, metadata = created("tcp://big:2376", asked, monkeypatch)
+    assert [ports.address(place, metadata, port, "tcp") for port in (8080, 8081)] == ["0.0.0.0", "127.0.0.1"]
+    wide, kept, _, proxy = ports.told(place, metadata, asked)
+    assert "big:8080, open to everybody" in wide
+    assert "127.0.0.1:8081 of Docker's host, which this machine does not reach" in kept
+    assert "unencrypted" in proxy
+    assert str(urlsplit(metadata[PROXY]).password) not in proxy
+    assert "listenAddress" not in metadata[SPEC], "released versions would refuse the cluster"
+
+
+def test_with_ssh_ports_stay_on_loopback(asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch) -> None:
+    place, metadata = created("ssh://me@big", asked, monkeypatch)
+    monkeypatch.setattr(ssh_ports, "ensure", ensure := Mock())
+    ports.forward(place, "lab", metadata)
+    proxy = urlsplit(metadata[PROXY])
+    ensure.assert_called_once_with("ssh://me@big", "lab", {proxy.port, 8080, 8081})
+    assert proxy.hostname == place.publish == ports.address(place, metadata, 8080, "tcp") == "127.0.0.1"
+    assert ["through ssh" in line for line in ports.told(place, metadata, asked)] == [True, True, False]
+
+
+def test_an_older_cluster_behind_ssh_is_reached_as_before(
+    asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    place, metadata = created("ssh://me@big", asked, monkeypatch)
+    metadata[PROXY] = "http://lab:secret@big:4000"
+    monkeypatch.setattr(ssh_ports, "ensure", ensure := Mock())
+    ports.forward(place, "lab", metadata)
+    ensure.assert_not_called()
+    assert "big:8080, open to everybody" in ports.told(place, metadata, asked)[0]
+
+
+def test_ssh_listens_on_loopback_and_its_failure_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    commands = []
+
+    def fail(argv: list[str], log: Path) -> Mock:
+        commands.append(argv)
+        log.write_text("bind [127.0.0.1]:8080: Address already in use\n")
+        return Mock(poll=lambda: 255)
+
+    monkeypatch.setattr(shell, "start_daemon", fail)
+    with pytest.raises(KubedrillError, match="8080: Address already in use"):
+        ssh_ports.ensure("ssh://me@big:2222", "lab", [8080])
+    assert " ".join(commands[0]).endswith("-l me -p 2222 -L 127.0.0.1:8080:127.0.0.1:8080 -- big")
+
+
+def test_the_proxy_of_a_cluster_in_pods_gets_a_password(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(host_cluster.HostCluster, "get", lambda *_: [])
+    monkeypatch.setattr(host_cluster, "addresses_of", lambda _: ["192.0.2.7"])
+    monkeypatch.setattr(host_cluster, "reachable", list)
+    url, another = (host_cluster.HostCluster("big", ()).entrance() for _ in range(2))
+    password = urlsplit(url).password
+    assert password
+    assert password not in another
+    deployment = objects.furniture("lab", NetworkSpec("172.28.0.0/24", {PROXY: url}), "", "an image", None)[-1]
+    (container,) = deployment["spec"]["template"]["spec"]["containers"]
+    assert {"name": "ENTRANCE_LOGIN", "value": f"lab:{password}"} in container["env"]
+
+
+@pytest.mark.parametrize(("status", "is_open"), [(405, True), (407, False)])
+def test_a_proxy_without_a_password_is_noticed(status: int, is_open: bool) -> None:
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_error(status)
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Proxy) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        assert way.is_open_to_all(f"http://lab:secret@127.0.0.1:{server.server_port}") == is_open
