@@ -380,7 +380,7 @@ def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
     if failed:
         raise KubedrillError(
             "the command failed on some nodes",
-            evidence=[f"{name}: {line}" for name, error in failed.items() for line in (error.what, *error.evidence)],
+            evidence=[line for name, error in failed.items() for line in (f"{name}: {error.what}", *error.evidence)],
             todo=[
                 *dict.fromkeys(hint for error in failed.values() for hint in error.todo),
                 "see their state: invoke status",
