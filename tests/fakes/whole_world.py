@@ -93,9 +93,6 @@ def world(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> World:
         def nodes(self) -> tuple[NodeSnapshot, ...]:
             return made.told().cluster.nodes
 
-        def items(self, _path: str) -> list[object]:
-            return []
-
         def events(self, _namespace: str) -> tuple[()]:
             return ()
 

@@ -47,7 +47,7 @@ class DockerCheckpoints:
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
         """Save the disks of a stopped cluster."""
-        nodes = [found["Names"][0].lstrip("/") for found in self._engine.containers(f"{CLUSTER}={cluster}")]
+        nodes = docker_labels.nodes(self._engine, cluster)
         if not nodes:
             raise NotFound(f"the cluster {cluster} has no nodes", todo=["see: invoke status"])
         if self._index(cluster, checkpoint) is not None:
@@ -107,12 +107,10 @@ class DockerCheckpoints:
         mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
         mounts.require_usable(self._engine, mounted, "nothing was restored")
         self._require_unused_disks(cluster)
-        label = f"{CLUSTER}={cluster}"
         found = docker_labels.read(self._engine, cluster)
         docker_labels.change(self._engine, cluster, {**(found.metadata if found else {}), RESTORING: checkpoint})
         with ThreadPoolExecutor(max_workers=8) as pool:
-            there = [found["Names"][0].lstrip("/") for found in self._engine.containers(label)]
-            _each(pool, there, self._engine.remove_container)
+            _each(pool, docker_labels.nodes(self._engine, cluster), self._engine.remove_container)
             # The disks of missing nodes are removed too. Otherwise a new node of the same name would find the old data
             # later.
             _each(pool, self._disks(cluster), self._engine.remove_volume)

@@ -37,10 +37,12 @@ def disconnect(engine: Engine, cluster: str) -> list[str]:
 def _of(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
     """Return all containers that are no part of a cluster, by name."""
 
-    def is_own(labels: Mapping[str, str]) -> bool:
-        return BUILDER in labels or cluster in (labels.get(CLUSTER), labels.get(ENTRANCE), labels.get(HELPS))
+    def is_own(container: Mapping[str, Any]) -> bool:
+        labels = container.get("Labels") or {}
+        is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
+        return is_node or BUILDER in labels or cluster in (labels.get(ENTRANCE), labels.get(HELPS))
 
-    found = [one for one in engine.containers() if one["Names"] and not is_own(one.get("Labels") or {})]
+    found = [one for one in engine.containers() if one["Names"] and not is_own(one)]
     # A container that another one links to also has names such as /other/alias.
     return {min(one["Names"], key=lambda name: name.count("/")).lstrip("/"): one for one in found}
 

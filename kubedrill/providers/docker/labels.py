@@ -7,6 +7,7 @@ the highest number counts, so an interrupted change has either happened or not.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 from kubedrill.errors import NotFound
 from kubedrill.providers.base import NetworkSpec
@@ -63,6 +64,22 @@ def _changes(engine: Engine, cluster: str) -> dict[int, Mapping[str, str]]:
 def _name(cluster: str, number: int) -> str:
     # The names of nodes have no dots, so this volume cannot be mistaken for the disk of a node.
     return f"kubedrill-{cluster}.change-{number}"
+
+
+def is_node(container: Mapping[str, Any]) -> bool:
+    """Return whether a container with a cluster's label has a node's disk.
+
+    The user's container has that label too, if its image was committed from a node.
+    """
+    if "Mounts" not in container:
+        return True
+    names = [mount.get("Name") or "" for mount in container["Mounts"] or () if mount["Destination"] == "/var"]
+    return any(name.startswith("kubedrill-") for name in names)
+
+
+def nodes(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
+    """Return the containers that are a cluster's nodes, by name."""
+    return {one["Names"][0].lstrip("/"): one for one in engine.containers(f"{CLUSTER}={cluster}") if is_node(one)}
 
 
 def network(cluster: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import threading
 from collections.abc import Callable, Mapping, Sequence
@@ -74,14 +75,18 @@ class DockerProvider:
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the volumes with image stores that a cluster's nodes mount."""
-        names = [container["Names"][0].lstrip("/") for container in self._engine.containers(f"{CLUSTER}={cluster}")]
+        names = docker_labels.nodes(self._engine, cluster)
         return {version: volume for name in names for version, volume in stores_of(self._engine, name).items()}
 
     def clusters(self) -> Sequence[str]:
         """Return the names of all clusters of which any part exists."""
         labelled = [
             *(network["Labels"] for network in self._engine.networks(CLUSTER)),
-            *(container["Labels"] for container in self._engine.containers(CLUSTER)),
+            *(
+                container["Labels"]
+                for container in self._engine.containers(CLUSTER)
+                if docker_labels.is_node(container)
+            ),
             *(volume["Labels"] for volume in self._engine.volumes(CLUSTER)),
         ]
         return sorted({labels[CLUSTER] for labels in labelled})
@@ -175,9 +180,8 @@ class DockerProvider:
     def nodes(self, cluster: str) -> Sequence[Node]:
         """Return the cluster's nodes, running or not, in the order of their roles and numbers."""
         found = []
-        for container in self._engine.containers(f"{CLUSTER}={cluster}"):
+        for name, container in docker_labels.nodes(self._engine, cluster).items():
             labels = container["Labels"]
-            name = container["Names"][0].lstrip("/")
             role = cast(Role, labels[ROLE])
             found.append(DockerNode(self._engine, self._shells, name, role, labels[ADDRESS], self._observer))
         return in_order(found)
@@ -248,13 +252,14 @@ class DockerProvider:
                 removed.append(f"{kind} {name}")
 
         with ThreadPoolExecutor(max_workers=8) as pool:
-            names = [container["Names"][0].lstrip("/") for container in engine.containers(label)]
+            names = docker_labels.nodes(engine, cluster)
             list(pool.map(lambda name: remove("node", name, lambda: engine.remove_container(name)), names))
             disks = [one["Name"] for one in engine.volumes(label) if not guests.users_of(engine, cluster, one["Name"])]
             list(pool.map(lambda name: remove("volume", name, lambda: engine.remove_volume(name)), disks))
         for image in images_of(engine, cluster):  # after the nodes: a restored node uses such an image
-            identity = image["Id"]
-            remove("checkpoint", identity, lambda identity=identity: engine.remove_image(identity))  # type: ignore[misc]
+            # By its name: Docker then keeps the layers if an image of the user is based on them.
+            for name in [tag for tag in image["RepoTags"] or () if "<none>" not in tag] or [image["Id"]]:
+                remove("checkpoint", name, functools.partial(engine.remove_image, name))
         for found in engine.networks(label):
             with contextlib.suppress(KubedrillError):  # the network's removal then says what is in the way
                 removed += guests.disconnect(engine, cluster)

@@ -14,7 +14,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.docker import bridges, refusals
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.providers.docker.labels import CHECKPOINT, CLUSTER
+from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, ROLE
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.errors import DisksInUse
 from kubedrill.spec import load
@@ -94,4 +94,18 @@ def test_an_image_that_the_user_committed_from_a_node_stays() -> None:
         {"Id": "ours", "Labels": saved, "RepoTags": ["kubedrill/checkpoint:lab.a.worker-1"]},
     ]
     DockerProvider(engine, frozenset()).remove_cluster("lab")
-    engine.remove_image.assert_called_once_with("ours")
+    engine.remove_image.assert_called_once_with("kubedrill/checkpoint:lab.a.worker-1")
+
+
+def test_a_container_of_such_an_image_is_no_node() -> None:
+    engine, labels = engine_with(), {CLUSTER: "lab", ROLE: "worker", ADDRESS: ""}
+    disk = {"Destination": "/var", "Name": "kubedrill-lab-worker-1-var"}
+    both = [
+        {"Names": [name], "Labels": labels, "Mounts": its}
+        for name, its in (("/lab-worker-1", [disk]), ("/lab-copy", []))
+    ]
+    engine.containers.side_effect = lambda label="": both if CLUSTER in label or not label else []
+    provider = DockerProvider(engine, frozenset())
+    assert [node.name for node in provider.nodes("lab")] == ["lab-worker-1"]
+    provider.remove_cluster("lab")
+    engine.remove_container.assert_called_once_with("lab-worker-1")
