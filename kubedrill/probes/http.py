@@ -1,24 +1,29 @@
 """An HTTP/1.1 client with one deadline for a whole request.
 
-http.client does not fit, for three reasons. Its timeout starts again with each read, so a slow answer outlasts it. It
-does not say whether the request was sent. And parsing its headers takes half of the CPU that a sampler may use.
+h11 parses the responses. http.client does not fit: its timeout starts again with each read, so a slow response outlasts
+it, and it does not say whether the request was sent.
 """
 
 from __future__ import annotations
 
+import functools
 import socket
 import ssl
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
+from http import HTTPStatus
 from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
+
+import h11
 
 from kubedrill.errors import KubedrillError
 from kubedrill.probes import tunnel
 
 # Maximum bytes of one read, and of the headers of an answer.
 MOST = 64 * 1024
+_HTTP = b"HTTP/"
 
 
 class Unanswered(KubedrillError):
@@ -136,14 +141,8 @@ class Link:
             LoginEnded: the login has ended, and cannot be renewed.
         """
         self.send(method, path, deadline, body, headers)
-        data = bytearray()
         try:
-            while (answer := self._complete(bytes(data))) is None:
-                received = self.receive(deadline)
-                if not received:
-                    answer = self._at_end(bytes(data))
-                    break
-                data += received
+            answer = self._read(method, deadline)
         except ValueError as error:
             self.close()
             raise WrongAnswer(str(error)) from error
@@ -203,31 +202,77 @@ class Link:
         self.usable = False
         self._socket.close()
 
-    def _complete(self, data: bytes) -> Answer | None:
-        head = parse_head(data) if data else None
-        if head is None:
-            return None
-        if head.headers.get("transfer-encoding") == "chunked":
-            body, _, complete = dechunk(data[head.body_at :])
-        else:
-            body = data[head.body_at :]
-            length = int(head.headers.get("content-length", -1))
-            complete = 0 <= length <= len(body)
-            body = body[:length] if complete else body
-        if complete and head.headers.get("connection") == "close":
+    def _read(self, method: str, deadline: float) -> Answer:
+        """Read the final response to a request. Close the connection unless it can carry another request."""
+        parser, status, body = _Parser(method), 0, list[bytes]()
+        while not isinstance(event := parser.next(), h11.EndOfMessage):
+            if isinstance(event, h11.Response):
+                status = event.status_code
+            elif isinstance(event, h11.Data):
+                body.append(event.data)
+            elif event is h11.NEED_DATA:
+                received = self.receive(deadline)
+                if not received:
+                    self.close()
+                parser.feed(received)
+        if not parser.reusable():
             self.close()
-        return Answer(head.status, body) if complete else None
+        return Answer(status, b"".join(body))
 
-    def _at_end(self, data: bytes) -> Answer:
-        """Return the answer once the other side has closed the connection.
 
-        Without a header that gives its length, the answer ends with the connection. Otherwise it is incomplete.
+class _Parser:
+    """Parser of the responses to one request: any number of informational ones (1xx), then the final one."""
+
+    def __init__(self, method: str) -> None:
+        self._connection = h11.Connection(h11.CLIENT, max_incomplete_event_size=MOST)
+        # Only the method decides how a response is read: one to HEAD has no body.
+        self._connection.send(_request(method))
+        self._connection.send(h11.EndOfMessage())
+        self._start = b""
+        self._closed = False
+
+    def feed(self, data: bytes) -> None:
+        """Add received bytes; none mean that the server has closed the connection.
+
+        Raises:
+            ValueError: the server speaks another protocol. h11 would wait for the end of the headers.
         """
-        self.close()
-        head = parse_head(data) if data else None
-        if head is None or {"transfer-encoding", "content-length"} & set(head.headers):
-            raise Unanswered("the connection was closed before the answer was complete", sent=True)
-        return Answer(head.status, data[head.body_at :])
+        if len(self._start) < len(_HTTP):
+            self._start += data[:40]
+            if not _HTTP.startswith(self._start[: len(_HTTP)]):
+                raise ValueError(f"not HTTP: {self._start[:40]!r}")
+        self._closed = not data
+        self._connection.receive_data(data)
+
+    def next(self) -> object:
+        """Return h11's next event.
+
+        Raises:
+            Unanswered: the connection was closed in the middle of the response.
+            ValueError: the response is not valid.
+        """
+        try:
+            return self._connection.next_event()
+        except h11.RemoteProtocolError as error:
+            if self._closed:
+                raise Unanswered("the connection was closed before the answer was complete", sent=True) from error
+            if error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE:
+                raise ValueError("the headers do not end") from error
+            # After a colon h11 quotes the line, which may hold a cookie.
+            raise ValueError(f"not HTTP: {str(error).partition(':')[0]}") from error
+
+    def unread(self) -> int:
+        """Return the number of received bytes that belong to no event yet."""
+        return len(self._connection.trailing_data[0])
+
+    def reusable(self) -> bool:
+        """Return whether the response has ended, the server keeps the connection open, and nothing else arrived."""
+        return self._connection.their_state is h11.DONE and not self.unread()
+
+
+@functools.cache
+def _request(method: str) -> h11.Request:
+    return h11.Request(method=method, target="/", headers=[("Host", "any")])
 
 
 def ask_once(
@@ -270,24 +315,20 @@ class Head(NamedTuple):
 
 
 def parse_head(data: bytes) -> Head | None:
-    """Return the head of an answer, or None while the head is incomplete.
+    """Return the head of the final response, or None while it is incomplete. Informational responses are skipped.
 
     Raises:
-        ValueError: the data is not an HTTP answer.
+        ValueError: the data is not an HTTP response.
     """
-    if not data.startswith(b"HTTP/"[: len(data)]):
-        raise ValueError(f"not HTTP: {data[:40]!r}")
-    end = data.find(b"\r\n\r\n")
-    if end < 0:
-        if len(data) > MOST:
-            raise ValueError("the headers do not end")
+    parser = _Parser("GET")
+    if data:
+        parser.feed(data)
+    while isinstance(event := parser.next(), h11.InformationalResponse):
+        continue
+    if not isinstance(event, h11.Response):
         return None
-    status, *lines = data[:end].decode("latin-1").split("\r\n")
-    words = status.split(maxsplit=2)
-    if len(words) < 2 or not words[1].isdecimal():
-        raise ValueError(f"not HTTP: {status[:40]!r}")
-    pairs = (line.partition(":") for line in lines)
-    return Head(int(words[1]), {name.strip().lower(): value.strip() for name, _, value in pairs}, end + 4)
+    headers = {name.decode(): value.decode("latin-1") for name, value in event.headers}
+    return Head(event.status_code, headers, len(data) - parser.unread())
 
 
 def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
