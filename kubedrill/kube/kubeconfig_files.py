@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import contextlib
 import errno
+import io
 import os
 import shlex
 import stat
@@ -163,13 +164,25 @@ def _replace(real: Path, text: str) -> None:
 
 def _overwrite(real: Path, text: str) -> None:
     data = text.encode()
-    with real.open("r+b") as sink:
+    with real.open("r+b", buffering=0) as sink:
         os.fchmod(sink.fileno(), 0o600)
-        os.posix_fallocate(sink.fileno(), 0, len(data))  # if the disk is full, this fails before the old text is lost
-        sink.write(data)
+        size = sink.seek(0, os.SEEK_END)
+        try:
+            # If the disk is full, this fails before the old text is lost. macOS has no posix_fallocate.
+            _write_all(sink, b"\n" * (len(data) - size))
+            os.fsync(sink.fileno())
+        except OSError:
+            sink.truncate(size)
+            raise
+        sink.seek(0)
+        _write_all(sink, data)
         sink.truncate()
-        sink.flush()
         os.fsync(sink.fileno())
+
+
+def _write_all(sink: io.FileIO, data: bytes) -> None:
+    while data:
+        data = data[sink.write(data) :]
 
 
 def _sweep(file: Path) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+import resource
 import socket
 import stat
 from pathlib import Path
@@ -99,6 +100,27 @@ def test_a_hard_link_stays_one(config: Path) -> None:
     assert other.read_text() == kubeconfig.merge(FOREIGN, "lab", ADMIN, SERVER)
     assert mode(other) == 0o600
     assert files(config.parent) == ["config", "other"]
+
+
+def test_a_hard_link_grows_on_macos(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(os, "posix_fallocate", raising=False)
+    config.write_text(FOREIGN)
+    config.with_name("other").hardlink_to(config)
+    kubeconfig.merge_into(config, "lab", ADMIN, SERVER)
+    assert config.with_name("other").read_text() == kubeconfig.merge(FOREIGN, "lab", ADMIN, SERVER)
+
+
+def test_a_hard_link_that_cannot_grow_keeps_its_text(config: Path) -> None:
+    config.write_text(FOREIGN)
+    config.with_name("other").hardlink_to(config)
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (len(FOREIGN) + 10, limits[1]))
+    try:
+        with pytest.raises(KubedrillError):
+            kubeconfig.merge_into(config, "lab", ADMIN, SERVER)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert config.read_text() == FOREIGN
 
 
 def test_a_file_that_is_mounted_is_written_in_place(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
