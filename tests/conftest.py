@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import os
 import re
+import signal
 import time
 from collections.abc import Callable, Generator
 from pathlib import Path
@@ -85,6 +86,22 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Genera
     on_github = os.environ.get("GITHUB_ACTIONS") == "true"
     for line in [*annotations.lines(skipped), *(annotations.warnings(skipped) if on_github else [])]:
         terminalreporter.write_line(line)
+
+
+@pytest.fixture(autouse=True)
+def _usual_signals(request: pytest.FixtureRequest) -> Generator[None, None, None]:
+    """Let signals work in tests marked `signals`, and in their child processes, however pytest was started.
+
+    `nohup` ignores SIGHUP, and `&` in a script SIGINT. During all other tests the run keeps that protection.
+    """
+    usual = {signal.SIGHUP: signal.SIG_DFL, signal.SIGINT: signal.default_int_handler}
+    marked = request.node.get_closest_marker("signals")
+    ignored = [number for number in usual if marked and signal.getsignal(number) == signal.SIG_IGN]
+    for number in ignored:
+        signal.signal(number, usual[number])
+    yield
+    for number in ignored:
+        signal.signal(number, signal.SIG_IGN)
 
 
 @pytest.fixture

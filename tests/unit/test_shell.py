@@ -12,6 +12,8 @@ from kubedrill import shell
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.wait import until
 
+pytestmark = pytest.mark.signals
+
 NO_PROGRAM = "kubedrill-no-such-program"
 
 

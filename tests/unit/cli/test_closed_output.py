@@ -11,6 +11,8 @@ import pytest
 from kubedrill import paths, shell
 from kubedrill.cli import invoke
 
+pytestmark = pytest.mark.signals
+
 
 def test_a_pipe_that_is_closed_ends_a_task_quietly() -> None:
     line = f"{shlex.quote(sys.executable)} -m kubedrill scenario --list | true; echo ${{PIPESTATUS[0]}}"

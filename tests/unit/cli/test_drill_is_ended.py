@@ -10,6 +10,8 @@ import pytest
 
 from kubedrill import paths, shell
 
+pytestmark = pytest.mark.signals
+
 # A drill whose fault is a file. Its undo prints more than once, as real ones do.
 DRILL = """
 import time

@@ -18,6 +18,8 @@ from kubedrill.console import Console
 from kubedrill.faults import KillNode, PauseNode, heal, inject
 from kubedrill.shell import Result
 
+pytestmark = pytest.mark.signals
+
 world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures
 
 

@@ -21,6 +21,8 @@ from kubedrill.providers.docker import attached
 from kubedrill.providers.docker.attached import OutputLost, Relay
 from kubedrill.wait import until
 
+pytestmark = pytest.mark.signals
+
 BYTES = bytes(range(256)) * 4096 + b"\r\n\xff\x00"
 Command = Callable[[socket.socket], None]
 

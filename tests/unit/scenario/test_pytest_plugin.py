@@ -13,6 +13,8 @@ from kubedrill import program_name
 from kubedrill.scenario import discovery, pytest_plugin
 from kubedrill.scenario.pytest_plugin import DrillItem
 
+pytestmark = pytest.mark.signals
+
 pytest_plugins = ["pytester"]
 
 fakes = drill_session.fakes  # a fixture
