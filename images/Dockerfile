@@ -8,6 +8,7 @@ COPY files/ /
 # are for computers with disks and boot parameters of their own. What systemd-sysusers would add at a boot is there. A
 # kubelet that finds no folder of manifests at its start looks again after up to 20 s. A host's AppArmor confines
 # programs in containers, too, by their path: Ubuntu 25.10 lets /usr/bin/curl read little, but /usr/local/bin/curl all.
+# The kernel is the host's: the distribution's sysctls go, and scripts guard its swap and modules.
 RUN cp /usr/bin/curl /usr/bin/dig /usr/bin/tar /usr/local/bin/ && cp /usr/sbin/runc /usr/local/sbin/ \
  && mkdir -p /usr/lib/sysimage /etc/kubernetes/manifests && mv /var/lib/dpkg /usr/lib/sysimage/dpkg && ln -s ../../usr/lib/sysimage/dpkg /var/lib/dpkg \
  && mkdir -p /etc/systemd/system-generators \
@@ -25,6 +26,11 @@ RUN cp /usr/bin/curl /usr/bin/dig /usr/bin/tar /usr/local/bin/ && cp /usr/sbin/r
     systemd-timesyncd.service nftables.service dpkg-db-backup.timer \
  && printf '# The kernel is not this computer'"'"'s alone: its messages stay with the host.\n[Journal]\nReadKMsg=no\n' \
     >/etc/systemd/journald.conf.d/container.conf \
+ && rm -f /usr/lib/sysctl.d/*.conf && find /etc/sysctl.d -name '*.conf' ! -name '99-*' -delete \
+ && for one in swapon swapoff; do real=$(dpkg-query --search "*sbin/$one" | sed -n 's/^[a-z-]*: //p') \
+    && dpkg-divert --quiet --local --rename --divert "$real.real" "$real" \
+    && ln -s /usr/local/sbin/kubedrill-swap "$real" || exit 1; done \
+ && for one in modprobe rmmod; do ln -s kubedrill-modules "/usr/local/sbin/$one"; done \
  && rm -f /etc/machine-id && touch /etc/machine-id /etc/.updated /var/.updated
 ENV container=docker
 STOPSIGNAL SIGRTMIN+3

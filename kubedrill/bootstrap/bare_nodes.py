@@ -14,9 +14,37 @@ from kubedrill.spec import ClusterSpec
 KUBEADM, FLANNEL = "/root/kubeadm.yaml", "/root/kube-flannel.yaml"
 # The configuration with which `up` would have run kubeadm. Once the cluster works, it is for its other tasks.
 USUAL = "/var/lib/kubedrill/kubeadm-init.yaml"
-# The kubelet reads all files *.conf of this folder after config.yaml, which kubeadm writes.
-_SETTINGS = "/etc/kubernetes/kubelet.conf.d"
+# The kubelet reads all files *.conf of this directory after config.yaml, which kubeadm writes. It is not below
+# /etc/kubernetes, which guides delete after `kubeadm reset`.
+_SETTINGS = "/etc/kubedrill/kubelet.conf.d"
 _DROP_IN = "/etc/systemd/system/kubelet.service.d/20-settings.conf"
+_WANTS = "/etc/systemd/system/kubelet.service.d/20-conntrack.conf"
+# Without a configuration, kubeadm lets kube-proxy set the host's limit of connections. The kernel refuses that in a
+# container, and kube-proxy exits. This unit starts with the kubelet, waits for kube-proxy's ConfigMap, and fixes it.
+_CONNTRACK = "kubedrill-conntrack"
+_CONNTRACK_UNIT = f"""\
+[Unit]
+Description=Keep kube-proxy from setting the host's limit of connections
+PartOf=kubelet.service
+ConditionPathExists=/etc/kubernetes/admin.conf
+
+[Service]
+Environment=KUBECONFIG=/etc/kubernetes/admin.conf HOME=/root
+ExecStart=/usr/local/sbin/{_CONNTRACK}
+"""
+_CONNTRACK_SCRIPT = """\
+#!/bin/sh
+k() { kubectl --namespace kube-system --request-timeout 5s "$@"; }
+for _ in $(seq 150); do
+    sleep 2
+    found=$(k get configmap kube-proxy --output json 2>/dev/null) || continue
+    case $found in *"maxPerCore: null"*) ;; *) exit 0 ;; esac
+    printf '%s' "$found" | sed 's/maxPerCore: null/maxPerCore: 0/' | k replace --filename - || continue
+    echo "set conntrack.maxPerCore to 0 for kube-proxy: a container may not change that limit"
+    k delete pods --selector k8s-app=kube-proxy --wait=false
+    exit
+done
+"""
 
 # The settings that a cluster made with kubeadm.yaml has.
 _PLAIN = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "serviceSubnet"}
@@ -53,6 +81,9 @@ def files(
             File(KUBEADM, kubeadm_yaml(spec, endpoint, machine)),
             File(USUAL, init_config(spec, addresses, machine, keys, key), 0o600),
             File(FLANNEL, flannel_manifest(spec, flannel_image, endpoint)),
+            File(f"/usr/local/sbin/{_CONNTRACK}", _CONNTRACK_SCRIPT, 0o755),
+            File(f"/etc/systemd/system/{_CONNTRACK}.service", _CONNTRACK_UNIT),
+            File(_WANTS, f"[Unit]\nWants={_CONNTRACK}.service\n"),
         ]
     return found
 
@@ -125,3 +156,28 @@ for wanted in $(kubeadm config images list --kubernetes-version {shlex.quote(ver
     ctr --namespace k8s.io images tag "$other" "$wanted"
 done""",
     ]
+
+
+def register_packages(version: str) -> list[str]:
+    """Return the command that tells apt which binaries the node has already, as empty packages that are pinned.
+
+    `apt-get install kubeadm` and `apt-mark hold kubeadm` then succeed without a repository. With a repository, they
+    keep the version whose images the node has, unless the user names another one.
+    """
+    return ["sh", "-euc", _PACKAGES, "sh", version.removeprefix("v")]
+
+
+_PACKAGES = r"""
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+runtime=$(containerd --version | sed 's/^[^ ]* [^ ]* v*\([0-9.]*\).*/\1/')
+for one in kubeadm=$1 kubelet=$1 kubectl=$1 containerd=$runtime containerd.io=$runtime; do
+    name=${one%=*} version=${one#*=}-0kubedrill
+    mkdir -p -m 755 "$work/$name/DEBIAN"
+    printf '%s\n' "Package: $name" "Version: $version" "Architecture: all" "Maintainer: kubedrill" \
+        "Description: placeholder for the binary that came with this node" >"$work/$name/DEBIAN/control"
+    dpkg-deb -Znone --build "$work/$name" "$work/$name.deb" >/dev/null
+    printf '%s\n' "Package: $name" "Pin: version $version" "Pin-Priority: 1001" ""
+done >/etc/apt/preferences.d/kubedrill
+dpkg --force-unsafe-io --install "$work"/*.deb
+"""
