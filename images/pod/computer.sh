@@ -41,9 +41,9 @@ follow_pods() {
     done
 }
 
-# /etc and /var are on the disk, so they outlive the container.
+# /etc, /var and /tmp are on the disk, so they outlive the container.
 mount_disk() {
-    for folder in etc var; do
+    for folder in etc var tmp; do
         if [ ! -e "/disk/$folder" ]; then
             rm -rf /disk/new
             cp -a "/$folder" /disk/new
@@ -55,6 +55,7 @@ mount_disk() {
     printf '127.0.0.1 localhost\n%s %s\n' "$ADDRESS" "$(hostname)" >/disk/etc/hosts
     mount --bind /disk/etc /etc
     mount --bind /disk/var /var
+    mount --bind /disk/tmp /tmp
 }
 
 # Note the folders of the computer's cgroups. With cgroup v1 there is one for each controller.
@@ -131,7 +132,6 @@ become() {
         mount --move /mnt/cgroup /sys/fs/cgroup
     fi
     mount -t tmpfs tmpfs /run
-    mount -t tmpfs tmpfs /tmp
     servers=$(awk '/^nameserver/ && $2 !~ /^127\./ { printf "%s ", $2 }' /etc/resolv.conf)
     exec env -i PATH="$PATH" HOME=/root container=docker KUBEDRILL_ROLE="$KUBEDRILL_ROLE" \
         KUBEDRILL_STORE="$KUBEDRILL_STORE" KUBEDRILL_NAMESERVERS="$servers" /usr/local/sbin/kubedrill-entrypoint
