@@ -10,20 +10,19 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
-from kubedrill.bootstrap import bare_nodes, external_etcd, init_phases, kubeadm_config, losses, node_specs
-from kubedrill.bootstrap.context import API, KUBEADM, PATIENCE, BringUpContext
+from kubedrill.bootstrap import bare_nodes, before_joins, init_phases, kubeadm_config, losses, node_specs
+from kubedrill.bootstrap.context import KUBEADM, PATIENCE, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane, Start, why
 from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
+from kubedrill.bootstrap.host_name import HostName
 from kubedrill.bootstrap.joins import Joins
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
 from kubedrill.console import Reporter
 from kubedrill.kube import checks, client, network
 from kubedrill.kube.client import Kube
-from kubedrill.kube.etcd import forget_member
 from kubedrill.kube.missing_pods import MissingPods
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.metadata import READY, has_file
-from kubedrill.shell import Result
 from kubedrill.spec import ClusterSpec
 from kubedrill.wait import CheckResult
 
@@ -117,13 +116,16 @@ class BringUp:
         if self.spec.kind.elsewhere:
             self._up.real = node_specs.with_facts_of_host(self._up.real, leader)
         preload.result()
-        self._external_etcd({key: nodes[key].result() for key in self.spec.etcd_keys()}, leader)
+        before_joins.start_external_etcd(self._up, {key: nodes[key].result() for key in self.spec.etcd_keys()}, leader)
         start: Start | None = None
+        naming = pool.submit(HostName, self._up, leader, away=bool(self.proxy))
         if self._up.joined(leader):
-            self._readmit(leader)
+            before_joins.readmit(self._up, self._first, leader)
         else:
             start = self._first.begin(leader, begun, nodes[BALANCER].result() if others else None)
         if start is not None:
+            if not init_phases.dns_later(self.spec):
+                pool.submit(lambda api, over: naming.result().early(api, over), start.api, start.init.done)
             self._others_may_join(start)
         ca = start.ca if start is not None else leader.run(["cat", _CA], show=False).stdout
         discovery = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec))
@@ -164,11 +166,15 @@ class BringUp:
                 turn.set()
             start.init.result()
         api = Kube(publish(leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout))
+        host_name = naming.result()
         if init_phases.dns_later(self.spec):
-            joining.append(pool.submit(self._dns, api, leader, workers_join))
+            joining.append(pool.submit(self._dns, api, leader, workers_join, host_name))
         for join in joining:
             join.result()
+        hosts = pool.submit(host_name.to_nodes, [nodes[key].result() for key in self.spec.node_keys()])
         self._ready(api, leader)
+        hosts.result()
+        host_name.to_coredns(api)
         # Every control plane gets the mark, because any of them may be lost.
         losses.mark_cluster({node.name: node for node in (nodes[key].result() for key in (first, *others))})
 
@@ -248,6 +254,8 @@ class BringUp:
                     flannel = self.made.flannel_image
                     node.write(bare_nodes.files(spec, self.addresses, self._up.machine(), self._keys, flannel, key))
                     node.run(bare_nodes.name_images(spec.version()))
+                    node.run(bare_nodes.register_packages(spec.version()), show=False)
+                    HostName(self._up, node, away=bool(self.proxy)).to_nodes([node])
 
     def balancer(self) -> Node:
         """Create the load balancer alone, or start it if it exists. A cluster needs it for its second control plane."""
@@ -260,7 +268,8 @@ class BringUp:
         service = "haproxy" if key == BALANCER else "containerd"
         start = ["systemctl", "start", service]
         node = self.existing.get(name)
-        with self._up.step(f"{name}: started"):
+        ran = node is not None and node.state() == "running"
+        with self._up.step(f"{name}: {'already running' if ran else 'started'}"):
             if node is None:
                 published = self.api_port if self.api_host == "127.0.0.1" else None
                 made_of = node_specs.node_spec(self.spec, key, self.addresses, self.made, published)
@@ -289,27 +298,7 @@ class BringUp:
             )
         return node
 
-    def _external_etcd(self, nodes: Mapping[str, Node], leader: Node) -> None:
-        """Start external etcd before a control plane needs it, if the spec has one. Replace lost members."""
-        missing = [key for key, node in nodes.items() if not self._up.joined(node)]
-        if not nodes or (self._up.joined(leader) and not missing):
-            return
-        members = external_etcd.Members(self.spec, self.addresses, self._up.machine(), nodes)
-
-        def wait(read: Callable[[], Result], check: Callable[[Result], CheckResult]) -> None:
-            self._up.wait(read, check, within=API, every=0.3, what="etcd")
-
-        if self._up.joined(leader):
-            for key in missing:
-                with self._up.step(f"{nodes[key].name}: etcd member added"):
-                    members.replace(key, wait)
-            return
-        if missing:
-            with self._up.step(f"{', '.join(node.name for node in nodes.values())}: etcd cluster formed"):
-                members.start(wait)
-        members.introduce(leader)
-
-    def _dns(self, api: Kube, leader: Node, joins: list[Future[None]]) -> None:
+    def _dns(self, api: Kube, leader: Node, joins: list[Future[None]], host_name: HostName) -> None:
         """Install CoreDNS once the workers are Ready, unless the cluster was ready before."""
         for join in joins:
             join.result()
@@ -326,32 +315,10 @@ class BringUp:
             what="workers to run CoreDNS",
             transient=(client.ApiUnavailable,),
         )
-        with self._up.step("CoreDNS"):
-            self._up.run_kubeadm(leader, init_phases.coredns(), name="kubeadm-init", part="-coredns")
-
-    def _readmit(self, leader: Node) -> None:
-        """Prepare an existing cluster for new nodes: remove missing nodes, and renew token and certificate key."""
-        names = {key: kubeadm_config.node_name(self.spec, key) for key in self.spec.node_keys()}
-        missing = {key: name for key, name in names.items() if name not in self.existing}
-        if not missing:
-            return
-        self._first.api_answers(leader, "/etc/kubernetes/admin.conf")
-        with self._up.step(f"{', '.join(missing.values())}: cleared any earlier registration"):
-            for key, name in missing.items():
-                if key.startswith("control-plane") and self.spec.etcd == "stacked":
-                    forget_member(leader, self.addresses.node(key))
-                losses.forget_node(leader, name)
-        with self._up.step("token and certificate key renewed"):
-            leader.run(["kubeadm", "token", "create", self._keys.token, "--ttl", kubeadm_config.TOKEN_TTL])
-            if self.spec.control_planes > 1:
-                # Without a configuration, kubeadm would spend 10 s asking the internet for the newest version.
-                key = leader.name.removeprefix(f"{self.spec.name}-")
-                config = kubeadm_config.init_config(self.spec, self.addresses, self._up.machine(), self._keys, key)
-                leader.run(
-                    ["kubeadm", "init", "phase", "upload-certs", "--upload-certs", "--config", "/dev/stdin"],
-                    stdin=config,
-                    timeout=60,
-                )
+        with self._up.step("CoreDNS"), ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as own:
+            phase = own.submit(self._up.run_kubeadm, leader, init_phases.coredns(), "kubeadm-init", "-coredns")
+            host_name.early(api, phase.done)
+            phase.result()
 
     def _controllers_work(self, leader: Node, start: Start) -> None:
         """Wait until the controllers run that give joining kubelets their certificates.

@@ -94,6 +94,24 @@ class Kube:
         """Return whether a ConfigMap exists."""
         return bool(self.items(f"/api/v1/namespaces/{namespace}/configmaps", fieldSelector=f"metadata.name={name}"))
 
+    def config_map(self, namespace: str, name: str) -> dict[str, Any]:
+        """Return a ConfigMap as the API writes it; empty if there is none."""
+        found = self.items(f"/api/v1/namespaces/{namespace}/configmaps", fieldSelector=f"metadata.name={name}")
+        return found[0] if found else {}
+
+    def replace_config_map(self, changed: Mapping[str, Any]) -> None:
+        """Write a changed copy of what `config_map` returned.
+
+        Raises:
+            ApiUnavailable: the API does not respond, or refuses because the ConfigMap has changed since it was read.
+        """
+        path = f"/api/v1/namespaces/{changed['metadata']['namespace']}/configmaps/{changed['metadata']['name']}"
+        headers = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
+        body = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", **changed})
+        answer = self._request("PUT", path, body=body, headers=headers)
+        if answer.status != 200:
+            raise _refused(path, answer)
+
     def has_namespace(self, name: str) -> bool:
         """Return whether a namespace exists."""
         return bool(self.items("/api/v1/namespaces", fieldSelector=f"metadata.name={name}"))

@@ -182,6 +182,14 @@ def test_a_pod_reaches_the_api_and_finds_names(lab: Cluster, api: Kube) -> None:
     address = kubectl(lab, "get", "service", "hello", "-o", "jsonpath={.spec.clusterIP}").stdout
     assert in_pod(lab, pod, "dig +short hello.default.svc.cluster.local").stdout.split() == [address]
     assert "NXDOMAIN" in in_pod(lab, pod, "dig nobody.default.svc.cluster.local").stdout
+    host = lab.node("worker-1").run(["getent", "hosts", "host.kubedrill.internal"]).stdout.split()[0]
+    assert host == lab.node("worker-1").address.rpartition(".")[0] + ".1"
+    until(  # on a busy machine CoreDNS may have started before it got the name
+        lambda: in_pod(lab, pod, "dig +short host.kubedrill.internal").stdout,
+        lambda said: (said.split() == [host], said),
+        within=150,
+        what="the name of the host",
+    )
 
 
 def test_up_again_changes_nothing(lab: Cluster, place: Platform, console: Console) -> None:

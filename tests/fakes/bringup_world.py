@@ -123,6 +123,12 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
             made.provider.note("asked", namespace, name)
             return (made.tokens if name == "cluster-info" else made.controllers).is_set()
 
+        def config_map(self, namespace: str, name: str) -> dict[str, Any]:
+            return made.kubernetes.config_map(namespace, name)
+
+        def replace_config_map(self, changed: Mapping[str, Any]) -> None:
+            made.kubernetes.corefile = changed["data"]["Corefile"]
+
         def has_cluster_role(self, name: str) -> bool:
             """Whether the API server has made its roles so far."""
             made.provider.note("asked", name)

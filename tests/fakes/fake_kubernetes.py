@@ -53,6 +53,7 @@ class FakeKubernetes:
     answers: Callable[[FakeNode, Call], Result | None] = lambda _node, _call: None
     static_pods: int = 2
     plugin: bool = True
+    corefile: str = ".:53 {\n    forward . /etc/resolv.conf\n}\n"
     registered: set[str] = field(default_factory=set)
     members: set[str] = field(default_factory=set)
     applied: list[str] = field(default_factory=list)
@@ -143,6 +144,10 @@ class FakeKubernetes:
             raise ApiUnavailable("connection refused")
         return "ok"
 
+    def config_map(self, namespace: str, name: str) -> dict[str, Any]:
+        assert (namespace, name) == ("kube-system", "coredns")
+        return {"data": {"Corefile": self.corefile}} if self.dns.is_set() else {}
+
     def snapshot(self, provider: FakeProvider) -> ClusterSnapshot:
         """What the API would tell: every node that has joined and runs is Ready."""
         running = {name for name in provider.names() if provider.node(name).state() == "running"}
@@ -197,6 +202,12 @@ class FakeApi:
 
     def has_config_map(self, namespace: str, name: str) -> bool:
         return True
+
+    def config_map(self, namespace: str, name: str) -> dict[str, Any]:
+        return self.kubernetes.config_map(namespace, name)
+
+    def replace_config_map(self, changed: Mapping[str, Any]) -> None:
+        self.kubernetes.corefile = changed["data"]["Corefile"]
 
     def has_cluster_role(self, name: str) -> bool:
         return True

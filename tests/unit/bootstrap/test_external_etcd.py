@@ -132,6 +132,10 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
         def make_priority_class(self, *_: object) -> None:
             """It takes it."""
 
+        def config_map(self, *_: str) -> dict[str, object]:
+            """It has none."""
+            return {}
+
         def has_cluster_role(self, *_: str) -> bool:
             """It has."""
             return True
