@@ -5,17 +5,18 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Generator
 
-from kubedrill.bootstrap import bare_nodes, losses
+from kubedrill.bootstrap import bare_nodes, host_name, losses
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG, PATCHES
 from kubedrill.bootstrap.kubeadm_config import patches as kubeadm_patches
 from kubedrill.clusters import applications, publishing
-from kubedrill.clusters.cluster import Cluster, Platform, attach
+from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach
 from kubedrill.console import Reporter
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.perform import on_a_control_plane
 from kubedrill.kube import etcd, loadbalancer
+from kubedrill.kube.client import Kube
 from kubedrill.providers import record
 from kubedrill.providers.base import KUBERNETES, File
 from kubedrill.providers.metadata import JOINED
@@ -108,6 +109,8 @@ def take_in(place: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.write([File(JOINED, "")])
     losses.mark_cluster({node.name: node for node in planes})
+    host = host_name.address(planes[0], addresses(place.provider, spec.name).gateway, away=bool(cluster.proxy))
+    host_name.add_to_coredns(Kube(cluster.admin_conf()), host)
     known = record.load(place.provider, spec.name)
     record.save(place.provider, known, known.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)

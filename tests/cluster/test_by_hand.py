@@ -75,6 +75,7 @@ def test_the_lines_of_guides_and_a_second_installation(console: Console, nodes: 
     typed("control-plane-1", "kubectl --namespace kube-flannel delete pods --all")
     assert course.check(console, NAME, "en") == 0
     assert typed("worker-1", "ls /etc/cni/net.d") == "10-flannel.conflist"
+    assert "host.kubedrill.internal" in typed("control-plane-1", "kubectl -n kube-system get configmap coredns -o yaml")
 
 
 def test_three_control_planes(place: Platform, console: Console, nodes: Cluster) -> None:
