@@ -36,7 +36,7 @@ from kubedrill.kube import checks, etcd
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.providers.base import File, Node
 from kubedrill.results.availability import Restored
-from kubedrill.scenario import recovery, scenario, workload
+from kubedrill.scenario import bystanders, recovery, scenario, workload
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.shell import Result
@@ -109,6 +109,7 @@ __all__ = [
     "VisitingImage",
     "VisitingRegistry",
     "WorkloadSnapshot",
+    "bystanders",
     "checks",
     "etcd",
     "heal",

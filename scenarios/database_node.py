@@ -12,6 +12,7 @@ from kubedrill.api import (
     NodeSnapshot,
     PodSnapshot,
     Target,
+    bystanders,
     checks,
     recovery,
     scenario,
@@ -33,6 +34,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     (pod,) = workload.await_hello(lab, 1, "the database runs, and its volume is bound")
     lab.in_pod(pod.name, f"echo acknowledged >{_DATA}")
     victim = lab.target(Target(pod.node, "runs the database", "kubectl get pods -o wide"))
+    bystanders.assume_killable(lab, victim.node, TOLERATE + 60)
     lab.baseline(5, inside=next(worker.name for worker in lab.workers() if worker.name != pod.node))
 
     killed = lab.now()

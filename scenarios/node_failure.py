@@ -11,6 +11,7 @@ from kubedrill.api import (
     NodeSnapshot,
     PodSnapshot,
     Target,
+    bystanders,
     checks,
     recovery,
     scenario,
@@ -66,6 +67,8 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
     chosen = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
     announcer = None if aimed else workload.announce_hello(lab)
     victim = lab.target(aimed or announcer or Target(chosen, "runs a pod of hello", "kubectl get pods"))
+    # The node is back once the pods of hello run elsewhere, and it has booted.
+    bystanders.assume_killable(lab, victim.node, tolerate + 60)
     if all(pod.node != victim.node for pod in pods):
         lab.note(f"{victim.node} takes no pod of hello, so the drill does not show how fast pods are replaced")
     lab.baseline(5, inside=next((name for name in workers if name != victim.node), ""))

@@ -17,6 +17,7 @@ from kubedrill.api import (
     RemoveStaticPod,
     StaticPod,
     Taint,
+    bystanders,
     checks,
     scenario,
     workload,
@@ -182,6 +183,7 @@ def _without_the_scheduler(lab: Lab, worker: Node) -> None:
 
 
 def _drained(lab: Lab, worker: Node) -> None:
+    bystanders.assume_drainable(lab, worker.name)
     before = _container(lab, worker, f"{NAME}-{worker.name}")
     with lab.fault(Cordon(worker.name)):
         line = ("drain", worker.name, "--force", "--delete-emptydir-data", "--timeout=60s")

@@ -14,7 +14,7 @@ from kubedrill.clusters import upgrade as upgrades
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
-from kubedrill.faults import whole_cluster
+from kubedrill.faults import user_data, whole_cluster
 from kubedrill.faults.model import PutBack
 from kubedrill.images import build
 
@@ -83,6 +83,8 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
         if left
         else "none",
     )
+    stored = user_data.stored(lab.cluster)
+    lab.assume_true("no other pods store data: the drill restores a checkpoint", not stored, user_data.summary(stored))
     with lab.way_back(PutBack(CHECKPOINT), lambda: _put_back(lab, place, console)):
         lab.command(f"invoke checkpoint {CHECKPOINT} --name {name}")
         checkpoints.create(place.provider, lab.cluster, CHECKPOINT, console)

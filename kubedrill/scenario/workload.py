@@ -12,6 +12,7 @@ from kubedrill.images.store import HELLO
 from kubedrill.kube import checks, metallb
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import OWNER
+from kubedrill.remote.objects import own_pods
 
 if TYPE_CHECKING:
     from kubedrill.kube.client import PodSnapshot
@@ -159,6 +160,11 @@ def deployment(
             "template": {"metadata": {"labels": {**labels, **OWNER}}, "spec": pod},
         },
     }
+
+
+def selector(name: str) -> str:
+    """Return the label selector of a Deployment's pods, for commands that look into all namespaces."""
+    return own_pods(name)
 
 
 def daemon_set(name: str, node: str) -> dict[str, Any]:

@@ -27,7 +27,8 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 3, "workers": 2, "extraArgs": DRILLS["node-failure"].needs["extraArgs"]}
 Drilled = Callable[[Scenario], tuple[Run, Path]]
 # A Service that every cluster has, in place of one of the user's own.
-OWN = Watching.of([], ["default/kubernetes:443"])
+TOKEN = "opensesame"
+OWN = Watching.of([], [f"default/kubernetes:443/readyz?key={TOKEN}"], headers=[f'X-Key: "{TOKEN}"'])
 
 
 @pytest.fixture(scope="module")
@@ -63,6 +64,9 @@ def passes(drilled: Drilled, name: str) -> None:
     assert (folder / "index.html").stat().st_size > 100_000
     own = {OWN.services[0].lane} if run.drill == "hello" else set()
     assert {"api-write", *own} <= {lane.name for lane in run.lanes}
+    if own:
+        assert "it is unknown whether a pod of default/kubernetes was hit" in run.reason
+        assert not [file for file in folder.rglob("*") if file.is_file() and TOKEN.encode() in file.read_bytes()]
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,7 @@ class FakeLab(DrillLab):
         return [NodeSnapshot(one.name, True, "", False, False, (), one.address, "") for one in self.cluster.nodes]
 
     def _items(self, path: str, **query: str) -> list[dict[str, Any]]:
-        if path.endswith("/pods"):
+        if path.endswith("pods"):
             return []
         if path.endswith("/services"):
             assert query == {"fieldSelector": "metadata.name=hello-address"}

@@ -12,7 +12,7 @@ from lab_world import World
 
 from kubedrill.clusters import checkpoints
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import HealFailed, whole_cluster
+from kubedrill.faults import HealFailed, user_data, whole_cluster
 from kubedrill.faults.model import PutBack
 from kubedrill.providers.base import Checkpoint
 from kubedrill.scenario.run_verdict import Inconclusive
@@ -53,6 +53,7 @@ def told(world: World, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> To
     monkeypatch.setattr(whole_cluster, "put_back", lambda *_: made.do("put back"))
     monkeypatch.setattr(drill.build, "ensure", made.upgrade)
     monkeypatch.setattr(drill, "logs", SimpleNamespace(collect=lambda *_: []))
+    monkeypatch.setattr(user_data, "stored", lambda _: [])
     return made
 
 
@@ -91,6 +92,13 @@ def test_a_checkpoint_that_is_there_is_nobody_s_to_remove(
     assert "invoke checkpoint --remove before-upgrade --name lab" in str(caught.value)
     assert told.did == []
     assert told.world.journal.is_empty()
+
+
+def test_it_rolls_back_no_data_of_the_user(drill: ModuleType, told: Told, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(user_data, "stored", lambda _: ["the volume of shop/data"])
+    with pytest.raises(Inconclusive, match="the volume of shop/data"):
+        drill.upgrade.body(told.world.lab)
+    assert told.did == []
 
 
 def test_vms_have_no_way_back(drill: ModuleType, told: Told) -> None:
