@@ -14,7 +14,8 @@ from kubedrill.errors import CommandFailed, MissingPrerequisite
 
 # As a person would type it.
 APT = ("DEBIAN_FRONTEND=noninteractive", "apt-get", "-o", "DPkg::Lock::Timeout=120")
-INSTALL = (*APT, "install", "-y", "--no-install-recommends")
+# With -y alone, apt would remove what conflicts: containerd.io for docker.io, for example.
+INSTALL = (*APT, "install", "-y", "--no-remove", "--no-install-recommends")
 _APT_SECONDS = 1800
 _SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 

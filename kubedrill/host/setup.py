@@ -139,7 +139,7 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
         steps.append(Step("engine", "nodes are containers of this engine", start))
     # A user whose engine is silent is told everything at once, and not asked again when the engine runs.
     if machine.engine == "forbidden" or (machine.engine == "silent" and not machine.root and not machine.in_group):
-        why = "this user may not use Docker's engine (log in again afterwards)"
+        why = "this user may not use Docker's engine; its group is as powerful as root (log in again afterwards)"
         steps.append(Step("group", why, ("usermod", "-aG", "docker", "$USER")))
     return tuple(steps)
 

@@ -75,7 +75,7 @@ def setup(
         if why := unavailable(missing=lambda: wanted, run=run, has_apt=has_apt):
             raise MissingPrerequisite("this machine cannot run VMs", evidence=[why], todo=OF_ITS_MAKER)
         if not allowed:
-            command = f"apt-get install -y --no-install-recommends {' '.join(names)}"
+            command = f"apt-get install -y --no-remove --no-install-recommends {' '.join(names)}"
             raise MissingPrerequisite(
                 "`invoke setup` may not add what is missing for VMs on this machine",
                 evidence=[f"{item.package}: {item.why}" for item in wanted],

@@ -15,6 +15,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
 from kubedrill.images import build, components, pod_image
 from kubedrill.kube.client import Kube
+from kubedrill.providers import way
 from kubedrill.providers.kubernetes import objects
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
@@ -36,6 +37,7 @@ def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) ->
 
 
 def test_its_nodes_are_computers(lab: Cluster, inner: Cluster, place: Platform, console: Console) -> None:
+    assert not way.is_open_to_all(inner.proxy)
     passes(inner, console, "hello")
     worker = inner.node("worker-1")
     worker.run(["touch", "/etc/kept", "/var/lib/kept"])

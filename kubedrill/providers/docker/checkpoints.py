@@ -11,7 +11,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Network
 from typing import Any
@@ -22,7 +22,7 @@ from kubedrill.providers.docker import engine_host, guests, mounts
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, LOST, disk, network
-from kubedrill.providers.metadata import RESTORING
+from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
 
 # Label of the volume that completes a checkpoint.
 INDEX = "kubedrill.checkpoint.index"
@@ -103,6 +103,7 @@ class DockerCheckpoints:
             )
         recipes: Mapping[str, Any] = index["nodes"]
         self.drop_helpers(cluster)
+        self._require_complete(cluster, checkpoint, recipes)
         self._need_volumes(cluster, checkpoint, recipes)
         mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
         mounts.require_usable(self._engine, mounted, "nothing was restored")
@@ -134,7 +135,14 @@ class DockerCheckpoints:
         return sorted(found, key=lambda one: one.taken)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
-        """Remove a checkpoint, or what is left of an incomplete one."""
+        """Remove a checkpoint, or what is left of an incomplete one.
+
+        Raises:
+            KubedrillError: an interrupted restore needs the checkpoint, which then has the only copy of the cluster.
+        """
+        found = docker_labels.read(self._engine, cluster)
+        if found and found.metadata.get(RESTORING) == checkpoint:
+            require_no_unfinished_restore(cluster, checkpoint)
         self.drop_helpers(cluster)
         # The index is removed first, so that what an interrupted removal leaves is not a checkpoint.
         index = _copy(cluster, checkpoint, "")
@@ -167,6 +175,19 @@ class DockerCheckpoints:
                 # The engine refuses to remove an image while another image is based on it.
                 with contextlib.suppress(KubedrillError):
                     self._engine.remove_image(image["Id"])
+
+    def _require_complete(self, cluster: str, checkpoint: str, nodes: Collection[str]) -> None:
+        """Raise if a part of a checkpoint is missing. The restore would remove nodes that it cannot replace."""
+        volumes = {volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")}
+        gone = [f"no volume {one}" for node in nodes if (one := _copy(cluster, checkpoint, node)) not in volumes]
+        images = [_image(cluster, checkpoint, node) for node in nodes]
+        gone += [f"no image {one}" for one in images if not self._engine.has_image(one)]
+        if gone:
+            raise KubedrillError(
+                f"parts of the checkpoint '{checkpoint}' were removed, perhaps by docker's prune; nothing was restored",
+                evidence=gone,
+                todo=[f"see the other checkpoints: invoke checkpoint --list --name {cluster}"],
+            )
 
     def _require_unused_disks(self, cluster: str) -> None:
         """Raise if a container of the user has a node's disk. The restore would fail when the nodes are gone."""

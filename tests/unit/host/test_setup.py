@@ -59,7 +59,8 @@ def test_plan(machine: Machine, kinds: list[str]) -> None:
 def test_all_packages_are_installed_in_one_go() -> None:
     machine = replace(READY, packages=("curl", "iptables"), lists_fresh=True)
     (step,) = setup.plan(machine)
-    line = "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120 install -y --no-install-recommends"
+    line = "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120 install -y --no-remove"
+    line += " --no-install-recommends"
     assert step.line(root=True) == f"{line} curl iptables"
     assert step.line(root=False).startswith("sudo DEBIAN_FRONTEND=noninteractive apt-get")
 

@@ -30,6 +30,7 @@ class FakeEngine:
     def __init__(self) -> None:
         self.there: dict[str, dict[str, Any]] = {}
         self.disks: dict[str, dict[str, str]] = {}
+        self.tags: set[str] = set()
         self.changes, self.ends_at = 0, 0
         self._lock = threading.Lock()
 
@@ -97,8 +98,13 @@ class FakeEngine:
         """None that could be removed."""
         return []
 
-    def commit(self, *_: Any) -> None:
+    def commit(self, name: str, tag: str, labels: Mapping[str, str]) -> None:
         """An image of a container."""
+        self.tags.add(tag)
+
+    def has_image(self, tag: str) -> bool:
+        """Whether it was committed."""
+        return tag in self.tags
 
     def run_once(self, *_: Any, **__: Any) -> tuple[Result, bytes]:
         """Disks are copied."""
@@ -162,6 +168,26 @@ def test_cut_off_anywhere_it_is_known_and_done_again() -> None:
         assert (engine.there, metadata(engine)) == (whole.there, BEFORE), number
         assert len(engine.disks) == len(whole.disks)
     assert known > 5, "most moments are in between"
+
+
+@pytest.mark.parametrize("part", ["image", "volume"])
+def test_one_that_was_pruned_leaves_the_nodes_alone(part: str) -> None:
+    engine, checkpoints = kept()
+    if part == "image":
+        engine.tags.pop()
+    else:
+        del engine.disks["kubedrill-checkpoint-lab.clean.worker-1"]
+    with pytest.raises(KubedrillError, match=f"no {part} kubedrill"):
+        checkpoints.put_back("lab", "clean")
+    assert engine.changes == 0
+
+
+def test_the_checkpoint_of_an_unfinished_restore_is_not_removed() -> None:
+    engine, checkpoints = kept()
+    docker_metadata.change(cast(Engine, engine), "lab", {**BEFORE, RESTORING: "clean"})
+    with pytest.raises(KubedrillError, match="invoke restore clean"):
+        checkpoints.forget("lab", "clean")
+    assert [one.name for one in checkpoints.saved("lab")] == ["clean"]
 
 
 def test_one_that_is_refused_leaves_no_mark() -> None:
