@@ -63,7 +63,7 @@ def require_usable(engine: Engine, mounts: Mapping[str, Sequence[Mount]], outcom
         f"a mount cannot be used; {outcome}",
         evidence=[f"{', '.join(names)}: {why}" for why, names in nodes.items()],
         todo=[
-            "bring the path back, or correct it in the file of a new cluster; then run the command again",
+            "correct the hostPath (for an existing node: bring that path back), then run the command again",
             *([f"or, for a new and empty directory{where}: mkdir -p {' '.join(create)}"] if create else []),
         ],
     )
