@@ -28,6 +28,8 @@ _BEGINNING = re.compile(
     r"^(\(combined from similar events\): )?(Error creating: |create Pod .*? failed error: )?"
     r"(Internal error occurred: )?"
 )
+# What the scheduler adds to its reason about preemption and devices.
+_END = re.compile(r"( no new claims to deallocate,)? preemption:.*", re.DOTALL)
 # Taints that go with the state of a node, or belong there.
 _USUAL = ("node.kubernetes.io/", "node-role.kubernetes.io/control-plane")
 
@@ -105,11 +107,11 @@ class MissingPods:
             todo = [f"see: kubectl --namespace {pod.namespace} describe pod {pod.name}"]
             kind = Hopeless if self.foreign and late and pod.why.startswith(_NO_IMAGE) else KubedrillError
             return kind(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
-        why = f"no node takes the pod {pod.name}: {pod.why.partition(' preemption:')[0]}"
+        why = f"no node takes the pod {pod.name}: {_END.sub('', pod.why)}"
         if self.foreign:
             # Some pod is always about to end in a large cluster. That helps only a pod that lacks room.
             waits = self._said(pod, _NEW_NODE) or ("Insufficient" in pod.why and self._room_is_coming())
-            return (Hopeless if late and not waits else KubedrillError)(why)
+            return (Hopeless if late and not waits else KubedrillError)(why + self._taints(pod))
         nodes = self.api.nodes()
         settled = late and checks.nodes_ready(nodes, self.nodes)[0] and not self._room_is_coming()
         return (Hopeless if settled else KubedrillError)(why, todo=[*_openings(nodes), *self._room(pod)])
@@ -133,6 +135,14 @@ class MissingPods:
             return sorted(self.api.events(namespace), key=lambda event: (event.at, event.reason == _REFUSED))
         except ApiUnavailable:
             return []
+
+    def _taints(self, pod: PodSnapshot) -> str:
+        """Return the taints that may keep a pod away, if the user may see them. The scheduler does not name them."""
+        with contextlib.suppress(ApiUnavailable):
+            nodes = self.api.nodes() if "taint" in pod.why else ()
+            if taints := sorted({one for node in nodes for one in node.taints if not one.startswith(_USUAL)}):
+                return f" (taints: {', '.join(taints)})"
+        return ""
 
     def _room_is_coming(self) -> bool:
         try:

@@ -80,7 +80,7 @@ def wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
         return ""
     if declared and number not in declared:
         return f"its targetPort is {number}, but its pods declare the port {', '.join(map(str, declared))}"
-    return f"its pods are ready, but refuse connections to its targetPort {number}; do they listen on all addresses?"
+    return f"its pods refuse connections to its targetPort {number}: they listen on another port, or only on localhost"
 
 
 def denying_ingress(policies: Sequence[Object], client: Client, pod: Object, port: int) -> list[Object]:

@@ -383,7 +383,8 @@ class Monitor:
         """Keep the samples of pods that were sent while the run was sampled."""
         self._doubts += [f"{whose} logged: {line}" for one in found for line in one.noise[:3]]
         for name in self.inside_names():
-            samples = [sample for one in found for sample in one.lanes.get(name, ()) if 0 <= sample.start <= self._end]
+            heard = [sample for one in found for sample in service_lanes.of_pod(name, one)]
+            samples = [sample for sample in heard if 0 <= sample.start <= self._end]
             mine = tuple(sorted(samples, key=lambda sample: sample.start))
             self._recordings[name] = Recording(mine, max((one.overhead for one in found), default=0.0), ())
             write_samples(mine, self._folder, name)

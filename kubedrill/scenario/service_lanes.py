@@ -9,7 +9,10 @@ from kubedrill.probes import in_pod
 from kubedrill.probes.base import Probe
 from kubedrill.probes.in_pod import PodLane
 from kubedrill.probes.own_service import OwnService, OwnUrl
-from kubedrill.results.run import Lane
+from kubedrill.results.run import OWN, Lane, Sample
+
+# Seconds after the start of a pod in which a network policy may not admit it yet.
+_ADMITTED = 2.0
 
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
@@ -31,6 +34,17 @@ def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float) -> str:
     """Return the manifest of the pod that samples lanes, after that of its Secret if it needs one."""
     secret = in_pod.secret(lanes)
     return (f"{to_yaml([secret])}---\n" if secret else "") + in_pod.pod_manifest(name, node, lanes, timeout=timeout)
+
+
+def of_pod(lane: str, found: in_pod.PodSamples) -> Sequence[Sample]:
+    """Return a pod's samples of a lane, without requests to the user's Service that failed because the pod was new.
+
+    Nodes learn a moment late that a network policy admits a new pod. That is no outage of the Service.
+    """
+    samples = found.lanes.get(lane, ())
+    first = next((number for number, one in enumerate(samples) if one.outcome == "ok"), 0)
+    new = first and lane.startswith(OWN) and samples[first].start - samples[0].start <= _ADMITTED
+    return samples[first:] if new else samples
 
 
 def _lane(service: OwnService, interval: float) -> Lane:

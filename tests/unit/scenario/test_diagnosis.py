@@ -74,7 +74,7 @@ def test_a_policy_in_the_namespace_of_the_probes() -> None:
         ([pod()], {"ports": [{"port": 80}]}, REFUSED, "targetPort is 80, but its pods declare the port 8080", False),
         ([pod()], {"ports": [{"port": 80, "targetPort": "http"}]}, REFUSED, "no port of that name", False),
         ([pod()], {"ports": [{"port": 80, "protocol": "UDP"}]}, TIMEOUT, "is for UDP", False),
-        ([pod()], {}, REFUSED, "refuse connections to its targetPort 8080", False),
+        ([pod()], {}, REFUSED, "refuse connections to its targetPort 8080:", False),
         ([pod()], {}, "answered 401", "--good 200-299,401", False),
     ],
 )

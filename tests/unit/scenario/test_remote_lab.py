@@ -19,7 +19,7 @@ from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
 from kubedrill.faults.scheduling import Drain
-from kubedrill.kube.client import EventSnapshot, NodeSnapshot, PodSnapshot
+from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
 from kubedrill.scenario import lab, lab_expectations, remote_lab, workload
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
@@ -127,14 +127,14 @@ def test_an_image_that_no_node_can_pull_is_told_once_with_what_helps(
 def test_nobody_is_told_to_remove_what_others_need(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     """Whatever keeps pods away: taints, cordons, quotas, webhooks."""
     there, _ = make({})
-    pod = PodSnapshot("kubedrill", "hello-1", "", "", "Pending", False, 0, False, {}, why="0/1 nodes are available")
+    pod = PodSnapshot("kubedrill", "hello-1", "", "", "Pending", False, 0, False, {}, why="0/1: untolerated taint(s)")
     tainted = NodeSnapshot("gpu", True, "", False, True, ("team=gpu:NoSchedule",), "", "")
     monkeypatch.setattr(there.api, "nodes", lambda: (tainted,), raising=False)
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
     found = there._missing(early=True)
     assert type(found) is KubedrillError, "an autoscaler may still announce another node"
-    assert "no node takes the pod hello-1" in found.what
+    assert found.what == "no node takes the pod hello-1: 0/1: untolerated taint(s) (taints: team=gpu:NoSchedule)"
     assert found.todo == ("others may need it this way: ask the administrator of the cluster",)
     denied = 'Error creating: admission webhook "sign.example.com" denied the request: unsigned'
     monkeypatch.setattr(
@@ -220,8 +220,13 @@ def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) 
 def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
     make: Make, monkeypatch: pytest.MonkeyPatch, node: str, why: str, event: str, ends: bool
 ) -> None:
-    """The API of this test has no nodes to list, as for a user with one Role."""
+    """Also to a user with one Role, who may not list nodes."""
+
+    def forbidden() -> None:
+        raise ApiUnavailable("/api/v1/nodes answered 403")
+
     there, _ = make({})
+    monkeypatch.setattr(there.api, "nodes", forbidden, raising=False)
     clock, told = Clock(), dict[str, float]()
     there.now = clock.monotonic
     monkeypatch.setattr(lab_expectations, "until", partial(until, clock=clock))

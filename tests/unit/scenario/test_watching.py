@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.probes.in_pod import PodSamples
+from kubedrill.results.run import Sample
 from kubedrill.scenario import service_lanes
 from kubedrill.scenario.stop_when import Limit
 from kubedrill.scenario.watching import Watching
@@ -36,6 +38,15 @@ def test_they_pass_another_process_unchanged() -> None:
 def test_mistakes(services: list[str], limits: list[str], more: dict[str, str], says: str) -> None:
     with pytest.raises(InvalidSpec, match=says):
         Watching.of([], services, limits, **more)  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("lane", "outcomes", "kept"),
+    [("own-cart", "xxoxo", "oxo"), ("own-cart", "xxxxxo", "xxxxxo"), ("own-cart", "xx", "xx"), ("pod-dns", "xo", "xo")],
+)
+def test_the_moment_until_a_policy_admits_a_new_probe_is_no_outage(lane: str, outcomes: str, kept: str) -> None:
+    samples = tuple(Sample(at / 2, at / 2, "ok" if one == "o" else "unknown", one) for at, one in enumerate(outcomes))
+    assert "".join(one.detail for one in service_lanes.of_pod(lane, PodSamples({lane: samples}, 0, ()))) == kept
 
 
 def test_who_asks() -> None:
