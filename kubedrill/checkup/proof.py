@@ -21,6 +21,8 @@ from kubedrill.wait import CheckResult
 _EVICTED, _REPLACED = 60.0, 300.0
 # Seconds after which a pod that fits on no other node ends the drill: its users wait for it.
 _HOMELESS = 15.0
+# Reasons of a Deployment's condition Progressing during a rollout.
+_ROLLING = ("NewReplicaSetCreated", "FoundNewReplicaSet", "ReplicaSetUpdated")
 # The kubelet's probes take these for good answers, too.
 GOOD = "200-399"
 
@@ -74,6 +76,8 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
         lane = lab.add_service(replace(own_service.of_service(before.address(), GOOD), secure=before.secure))
         lab.apply(workload.deployment("hello", 2), workload.service("hello"))
         workload.await_hello(lab, 2, within=300, every=1)
+        # The manual's next command after `kubectl apply` is this drill, which is meant for the new pods.
+        lab.expect(f"no rollout of {name} is under way", lambda: now(lab), _settled, within=_REPLACED, every=1)
         lab.baseline(5)
         before = now(lab)  # the probe's pods may have taken minutes
         if not (node := victim(before, delete_data=delete_data)):
@@ -160,6 +164,13 @@ def _able_to_run(lab: Lab, now: Workload, since: dict[str, float]) -> Workload:
                 if lab.now() - since.setdefault(name, lab.now()) > _HOMELESS:
                     raise Unmet(f"{name} fits on no other node: {condition.get('message', 'nobody says why')}")
     return now
+
+
+def _settled(now: Workload) -> CheckResult:
+    status = now.item.get("status", {})
+    rolling = any(one.get("reason") in _ROLLING for one in status.get("conditions") or ())
+    seen = status.get("observedGeneration", 0) >= now.item["metadata"].get("generation", 0)
+    return seen and not rolling, f"{status.get('updatedReplicas', 0)} of {now.replicas} pods are new"
 
 
 def _moved(node: str) -> Callable[[Workload], CheckResult]:
