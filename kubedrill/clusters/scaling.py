@@ -31,7 +31,7 @@ from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube import etcd
 from kubedrill.providers import record
-from kubedrill.providers.base import Node, Provider
+from kubedrill.providers.base import Node, Particular, Provider
 from kubedrill.providers.nodes import of_role, until_api_serves
 from kubedrill.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.wait import until
@@ -87,6 +87,8 @@ def add(place: Platform, cluster: Cluster, console: Reporter, *, control_plane: 
         )
     grown = _grown(spec, "control-plane" if control_plane else "worker")
     surroundings.require_room(place.engine, grown, built=True, beside=spec)
+    if isinstance(place.provider, Particular):
+        place.provider.check_for(grown)
     if control_plane and spec.control_planes == 1:
         balancer.create(place, cluster, grown, console)
     known = record.load(place.provider, spec.name)

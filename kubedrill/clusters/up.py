@@ -130,6 +130,7 @@ def finish(
         steps = bring_up(place, cluster, made, console, existing)
         if bare:
             steps.bare()
+            surroundings.tell_open_ports(place.provider, place.engine, spec, console)
             return attach(place.provider, spec.name)
         steps.run(publishing.publisher(cluster, merge, unwritten))
     except BaseException as error:
@@ -161,6 +162,7 @@ def finish(
             history.append(history.of_bring_up(spec, taken, machine, made=cluster.made, name=history.HOLLOW))
     if cluster.upgrading:
         console.say(f"{spec.name} has an {record.told(spec.name, 'upgrade', cluster.upgrading)}")
+    surroundings.tell_open_ports(place.provider, place.engine, spec, console)
     if unwritten:
         raise publishing.not_updated(spec.name, unwritten[0])
     return cluster

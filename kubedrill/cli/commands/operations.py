@@ -9,7 +9,16 @@ from functools import partial
 
 from kubedrill import locks
 from kubedrill.addons import manager
-from kubedrill.clusters import checkpoints, cluster, fault_journals, lifecycle, scaling, spare_images, surroundings
+from kubedrill.clusters import (
+    checkpoints,
+    cluster,
+    fault_journals,
+    lifecycle,
+    scaling,
+    spare_images,
+    surroundings,
+    volatile,
+)
 from kubedrill.clusters import load as loading
 from kubedrill.clusters import registry as registries
 from kubedrill.clusters import upgrade as upgrades
@@ -24,6 +33,7 @@ from kubedrill.providers import record
 def stop(console: Console, name: str) -> None:
     """Stop all nodes of a cluster in order."""
     with alone(console, name) as (_, there):
+        volatile.tell_losses(there, console.say)
         did = lifecycle.stop(there, console)
     console.say(f"{name} is {'' if did else 'already '}stopped; start it with: invoke start --name {name}")
 
