@@ -82,7 +82,9 @@ class Command(Task):  # type: ignore[type-arg]
 
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Argument]:
         """Return the flags. `-h` is dropped after Invoke has assigned all short flags, so that no other one moves."""
+        told = dict(self.help)
         found = super().get_arguments(ignore_unknown_help)
+        self.help = told  # get_arguments empties it
         for one in found:
             one.names = tuple(name for name in one.names if name != "h")
         return found
