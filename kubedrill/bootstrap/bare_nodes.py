@@ -164,20 +164,20 @@ def register_packages(version: str) -> list[str]:
     `apt-get install kubeadm` and `apt-mark hold kubeadm` then succeed without a repository. With a repository, they
     keep the version whose images the node has, unless the user names another one.
     """
-    return ["sh", "-euc", _PACKAGES, "sh", version.removeprefix("v")]
+    return ["sh", "-c", f"set -eu\nkubernetes={shlex.quote(version.removeprefix('v'))}{_PACKAGES}"]
 
 
 _PACKAGES = r"""
 work=$(mktemp -d)
 trap 'rm -r "$work"' EXIT
 runtime=$(containerd --version | sed 's/^[^ ]* [^ ]* v*\([0-9.]*\).*/\1/')
-for one in kubeadm=$1 kubelet=$1 kubectl=$1 containerd=$runtime containerd.io=$runtime; do
+for one in kubeadm=$kubernetes kubelet=$kubernetes kubectl=$kubernetes containerd=$runtime containerd.io=$runtime; do
     name=${one%=*} version=${one#*=}-0kubedrill
     mkdir -p -m 755 "$work/$name/DEBIAN"
     printf '%s\n' "Package: $name" "Version: $version" "Architecture: all" "Maintainer: kubedrill" \
         "Description: placeholder for the binary that came with this node" >"$work/$name/DEBIAN/control"
     dpkg-deb -Znone --build "$work/$name" "$work/$name.deb" >/dev/null
-    printf '%s\n' "Package: $name" "Pin: version $version" "Pin-Priority: 1001" ""
+    printf 'Package: %s\nPin: version %s\nPin-Priority: 1001\n\n' "$name" "$version"
 done >/etc/apt/preferences.d/kubedrill
 dpkg --force-unsafe-io --install "$work"/*.deb
 """

@@ -76,6 +76,7 @@ kubectl wait --for= --selector= --timeout=
 """
 # Programs of the node image, and words of the shell, that need no table: each is called in a few simple ways.
 _OTHERS = """
+containerd dpkg dpkg-deb mktemp trap
 [ awk base64 break cat cd chmod cmp command continue cp curl cut date df du echo exit fallocate false find grep hostname
 ip iptables journalctl jq kill ln logger ls mkdir mount mv nft openssl paste pgrep pidof pkill printf ps read readlink
 return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync systemctl systemd-run tail tar tc test time

@@ -7,7 +7,7 @@ from typing import Any
 import cluster_world
 import pytest
 from cluster_world import World
-from fake_kubernetes import ADMIN
+from fake_kubernetes import ADMIN, FakeApi
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
@@ -76,7 +76,9 @@ def test_all_is_well(planes: int, asked: int) -> None:
     assert len(told(planes)) == asked
 
 
-def test_a_cluster_like_any_other(world: World) -> None:
+def test_a_cluster_like_any_other(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(by_hand, "Kube", lambda _: FakeApi(world.kubernetes, world.provider))
+    world.kubernetes.dns.set()
     spec = ClusterSpec(control_planes=3, workers=1)
     there = world.up(spec, bare=True)
     for node in there.nodes:
@@ -85,6 +87,7 @@ def test_a_cluster_like_any_other(world: World) -> None:
     world.kubernetes.answers = lambda _node, call: Result(0, "", "") if call.argv[0] in ("cp", "kubeadm") else None
     now = by_hand.take_in(world.lab, there, world.console)
     assert now.unfinished == {}
+    assert "host.kubedrill.internal" in world.kubernetes.corefile
     assert world.contexts() == ["lab"]
     assert world.provider.node("lab-control-plane-2").text("/etc/kubernetes/patches/corednsdeployment+strategic.yaml")
     fresh, existing = find_existing(world.provider, spec, world.console)
