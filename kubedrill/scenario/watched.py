@@ -23,12 +23,14 @@ class _Seen:
     Args:
         found: the Service object; None if the user may not read it.
         pods: the ready pods before the first fault; None if they are unknown.
+        compared: whether the newest attempt to compare these pods with the present ones has worked.
     """
 
     service: OwnService
     found: Object | None
     pods: list[Object] | None = None
     hit: bool = False
+    compared: bool = False
 
     @property
     def name(self) -> str:
@@ -107,8 +109,10 @@ class Watched:
     def look(self, api: Kube) -> None:
         """Record which Services have a pod that is gone, has restarted, or was not ready for a while."""
         for one in self._seen.values():
-            if one.pods and not one.hit and (now := one.read(api)) is not None:
-                one.hit = not set(map(_state, one.pods)) <= set(map(_state, now))
+            if one.pods and not one.hit:
+                now = one.read(api)
+                one.compared = now is not None
+                one.hit = now is not None and not set(map(_state, one.pods)) <= set(map(_state, now))
 
     def back(self, api: Kube) -> CheckResult:
         """Return whether each Service has as many ready pods as before the first fault."""
@@ -125,15 +129,15 @@ class Watched:
 
     def missed(self, lane: str) -> bool:
         """Return whether the drill aimed at the pods of a lane's Service, and has hit no pod of any Service."""
-        known = lane in self._seen and bool(self._seen[lane].pods)
+        known = lane in self._seen and self._seen[lane].compared
         return self.aimed and known and not any(one.hit for one in self._seen.values())
 
     def spared(self) -> list[str]:
         """Return a sentence for each Service whose pods no fault is known to have hit."""
         told = []
         for one in self._seen.values():
-            if one.pods is None:
-                why = "it has no selector" if one.found and not one.found["spec"].get("selector") else "no access"
+            if one.pods is None or (one.pods and not one.hit and not one.compared):
+                why = "it has no selector" if one.found and not one.found["spec"].get("selector") else "cannot list pods"
                 told.append(f"it is unknown whether a pod of {one.name} was hit ({why})")
             elif one.pods and not one.hit:
                 told.append(f"no pod of {one.name} was hit (none was stopped, evicted or cut off)")

@@ -69,11 +69,14 @@ def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evi
     assert (one.state, one.excuse) == (("met", "") if evicted else ("undecided", rules.NOT_HIT))
 
 
-def test_pods_that_cannot_be_read_are_not_called_spared(world: World) -> None:
-    watching(world, ShopApi([pod()], forbidden="pods"))
+@pytest.mark.parametrize("at_first", ["pods", ""])
+def test_pods_that_cannot_be_read_are_not_called_spared(world: World, at_first: str) -> None:
+    api = ShopApi([pod()], forbidden=at_first)
+    watching(world, api)
     world.lab.baseline(1)
+    api.forbidden = "pods"
     world.lab.conclude()
-    assert world.lab.notes == ["it is unknown whether a pod of shop/cart was hit (no access)"]
+    assert world.lab.notes == ["it is unknown whether a pod of shop/cart was hit (cannot list pods)"]
 
 
 @pytest.mark.parametrize(
