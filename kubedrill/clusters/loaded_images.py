@@ -16,10 +16,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kubedrill import paths
-from kubedrill.clusters import load
+from kubedrill.clusters import load, logs
 from kubedrill.console import Reporter
 from kubedrill.errors import KubedrillError
-from kubedrill.providers import files
 from kubedrill.providers.base import KUBERNETES, Node, names
 from kubedrill.providers.nodes import of_role
 
@@ -79,11 +78,12 @@ def _copy(image: str, source: Node, targets: Sequence[Node]) -> None:
     try:
         listed = source.run(["bash", "-c", script, "bash", image], show=False, timeout=600).stdout.split()
         with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".load-") as folder:
-            archive, piece = Path(folder, "image.tar"), Path(folder, "piece")
+            archive = Path(folder, "image.tar")
             with archive.open("wb") as sink:
                 for name in listed:
-                    files.save_file([source.read_tree(f"{pieces}/{name}")], piece)
-                    sink.write(piece.read_bytes())
+                    logs.unpack(source.read_tree(f"{pieces}/{name}"), Path(folder))
+                    sink.write(Path(folder, name).read_bytes())
+                    Path(folder, name).unlink()
             load.distribute(load.Archive(archive, (image,)), targets)
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone

@@ -137,7 +137,9 @@ class Watched:
         told = []
         for one in self._seen.values():
             if one.pods is None or (one.pods and not one.hit and not one.compared):
-                why = "it has no selector" if one.found and not one.found["spec"].get("selector") else "cannot list pods"
+                why = (
+                    "it has no selector" if one.found and not one.found["spec"].get("selector") else "cannot list pods"
+                )
                 told.append(f"it is unknown whether a pod of {one.name} was hit ({why})")
             elif one.pods and not one.hit:
                 told.append(f"no pod of {one.name} was hit (none was stopped, evicted or cut off)")

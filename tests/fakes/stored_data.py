@@ -61,7 +61,7 @@ def answer(objects: list[Item], node: FakeNode, call: Call) -> Result | None:
             (found,) = (one for one in objects if one["metadata"]["name"] == name)
             found["metadata"].setdefault("annotations", {}).update([note.split("=", 1)])
             return Result(0, "", "")
-        case ("sh", "-c", script, "sh", *paths) if "-print -quit" in script:
+        case ("sh", "-c", script, "sh", *paths) if "echo missing" in script:
             words = ["files" if any(one.startswith(f"{path}/") for one in node.disk) else "missing" for path in paths]
             return Result(0, "\n".join(words), "")
         case ("sh", "-c", script, "sh", path) if "-maxdepth 1" in script:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -258,7 +259,11 @@ class TestLoadedImages:
                 return Result(0, "" if node.name == LAST else "\n".join(self.IMAGES), "")
             if "images export" in call.line:
                 exported.append(call.argv[-1])
+                pieces = call.line.split("mkdir ")[1].split(";")[0]
+                node.write([File(f"{pieces}/aa", "a" * 40_000_000), File(f"{pieces}/ab", "b")])
                 return export
+            if "images import" in call.line:
+                assert node.text(call.argv[-1]) == "a" * 40_000_000 + "b"
             return world.answer(node, call)
 
         world.up(workers=1)
@@ -267,7 +272,9 @@ class TestLoadedImages:
         return exported
 
     def test_a_new_node_gets_those_that_were_not_pulled(self, world: World) -> None:
-        assert self.add(world, Result(0, "", "")) == ["docker.io/library/shop:1"]
+        began = time.monotonic()
+        assert self.add(world, Result(0, "aa\nab\n", "")) == ["docker.io/library/shop:1"]
+        assert time.monotonic() - began < 30, "a large piece must not take quadratic time"
         assert [node.name for node in world.there.nodes if "import" in str(world.provider.node(node.name).calls)] == [
             LAST
         ]
