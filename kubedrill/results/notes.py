@@ -8,7 +8,7 @@ from kubedrill.results.run import OWN, LaneFigures, Run
 
 # The drill that only measures: all its lanes are its result.
 MEASURE = "measure"
-_FAILED = "failed requests: "
+_FAILED = "failed requests in the whole run: "
 
 
 def failed(figures: LaneFigures) -> str:

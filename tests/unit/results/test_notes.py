@@ -29,9 +29,9 @@ def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> 
 @pytest.mark.parametrize(
     ("run", "note"),
     [
-        (passed("own-shop-cart"), f"; failed requests: The title ({TOLD})"),
-        (passed("service", limited=True), f"; failed requests: service ({TOLD})"),
-        (passed("pod-dns", "measure"), f"; failed requests: pod-dns ({TOLD})"),
+        (passed("own-shop-cart"), f"; failed requests in the whole run: The title ({TOLD})"),
+        (passed("service", limited=True), f"; failed requests in the whole run: service ({TOLD})"),
+        (passed("pod-dns", "measure"), f"; failed requests in the whole run: pod-dns ({TOLD})"),
         (passed("pod-dns"), ""),
     ],
 )

@@ -58,7 +58,7 @@ def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) 
     assert kept.measured.startswith("53 acknowledged, 0 lost")
     if name == "late":
         assert (now.verdict, now.cause) == ("passed", "")
-        assert now.reason.startswith("4 requirements met; failed requests: api-read (6 of 60, longest outage 1.20 s)")
+        assert now.reason.startswith("4 requirements met; failed requests in the whole run: api-read (6 of 60")
         assert reads.measured == "longest gap 1.20 s, at most 1.40 s; 6 of 60 requests failed"
     else:
         assert (now.verdict, now.cause, reads.state) == ("inconclusive", "busy", "undecided")
