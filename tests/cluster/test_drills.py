@@ -26,9 +26,9 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 # One cluster that fits all of them: three control planes, and the short grace period of node-failure.
 SPEC = {"controlPlanes": 3, "workers": 2, "extraArgs": DRILLS["node-failure"].needs["extraArgs"]}
 Drilled = Callable[[Scenario], tuple[Run, Path]]
-# A Service that every cluster has, in place of one of the user's own.
 TOKEN = "opensesame"
-OWN = Watching.of([], [f"default/kubernetes:443/readyz?key={TOKEN}"], headers=[f'X-Key: "{TOKEN}"'])
+# A Service that every cluster has, in place of one of the user's own. Without a path: TLS would load the API server.
+OWN = Watching.of([], ["default/kubernetes:443"], headers=[f'X-Key: "{TOKEN}"'])
 
 
 @pytest.fixture(scope="module")
