@@ -76,7 +76,7 @@ def no_room(workload: Workload, there: Inventory) -> str:
         return f"it uses {f'host port {taken[0]}' if taken else 'the host network'}, so only one pod fits on a node"
     if pod.get("affinity", {}).get("podAntiAffinity", {}).get(_REQUIRED):
         return "its required anti-affinity may leave no node for a further pod"
-    return _full_quota(workload, there)
+    return _full_quota(workload, there) or _full_nodes(workload, there)
 
 
 def new_template(workload: Workload, there: Inventory, *, strategy_is_fixed: bool = False) -> str:
@@ -85,6 +85,8 @@ def new_template(workload: Workload, there: Inventory, *, strategy_is_fixed: boo
         return f"a new pod template ends its pods, and their data with them: {sign}"
     if sign := state.holds(workload):
         return f"a new pod template restarts its pods, and {sign}"
+    if workload.item["spec"].get("paused"):
+        return "its rollout is paused, so a new pod template would not reach its pods"
     if strategy_is_fixed:
         return ""
     if all_at_once(workload):
@@ -151,6 +153,37 @@ def _full_quota(workload: Workload, there: Inventory) -> str:
             if _demand(workload, name) and _number(used.get(name, 0)) + needed > _number(most):
                 return f"the ResourceQuota {quota['metadata']['name']} has little room left for {name}"
     return ""
+
+
+def _full_nodes(workload: Workload, there: Inventory) -> str:
+    """Say if the nodes lack room for a surge, and a second replica. Only the pods that the check-up has read count."""
+    used, wanted = {pod["spec"].get("nodeName") for pod in workload.pods}, workload.template.get("nodeSelector") or {}
+    nodes = [
+        one
+        for one in there.nodes
+        if "allocatable" in one["status"]
+        and (takes_pods(one) or one["metadata"]["name"] in used)
+        and wanted.items() <= (one["metadata"].get("labels") or {}).items()
+    ]
+    for resource in _requests(workload.template) if nodes else ():
+        slots = 0.0
+        for node in nodes:
+            taken = sum(_requests(pod["spec"]).get(resource, 0) for pod in there.on_node(node["metadata"]["name"]))
+            free = _number(node["status"]["allocatable"].get(resource, 0)) - taken
+            slots += max(0, free // _requests(workload.template)[resource])
+        if slots < (2 if workload.fewest == 1 else 1):
+            return f"the nodes have too little {resource} left for further pods of it"
+    return ""
+
+
+def _requests(pod: Object) -> dict[str, float]:
+    """Return what the containers in a pod's spec request. A limit without a request counts as one."""
+    found: dict[str, float] = {}
+    for container in pod.get("containers", ()):
+        given = container.get("resources", {})
+        for resource, quantity in {**given.get("limits", {}), **given.get("requests", {})}.items():
+            found[resource] = found.get(resource, 0) + _number(quantity)
+    return {resource: amount for resource, amount in found.items() if amount}
 
 
 def _shares_namespace(item: Object, workload: Workload) -> bool:

@@ -76,8 +76,15 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
         lane = lab.add_service(replace(own_service.of_service(before.address(), GOOD), secure=before.secure))
         lab.apply(workload.deployment("hello", 2), workload.service("hello"))
         workload.await_hello(lab, 2, within=300, every=1)
+        waiting: dict[str, float] = {}
         # The manual's next command after `kubectl apply` is this drill, which is meant for the new pods.
-        lab.expect(f"no rollout of {name} is under way", lambda: now(lab), _settled, within=_REPLACED, every=1)
+        lab.expect(
+            f"no rollout of {name} is under way",
+            lambda: _able_to_run(lab, now(lab), waiting),
+            _settled,
+            within=_REPLACED,
+            every=1,
+        )
         lab.baseline(5)
         before = now(lab)  # the probe's pods may have taken minutes
         if not (node := victim(before, delete_data=delete_data)):

@@ -54,6 +54,11 @@ def not_ready(workload: Workload, there: Inventory) -> Iterator[Finding]:
     conditions = workload.item.get("status", {}).get("conditions") or ()
     failing = [one for one in conditions if (one["type"], one["status"]) in _FAILING]
     if workload.ready() and not stuck and not failing:
+        old = workload.replicas - workload.item.get("status", {}).get("updatedReplicas", 0)
+        if workload.item["spec"].get("paused") and old > 0:
+            hurts = "the other rules have examined its pod template, but these pods serve"
+            what = f"its rollout is paused, and {old} of its pods have an older template"
+            yield finding("not-ready", workload, what, hurts, hazard="resume the rollout, or undo it")
         return
     why = [*filter(None, map(objects.why_waiting, stuck or unready)), *(one.get("message") for one in failing)]
     served = any(one.ready() for one in service_of(workload, there)[1])

@@ -90,6 +90,8 @@ def _store(workload: Workload) -> str:
     for container in containers:
         if found := _program(container) & _STORES:
             return f"it seems to run {min(found)}"
+        if "sqlite" in _words(str([container.get(key) for key in ("args", "env")])):
+            return "its settings name an SQLite database"
     numbers = [port["containerPort"] for one in containers for port in ports.tcp(one)]
     for number in (*numbers, *(one.target for one in workload.ports)):
         if number in _PORTS:

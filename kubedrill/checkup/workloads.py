@@ -180,6 +180,17 @@ class Inventory:
         """Return the workloads that serve a Service."""
         return self._behind.get(id(service), [])
 
+    def on_node(self, name: str) -> list[Object]:
+        """Return the pods on a node."""
+        return self._on_node.get(name, [])
+
+    @cached_property
+    def _on_node(self) -> dict[str, list[Object]]:
+        found: dict[str, list[Object]] = {}
+        for pod in self.pods:
+            found.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
+        return found
+
     @cached_property
     def _behind(self) -> dict[int, list[Workload]]:
         found: dict[int, list[Workload]] = {}
@@ -282,8 +293,8 @@ def find(workloads: Sequence[Workload], name: str) -> Workload:
     known = [str(one) for one in workloads]
     if name not in known:
         raise NotFound(
-            f"there is no workload {name} behind a Service{nearest(name, known)}",
-            evidence=[f"there are: {', '.join(known) or 'none'}"],
+            f"there is no workload {name} behind a Service{nearest(name, known) if known else ''}",
+            evidence=[f"in that namespace: {', '.join(known) or 'none'}"],
         )
     return workloads[known.index(name)]
 

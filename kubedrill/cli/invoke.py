@@ -250,7 +250,7 @@ def _command(left: deque[str]) -> str:
 
 
 def _parse_tasks(self: Program) -> None:
-    typed = self.core.unparsed
+    typed = [] if self.args.help.value else self.core.unparsed
     if typed and self.core.remainder:  # what follows `--`, but no longer word by word
         typed = [*typed, *self.argv[self.argv.index("--") :]]
     self.core.unparsed = flagged(typed, self.collection, self.initial_context)

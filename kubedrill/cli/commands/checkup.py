@@ -148,7 +148,11 @@ def _proof(found: Finding, workload: Workload, commands: _Commands) -> list[str]
     if found.rule == "all-at-once" or workload.kind == "DaemonSet":
         restart = ("--namespace", workload.namespace, "rollout", "restart", workload.kind.lower(), workload.name)
         return [commands.ours("measure", "--service", workload.address()), commands.kubectl(*restart)]
-    return [] if workload.template.get("nodeName") else [commands.ours("checkup", "--prove", str(workload))]
+    try:
+        proof.victim(workload)
+    except KubedrillError:  # the drill would refuse
+        return []
+    return [commands.ours("checkup", "--prove", str(workload))]
 
 
 def _summary(
@@ -161,7 +165,7 @@ def _summary(
     patched = sum(bool(one.patch) for one in counted)
     yield f"{several(len(counted), 'finding')}, {patched} with a patch"
     if replaced := dict.fromkeys(one.workload for one in counted for p in one.patches if "template" in p["spec"]):
-        yield f"the patches replace the pods of {', '.join(replaced)}: what these hold in memory is lost"
+        yield f"the patches replace the pods of {', '.join(replaced)}: data in their memory, /tmp and emptyDir is lost"
     if patched and patch:
         yield f"the patches are in {patch}: {commands.kubectl('apply', '--filename', patch)}"
     elif patched:

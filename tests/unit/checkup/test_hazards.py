@@ -21,6 +21,7 @@ from shop_objects import (
     found,
     inventory,
     marked,
+    node,
     patches,
     pods,
     service,
@@ -43,6 +44,7 @@ STATE = {
     "seems to run redis": {"containers": [{**BARE, "image": "registry.example:5000/library/redis:8@sha256:0a"}]},
     "seems to run postgres": {"containers": [{**BARE, "command": ["/usr/bin/postgres"]}]},
     "seems to run dex": {"containers": [BARE, {"name": "dex"}]},
+    "SQLite": {"containers": [{**BARE, "env": [{"name": "DATABASE_URL", "value": "sqlite:////tmp/app.db"}]}]},
     "port 6379": {"containers": [{**BARE, "ports": [{"containerPort": 6379, "name": "web"}]}]},
     "'db' in its name": {"containers": [{**BARE, "name": "orders-db"}]},
     "at /data ends with the pod": mounting({"emptyDir": {}}),
@@ -135,6 +137,23 @@ def test_no_patch_needs_a_pod_that_does_not_fit(pod: Object, more: list[Object],
 def test_a_quota_must_have_room_for_a_replica_and_a_surge(hard: str, fits: bool) -> None:
     made = deployment(1, containers=[{**SERVER, "resources": {"limits": {"memory": "512Mi"}}}])
     assert bool(findings(made, SERVICE, quota("limits.memory", "512Mi", hard))["one-replica"].patch) is fits
+
+
+@pytest.mark.parametrize(("memory", "fits"), [("14Gi", False), ("11Gi", True)])
+def test_nodes_must_have_room_for_a_replica_and_a_surge(memory: str, fits: bool) -> None:
+    containers = [{**BARE, "resources": {"requests": {"memory": memory}}}]
+    nodes = [{**one, "status": {**one["status"], "allocatable": {"memory": "24Gi"}}} for one in (node("a"), node("b"))]
+    (pod,) = pods("a")
+    pod["spec"]["containers"] = containers
+    assert bool(patches(deployment(1, containers=containers), SERVICE, pod, *nodes)) is fits
+
+
+def test_a_paused_rollout_takes_no_template_and_may_hide_old_pods() -> None:
+    made = deployment(containers=[BARE])
+    made["spec"]["paused"], made["status"]["updatedReplicas"] = True, 2
+    assert (found(made, *ALL), patches(made, *ALL)) == (["no-readiness", "abrupt-end"], {})
+    made["status"]["updatedReplicas"] = 0
+    assert "2 of its pods have an older template" in findings(made, *ALL)["not-ready"].what
 
 
 @pytest.mark.parametrize(("most", "change"), [(1, {"minReplicas": 2, "maxReplicas": 2}), (5, {"minReplicas": 2})])

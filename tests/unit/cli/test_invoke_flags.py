@@ -100,6 +100,7 @@ def test_dry_from_the_environment(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> 
     [
         *(f"{command} -h" for command in TASKS),
         *("up --name x -h", "up --name -h", "up -eh", "remove-node -h worker-2", "exec worker-1 -h", "down up -h"),
+        "-h down --name x",
     ],
 )
 def test_h_is_help(typed: str, ran: Ran, capsys: pytest.CaptureFixture[str]) -> None:
