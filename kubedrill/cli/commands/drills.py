@@ -172,6 +172,11 @@ def scenario(
             raise InvalidSpec("--context names a cluster that exists", todo=["leave out the flags for new clusters"])
         require_shared([drill for drill in there if drill.name in names or everything], elsewhere.allow)
         elsewhere.check(watching or Watching())
+    if name and flags.get("fresh") and not checkpoint:
+        raise InvalidSpec(
+            f"--fresh asks for a new cluster, but the drills would break the existing cluster '{name}'",
+            todo=["leave out --name or --fresh"],
+        )
     arguments = [f"--drill={one}" for one in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
     if checkpoint:
         operations.require_checkpoint(console, checkpoint, name)

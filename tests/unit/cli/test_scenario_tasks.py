@@ -167,3 +167,8 @@ def test_flags_for_other_clusters_need_the_name_of_one(
         program.run(["invoke", "scenario", "drain", flag], exit=True)
     assert ended.value.code == 1
     assert f"{flag.partition('=')[0]} needs --context" in capsys.readouterr().err
+
+
+def test_a_new_cluster_is_not_the_named_one() -> None:
+    with pytest.raises(InvalidSpec, match="would break the existing cluster 'mine'"):
+        drills.scenario(Console(), ["hello"], everything=False, name="mine", flags={"fresh": True})
