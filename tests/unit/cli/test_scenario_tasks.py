@@ -19,6 +19,8 @@ from invoke.program import Program
 from kubedrill import paths
 from kubedrill.cli import invoke
 from kubedrill.cli.commands import drills
+from kubedrill.console import Console
+from kubedrill.errors import InvalidSpec
 from kubedrill.scenario.watching import Watching
 
 OFF = {"fresh": False, "keep": False, "slow": False, "show-commands": False}
