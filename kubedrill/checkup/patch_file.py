@@ -29,8 +29,8 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 
 _APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_FIRST_LINE = "# Written by kubedrill checkup.\n"
-_HEAD = f"""{_FIRST_LINE}\
+_HEAD = """\
+# Written by kubedrill checkup.
 # It has only the fields that change. The lines with $patch make `kubectl apply` leave all other fields alone.
 # Copy the fields, but not these lines, into your own manifests.
 """
@@ -50,13 +50,13 @@ def text(findings: Sequence[Finding], there: Inventory) -> str:
 
 
 def write(file: Path, content: str) -> Path | None:
-    """Write a file that only its owner may read. If it had other content than patches, return where a copy is.
+    """Write a file that only its owner may read. If it had other content, return where a copy is.
 
     Raises:
         KubedrillError: the file cannot be written.
     """
     try:
-        kept = _keep(file)
+        kept = _keep(file, content)
         with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT, 0o600), "w") as sink:
             if stat.S_ISREG(os.fstat(sink.fileno()).st_mode):
                 os.fchmod(sink.fileno(), 0o600)
@@ -67,9 +67,9 @@ def write(file: Path, content: str) -> Path | None:
     return kept
 
 
-def _keep(file: Path) -> Path | None:
-    """Copy a file of the user's. `--patch shop.yaml` may be meant as 'patch this manifest'."""
-    if not file.is_file() or not file.stat().st_size or file.read_bytes().startswith(_FIRST_LINE.encode()):
+def _keep(file: Path, content: str) -> Path | None:
+    """Copy what would be lost. `--patch shop.yaml` may be meant as 'patch this manifest', and users edit patches."""
+    if not file.is_file() or file.read_bytes() in (b"", content.encode()):
         return None
     names = (file.with_name(f"{file.name}.orig{number or ''}") for number in itertools.count())
     return Path(shutil.copy2(file, next(one for one in names if not os.path.lexists(one))))

@@ -10,7 +10,7 @@ from kubedrill.kube.objects import Object
 
 _METRICS = re.compile(r"metric|prometheus|telemetry|monitoring")
 _DEBUG = re.compile(r"debug|jdwp|jmx|pprof|admin")
-_WEB = re.compile(r"https?|web|api|server")
+_WEB = re.compile(r"http|web|api|server")
 
 
 @dataclass(frozen=True)
@@ -63,13 +63,18 @@ class Port:
         return [probe for probe in found if any(probe.get(way, {}).get("port") in self.names for way in ways)]
 
     @property
+    def probed(self) -> bool:
+        """Whether any probe connects to the port."""
+        return bool(self.probes("readinessProbe", "livenessProbe", "startupProbe"))
+
+    @property
     def rank(self) -> tuple[bool, ...]:
         """A key that sorts the port which clients most likely use first."""
         return (
             self.for_metrics,
             bool(_DEBUG.search(self._words)),
             not self.container,
-            not self.probes("readinessProbe", "livenessProbe", "startupProbe"),
+            not self.probed,
             not any(_WEB.fullmatch(word) for word in re.split(r"[- ]", self._words)),
         )
 
@@ -98,9 +103,9 @@ def why_not_probed(ports: Sequence[Port]) -> str:
         return f"the container {best.server['name']} does not declare port {best.target}"
     if _DEBUG.search(str(best.port.get("name", ""))):
         return f"port {best.target} may be switched off"
-    # Of several declared ports for clients, any one shows that the server has started.
-    if not best.container and any(one.rank == best.rank and one.target != best.target for one in ports):
-        return "its Services have several ports, and the container declares none"
+    # A declared port may be switched off, too. One that the kubelet checks already is open.
+    if not best.probed and any(one.rank == best.rank and one.target not in best.names for one in ports):
+        return "its Services have several ports, and nothing shows which one is surely open"
     return ""
 
 

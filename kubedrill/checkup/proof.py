@@ -21,8 +21,6 @@ from kubedrill.wait import CheckResult
 _EVICTED, _REPLACED = 60.0, 300.0
 # Seconds after which a pod that fits on no other node ends the drill: its users wait for it.
 _HOMELESS = 15.0
-# Reasons of a Deployment's condition Progressing during a rollout.
-_ROLLING = ("NewReplicaSetCreated", "FoundNewReplicaSet", "ReplicaSetUpdated")
 # The kubelet's probes take these for good answers, too.
 GOOD = "200-399"
 
@@ -174,10 +172,7 @@ def _able_to_run(lab: Lab, now: Workload, since: dict[str, float]) -> Workload:
 
 
 def _settled(now: Workload) -> CheckResult:
-    status = now.item.get("status", {})
-    rolling = any(one.get("reason") in _ROLLING for one in status.get("conditions") or ())
-    seen = status.get("observedGeneration", 0) >= now.item["metadata"].get("generation", 0)
-    return seen and not rolling, f"{status.get('updatedReplicas', 0)} of {now.replicas} pods are new"
+    return not now.rolling, f"{now.item.get('status', {}).get('updatedReplicas', 0)} of {now.replicas} pods are new"
 
 
 def _moved(node: str) -> Callable[[Workload], CheckResult]:

@@ -35,6 +35,7 @@ def left_out(there: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
         "Services only for metrics, so rules about clients were not applied": [
             str(one) for one in there.serving if one.ports[0].for_metrics
         ],
+        "a rollout is under way, so run this again after it": [str(one) for one in there.serving if one.rolling],
         "scaled to zero": [str(one) for one in there.workloads if not one.replicas],
         "Services that lead to something else than a Deployment, StatefulSet or DaemonSet": [*map(named, strangers)],
         "namespaces of the system, but for DNS (name one with --namespace)": there.skipped,

@@ -25,6 +25,8 @@ KINDS = ("deployments", "statefulsets", "services", "pods", "poddisruptionbudget
 # Roles that older releases printed do not allow reading these.
 AUTOSCALERS = "horizontalpodautoscalers"
 _OPTIONAL = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas")
+# Reasons of a Deployment's condition Progressing during a rollout.
+_ROLLING = ("NewReplicaSetCreated", "FoundNewReplicaSet", "ReplicaSetUpdated")
 _CONTROLLERS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
@@ -107,6 +109,13 @@ class Workload:
         """Whether all of its pods have the same volumes, so that a second pod could write the files of the first."""
         volumes = self.template.get("volumes") or ()
         return self.kind == "Deployment" and any("persistentVolumeClaim" in one for one in volumes)
+
+    @property
+    def rolling(self) -> bool:
+        """Whether a rollout is under way, or its controller has not yet seen the last change."""
+        status = self.item.get("status", {})
+        unseen = status.get("observedGeneration", 0) < self.item["metadata"].get("generation", 0)
+        return unseen or any(one.get("reason") in _ROLLING for one in status.get("conditions") or ())
 
     def ready(self) -> list[Object]:
         """Return the pods that serve."""

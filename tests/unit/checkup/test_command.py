@@ -65,6 +65,12 @@ def test_nothing_found_says_what_was_examined_and_what_was_not(checkup: Checkup)
     assert left_out == ["mail/worker", "shop/idle", "shop/bank", "kube-system", "daemonsets"]
 
 
+def test_a_rollout_that_may_yet_hang_is_named(checkup: Checkup) -> None:
+    made = deployment()
+    made["status"]["conditions"] = [{"type": "Progressing", "status": "True", "reason": "ReplicaSetUpdated"}]
+    assert "a rollout is under way, so run this again after it: shop/cart" in checkup(made, *ALL)[1]
+
+
 def test_a_user_who_may_not_read_pods_is_told_so(checkup: Checkup) -> None:
     with pytest.raises(KubedrillError, match="you may not read the workloads"):
         checkup(deployment(), *ALL, forbidden=["pods"])
@@ -97,9 +103,10 @@ def test_the_file_has_only_what_changes(checkup: Checkup, tmp_path: Path) -> Non
     }
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     assert "the patches replace the pods of shop/cart" in said
+    checkup(deployment(3, containers=[secret]), autoscaler(3, 9), *ALL, patch=str(file))
+    assert list(tmp_path.iterdir()) == [file], "the same content needs no copy"
     checkup(marked(deployment(containers=[secret]), annotations={}), *ALL, patch=str(file))
     assert "$patch" not in yaml.safe_load(file.read_text())["spec"], "kubectl would drop the spec"
-    assert list(tmp_path.iterdir()) == [file]
 
 
 def test_a_file_of_the_users_is_kept(checkup: Checkup, tmp_path: Path) -> None:

@@ -215,6 +215,13 @@ def test_the_probe_takes_the_port_that_the_container_declares() -> None:
         assert container["readinessProbe"]["tcpSocket"] == {"port": 8080}
 
 
+def test_the_probe_takes_the_plain_port_since_tls_may_be_off() -> None:
+    named = [{"name": "https", "containerPort": 8443}, {"name": "http", "containerPort": 8080}]
+    both = service(*({"port": one["containerPort"]} for one in named))
+    change = patches(deployment(containers=[{**BARE, "ports": named}]), both)["Deployment"]
+    assert change["template"]["spec"]["containers"][0]["readinessProbe"]["tcpSocket"] == {"port": 8080}
+
+
 PROXY = {"name": "proxy", "restartPolicy": "Always", "ports": [{"containerPort": 8443, "name": "web"}]}
 
 
@@ -224,6 +231,11 @@ PROXY = {"name": "proxy", "restartPolicy": "Always", "ports": [{"containerPort":
         ({"containers": [{"name": "app"}], "initContainers": [PROXY]}, [{"port": 80, "targetPort": "web"}], "sidecar"),
         ({"containers": [{"name": "app"}, {"name": "log"}]}, [{"port": 80}], "unknown which one serves"),
         ({"containers": [{"name": "app"}]}, [{"port": 81}, {"port": 82}], "several ports"),
+        (
+            {"containers": [{"name": "app", "ports": [{"containerPort": 81}, {"containerPort": 82}]}]},
+            [{"port": 81}, {"port": 82}],
+            "several ports",
+        ),
         ({"containers": [BARE]}, [{"port": 80}], "does not declare port 80"),
     ],
 )

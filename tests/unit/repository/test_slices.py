@@ -33,6 +33,7 @@ OTHERS = {
     "ha-failover from another computer",
     "minikube",
     "official packages",
+    "the lines of guides",
     "the newest version, compiled",
 }
 LABS = {f"lab {one.name}" for one in catalogue.repairs()}
