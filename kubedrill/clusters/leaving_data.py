@@ -48,9 +48,11 @@ class LeavingData:
             self._require(found, node_data.how_to_copy(spec.name, self._node))
             return [*found, *mounted]
         if disk := losses.lost_disks(provider, spec.name).get(name):
-            for one in used:
-                self.console.say(f"{name} has left its disk {disk}, which is kept until `invoke down`, with: {one}")
-            return mounted
+            # The container is gone, so nothing can look at the disk. What pods use there counts as data.
+            left = [one for one in (*used, *survey.host_paths(name)) if one.in_use]
+            left = [one for one in left if not node_data.on_host(spec, name, one.path)]
+            self._require(left, [f"to replace the node, with its PersistentVolumes: invoke up --name {spec.name}"])
+            self.console.say(f"the disk that {name} has left, {disk}, is kept until `invoke down`")
         return used
 
     @property

@@ -145,6 +145,16 @@ class TestRemoveNode:
         store(world, [], FILE)  # from a backup
         assert lost(world).keys() == {"shop/old"}
 
+    def test_a_disk_whose_container_is_gone_stops_it(self, world: World) -> None:
+        world.up()
+        store(world, [volume("pv-1", LAST), pod("shop/db", LAST, ON_NODE)], FILE)
+        world.provider.lose(LAST)
+        with pytest.raises(DataInTheWay, match="invoke up --name lab") as caught:
+            world.remove(LAST)
+        assert [line.split()[0] for line in caught.value.evidence] == ["PersistentVolume", "hostPath"]
+        remove(world)
+        assert list(lost(world)) == ["shop/data"]
+
     def test_a_removal_that_was_interrupted_after_the_disk_names_the_claim(self, world: World, capsys: Capture) -> None:
         world.up()
         store(world, [volume("pv-1", LAST)])
