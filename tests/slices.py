@@ -76,7 +76,7 @@ _SLICES = (
         Turn("node-failure-default", "test_slow_drills.py::test_node_failure_with_the_defaults", 9),
         *_OPERATIONS,
         *_APPLICATIONS,
-        Turn("the lines of guides", "test_by_hand.py::test_the_lines_of_guides_and_a_second_installation", 4),
+        Turn("the lines of guides", "test_by_hand.py::test_the_lines_of_guides_and_a_second_installation[1+1]", 4),
         *_ETCD,
     ),
     (

@@ -103,7 +103,7 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
 
     def name_the_fixes(lab: Lab) -> None:
         for finding in findings:
-            lab.say(f"to fix: {finding.what}; see the end of the report, or: invoke checkup")
+            lab.say(f"to fix: {finding.what}; see the end of the report")
             lab.fact(f"to fix: {finding.what}", finding.yaml().rstrip() or f"no patch: {finding.no_patch}")
 
     def body(lab: Lab) -> None:

@@ -20,7 +20,12 @@ FLAG = "--delete-data"
 KINDS = "persistentvolumes,nodes,pods,deployments,statefulsets,cronjobs"
 # A hostPath in or above one of these gives access to the node's own files. It is no place where a pod stores data.
 _OF_THE_NODE = (
-    *("/bin", "/boot", "/dev", "/etc", "/lib", "/opt/cni", "/proc", "/run", "/sbin", "/sys", "/usr", "/var/run"),
+    *("/bin", "/boot", "/dev", "/lib", "/opt/cni", "/proc", "/run", "/sbin", "/sys", "/var/run"),
+    # The rest of /etc and /usr has users' data, too: /etc/shop, /usr/share/nginx/html.
+    *(f"/etc/{name}" for name in ("ca-certificates", "cni", "containerd", "kubedrill", "kubernetes", "ssl", "systemd")),
+    *(f"/etc/{name}" for name in ("group", "hostname", "hosts", "localtime", "machine-id", "os-release", "passwd")),
+    *(f"/usr/{name}" for name in ("bin", "lib", "libexec", "local/bin", "local/sbin", "sbin", "src")),
+    *("/etc/resolv.conf", "/usr/share/ca-certificates", "/usr/share/zoneinfo"),
     *("/var/lib/cni", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/lib/kubedrill"),
     *("/var/log/containers", "/var/log/journal", "/var/log/pods"),
 )
@@ -113,12 +118,12 @@ class Survey:
                 yield Data(what, volume.path, volume, in_use=used and not volume.annotation(volumes.LOST))
 
     def host_paths(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
-        """Yield the hostPath volumes to which pods can write. A pod that runs elsewhere now may have left data here."""
+        """Yield the hostPath volumes of pods, also read-only ones. A pod elsewhere may have left data here."""
         here, seen = self._pods(name), set()
         for item in (*here, *self._of("Pod", "Deployment", "StatefulSet", "CronJob")):
             if _is_system(item) or item["metadata"]["namespace"] in but:
                 continue
-            for volume in _writable(item, "hostPath"):
+            for volume in _mounted(item, "hostPath", read_only=True):
                 path = volumes.normal(volume["hostPath"]["path"])
                 if path not in seen and not _of_the_node(path):
                     seen.add(path)
@@ -127,7 +132,7 @@ class Survey:
     def empty_dirs(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
         """Yield the emptyDir volumes that a drain of a node deletes, except in some namespaces."""
         for pod in self._evicted(name, but):
-            for volume in _writable(pod, "emptyDir"):
+            for volume in _mounted(pod, "emptyDir"):
                 path = (
                     f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~empty-dir/{volume['name']}"
                 )
@@ -252,10 +257,11 @@ def _named(item: Item) -> str:
     return f"{item['kind'].lower()} {item['metadata']['namespace']}/{item['metadata']['name']}"
 
 
-def _writable(item: Item, kind: str) -> list[Item]:
-    """Return the volumes of one type that a container of a pod, or of a workload's pods, mounts for writing."""
+def _mounted(item: Item, kind: str, *, read_only: bool = False) -> list[Item]:
+    """Return the volumes of one type that a pod, or a workload's pods, mount for writing; or at all."""
     spec = item["spec"].get("jobTemplate", item)["spec"]
     spec = spec.get("template", {"spec": spec})["spec"]
     containers = [*spec.get("containers", []), *spec.get("initContainers", [])]
-    written = {one["name"] for each in containers for one in each.get("volumeMounts", []) if not one.get("readOnly")}
-    return [volume for volume in spec.get("volumes", []) if kind in volume and volume["name"] in written]
+    mounts = [one for each in containers for one in each.get("volumeMounts", [])]
+    names = {one["name"] for one in mounts if read_only or not one.get("readOnly")}
+    return [volume for volume in spec.get("volumes", []) if kind in volume and volume["name"] in names]

@@ -13,6 +13,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import Taken
+from kubedrill.kube.client import Kube
 from kubedrill.kube.kubeconfig import PREFIX
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod, manifest
@@ -23,6 +24,18 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import POD
 
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
+
+
+def tell_of_probes(cluster: Cluster, console: Console) -> None:
+    """Name probe pods that still send requests. They are not removed: a running measurement holds no lock to ask."""
+    pods = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
+    ours = ",".join(map("=".join, manifest.OWNER.items()))
+    with contextlib.suppress(KubedrillError):  # a cluster that is off sends none
+        if Kube(cluster.admin_conf(), timeout=2 * cluster.slow).items(pods, labelSelector=ours):
+            kubectl = f"kubectl --context {PREFIX}{cluster.spec.name} --namespace {manifest.NAMESPACE}"
+            console.say("probe pods are running. If their run was killed, remove them, and the headers that they send:")
+            console.line(f"{kubectl} delete deployments,pods --selector {ours}")
+            console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
 
 
 class Caretaker:

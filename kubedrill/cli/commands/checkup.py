@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.checkup import patch_file, proof, rules, scope, state, workloads
+from kubedrill.checkup import hazards, patch_file, proof, rules, scope, state, workloads
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.workloads import Inventory, Workload
 from kubedrill.cli.commands.remote import STATUS
@@ -137,11 +137,11 @@ def _described(number: int, found: Finding, there: Inventory, commands: _Command
     yield from (f"       {line}" for line in (found.yaml() or to_yaml(found.by_hand)).splitlines())
     workload = next((one for one in there.serving if one.item is found.subject), None)
     if workload and not found.note:
-        steps = zip(("to see it", "and in another terminal"), _proof(found, workload, commands), strict=False)
+        steps = zip(("to see it", "and in another terminal"), _proof(found, workload, there, commands), strict=False)
         yield from (f"   {when}: {command}" for when, command in steps)
 
 
-def _proof(found: Finding, workload: Workload, commands: _Commands) -> list[str]:
+def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Commands) -> list[str]:
     """Return the commands that show a finding. There are none if they would restart pods that hold data."""
     if found.rule in ("not-ready", "split-store", "shared-volume", "one-zone") or state.holds(workload):
         return []
@@ -151,6 +151,8 @@ def _proof(found: Finding, workload: Workload, commands: _Commands) -> list[str]
     try:
         proof.victim(workload)
     except KubedrillError:  # the drill would refuse
+        return []
+    if hazards.pinned(workload, there, hazards.HOST):  # the downtime would last until the drill gives up
         return []
     return [commands.ours("checkup", "--prove", str(workload))]
 

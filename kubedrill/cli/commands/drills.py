@@ -25,7 +25,7 @@ from kubedrill.remote.node import RemoteComputers
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.report import changes, formatting, trends
 from kubedrill.results import history
-from kubedrill.scenario import Scenario, discovery
+from kubedrill.scenario import Scenario, caretaker, discovery
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.elsewhere import Elsewhere, require_shared
 from kubedrill.scenario.mistakes import traced
@@ -69,8 +69,9 @@ def _heal(console: Console, name: str) -> None:
     place = cluster.lab(console)
     if notes.is_empty():
         # Raise if the cluster does not exist: a mistyped name must not look like a healthy cluster.
-        cluster.attach(place.provider, name)
+        healthy = cluster.attach(place.provider, name)
         console.say(f"nothing to undo in {name}")
+        caretaker.tell_of_probes(healthy, console)
         return
     place.provider.check()
     with locks.only_one(name):

@@ -145,6 +145,12 @@ def test_text_of_the_cluster_stays_one_word_in_a_command(checkup: Checkup, path:
     assert line == shlex.join(["invoke", "measure", "--context", "prod", "--service", f"shop/cart:80{asked}"])
 
 
+def test_no_printed_command_evicts_a_pod_that_can_run_nowhere_else(checkup: Checkup) -> None:
+    _, said = checkup(deployment(1, nodeSelector={"kubernetes.io/hostname": "a"}), SERVICE, *pods("a"))
+    assert "allows only one node" in said
+    assert "to see it" not in said
+
+
 def test_no_printed_command_restarts_a_store(checkup: Checkup) -> None:
     store = {**BARE, "image": "redis"}
     _, said = checkup(updated({"rollingUpdate": {"maxUnavailable": 2}}, containers=[store]), *ALL)

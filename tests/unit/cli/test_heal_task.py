@@ -16,6 +16,7 @@ from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, Fault
 from kubedrill.faults.journal import Journal
+from kubedrill.scenario import caretaker
 
 world = cluster_world.world  # a fixture
 
@@ -83,3 +84,14 @@ def test_a_damaged_file_of_a_foreign_cluster_is_said(monkeypatch: pytest.MonkeyP
     file.write_text("{")
     with pytest.raises(KubedrillError, match="where big is"):
         drills.heal(Console(), "big")
+
+
+@pytest.mark.parametrize("left", [True, False])
+def test_probes_of_a_killed_measurement_are_named(
+    world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], left: bool
+) -> None:
+    monkeypatch.setattr(cluster, "lab", lambda _: world.lab)
+    monkeypatch.setattr(caretaker, "Kube", lambda *_, **__: SimpleNamespace(items=lambda *_, **__: [{}] * left))
+    world.up()
+    drills.heal(Console(), "lab")
+    assert ("delete --ignore-not-found secret probe-requests" in capsys.readouterr().out) is left
