@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import platform
+from pathlib import Path
+
 import pytest
 import requests
 from workload import kubectl
 
-from kubedrill.clusters import applications, checkpoints, cluster, node_data, status, up
+from kubedrill.clusters import applications, checkpoints, cluster, load, node_data, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
+from kubedrill.images import oci
 from kubedrill.images.store import HELLO
 from kubedrill.kube import storage
 from kubedrill.wait import until
@@ -96,12 +100,16 @@ def test_it_outlives_a_stop_and_a_checkpoint(lab: Cluster, place: Platform, cons
     assert written(now) == {"db-0", "db-1", "db-2"}
 
 
-def test_a_replaced_node_gets_its_volumes_and_loaded_images(lab: Cluster, place: Platform, console: Console) -> None:
+def test_a_replaced_node_gets_its_volumes_and_loaded_images(
+    lab: Cluster, place: Platform, console: Console, tmp_path: Path
+) -> None:
     name = kubectl(lab, "get", "pod", "db-0", "-o", "jsonpath={.spec.nodeName}").stdout
     found = node_data.on_disk(lab.spec, lab.node(name), node_data.Survey.of(lab.nodes))
     assert "default/data-db-0" in [one.volume.claim for one in found if one.volume and one.stops]
     loaded = "kubedrill.local/loaded:1"
-    lab.node("control-plane-1").run(["ctr", "--namespace", "k8s.io", "images", "tag", HELLO, loaded])
+    (tmp_path / "version").write_text("1")
+    oci.archive(oci.Image(loaded, {"/version": tmp_path / "version"}), platform.machine(), tmp_path / "image.tar")
+    load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes)
     place.engine.remove_container(name)
     lost = status.cluster_status(cluster.attach(place.provider, lab.spec.name)).lost_claims
     assert "default/data-db-0" in [one.claim for one in lost]
