@@ -60,8 +60,7 @@ def test_all_packages_are_installed_in_one_go() -> None:
     machine = replace(READY, packages=("curl", "iptables"), lists_fresh=True)
     (step,) = setup.plan(machine)
     line = "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120 install -y --no-remove"
-    line += " --no-install-recommends"
-    assert step.line(root=True) == f"{line} curl iptables"
+    assert step.line(root=True) == f"{line} --no-install-recommends curl iptables"
     assert step.line(root=False).startswith("sudo DEBIAN_FRONTEND=noninteractive apt-get")
 
 
