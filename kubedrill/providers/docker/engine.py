@@ -1,11 +1,9 @@
-"""Call Docker's engine. Only this module and engine_errors.py import docker."""
+"""Call Docker's engine: networks, volumes and containers. Calls about images are in engine_images.py."""
 
 from __future__ import annotations
 
 import contextlib
-import io
 import json
-import re
 import socket
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -16,43 +14,26 @@ import docker.errors
 import docker.types
 import requests.exceptions
 
-from kubedrill.errors import BuildFailed, KubedrillError, NotFound
+from kubedrill.errors import KubedrillError
 from kubedrill.host import docker_socket
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker import stream as docker_stream
-from kubedrill.providers.docker.engine_errors import stopped_is_not_found, translated, unavailable
+from kubedrill.providers.docker.engine_connection import CALL_TIMEOUT
+from kubedrill.providers.docker.engine_errors import stopped_is_not_found, translated
+from kubedrill.providers.docker.engine_images import ImageCalls
 from kubedrill.providers.files import save_file
 from kubedrill.shell import Result
 
 # Label of containers that only build something.
 BUILDER = "kubedrill.builder"
-# Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead engine.
-_CALL_TIMEOUT = 300
 
 
-class Engine:
+class Engine(ImageCalls):
     """Connection to Docker's engine, which the first call opens."""
 
     def __init__(self) -> None:
-        self._connected: docker.DockerClient | None = None
+        super().__init__()
         self._overrides: Mapping[str, Any] | None = None
-
-    @property
-    def _client(self) -> docker.DockerClient:
-        if self._connected is None:
-            try:
-                # The library needs another one for ssh:// addresses, and does not know the docker command's contexts.
-                where = {"DOCKER_HOST": f"unix://{docker_socket.way()}"}
-                self._connected = docker.from_env(timeout=_CALL_TIMEOUT, max_pool_size=64, environment=where)
-                self._connected.ping()
-            except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
-                self._connected = None
-                raise unavailable(error) from error
-        return self._connected
-
-    @property
-    def _api(self) -> Any:
-        return self._client.api
 
     def _host_config(self, host: Mapping[str, Any]) -> Any:
         # The library has no arguments for some of the engine's own keys. These begin with a capital: MaskedPaths.
@@ -66,103 +47,6 @@ class Engine:
         if self._overrides is None:
             self._overrides = isolation.overrides(self.info())
         return self._overrides
-
-    def ping(self) -> None:
-        """Raise if the engine does not answer. Costs less than `info`."""
-        with translated():
-            self._api.ping()
-
-    def info(self) -> Mapping[str, Any]:
-        """Return what `docker info` shows."""
-        with translated():
-            return dict(self._api.info())
-
-    def has_image(self, tag: str) -> bool:
-        """Return whether the engine has an image with this name."""
-        with contextlib.suppress(NotFound), translated():
-            self._api.inspect_image(tag)
-            return True
-        return False
-
-    def image_names(self, tag: str) -> Sequence[str]:
-        """Return all names of an image, as `docker images` shows them. `tag` may be an ID."""
-        with translated():
-            return list(self._api.inspect_image(tag).get("RepoTags") or ())
-
-    def pull(self, tag: str) -> None:
-        """Pull an image from its registry.
-
-        Raises:
-            KubedrillError: the registry does not answer, or lacks the image.
-        """
-        repository, _, version = tag.rpartition(":")
-        with translated():
-            self._api.pull(repository, tag=version)
-
-    def import_image(self, tar: Path, tag: str) -> None:
-        """Create an image from a tar of files."""
-        with translated():
-            self._api.import_image(src=str(tar), repository=tag)
-
-    def build_image(self, context: bytes | IO[bytes], tag: str, arguments: Mapping[str, str]) -> None:
-        """Build an image from a context: a tar with a Dockerfile, or an open file with such a tar.
-
-        Raises:
-            BuildFailed: the build failed. The evidence is the end of its output.
-        """
-        lines: list[str] = []
-        with translated():
-            stream = self._api.build(
-                fileobj=io.BytesIO(context) if isinstance(context, bytes) else context,
-                custom_context=True,
-                tag=tag,
-                rm=True,
-                forcerm=True,
-                decode=True,
-                buildargs=dict(arguments),
-                network_mode="none",
-            )
-            for message in stream:
-                lines += re.sub(r"\x1b\[[0-9;]*m", "", str(message.get("stream", ""))).splitlines()
-                if error := message.get("errorDetail", {}).get("message") or message.get("error"):
-                    raise BuildFailed(
-                        f"building the image {tag} failed",
-                        evidence=[*lines[-15:], error],
-                        todo=["see images/Dockerfile and images/files/"],
-                    )
-
-    def tag_image(self, tag: str, another: str) -> None:
-        """Give an image an additional name."""
-        repository, _, version = another.rpartition(":")
-        with translated():
-            self._api.tag(tag, repository, version)
-
-    def remove_image(self, tag: str) -> None:
-        """Remove an image, or one of its names. A missing image is no error."""
-        with translated(), contextlib.suppress(docker.errors.NotFound):
-            self._api.remove_image(tag, force=True)
-
-    def images(self, label: str = "") -> Sequence[Mapping[str, Any]]:
-        """Return the images with a label ('key' or 'key=value'); all images without one."""
-        with translated():
-            return list(self._api.images(filters={"label": label} if label else None))
-
-    def commit(self, name: str, tag: str, labels: Mapping[str, str]) -> None:
-        """Create an image from a container, with all files that the container has changed, but without volumes."""
-        repository, _, version = tag.rpartition(":")
-        changes = [f"LABEL {key}={json.dumps(value)}" for key, value in labels.items()]
-        with translated():
-            self._api.commit(name, repository=repository, tag=version, changes=changes)
-
-    def export_image(self, tag: str) -> Iterator[bytes]:
-        """Yield the image in pieces, as an archive that containerd can import."""
-        with translated():
-            yield from self._client.images.get(tag).save(named=True)
-
-    def image_labels(self, tag: str) -> Mapping[str, str]:
-        """Return the labels of an image."""
-        with translated():
-            return dict(self._api.inspect_image(tag)["Config"].get("Labels") or {})
 
     def networks(self, label: str) -> Sequence[Mapping[str, Any]]:
         """Return the networks with a label ('key' or 'key=value')."""
@@ -376,7 +260,7 @@ class Engine:
             return None
         body = json.dumps({"Detach": False, "Tty": False})
         return docker_socket.take_over(
-            docker_socket.way(), f"/v{self._api.api_version}/exec/{made}/start", body, _CALL_TIMEOUT
+            docker_socket.way(), f"/v{self._api.api_version}/exec/{made}/start", body, CALL_TIMEOUT
         )
 
     def put_archive(self, name: str, folder: str, data: bytes | Iterator[bytes]) -> None:

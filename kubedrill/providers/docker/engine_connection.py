@@ -1,0 +1,54 @@
+"""Open the connection to Docker's engine."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import docker
+import docker.errors
+import requests.exceptions
+
+from kubedrill.host import docker_socket
+from kubedrill.providers.docker import engine_logins
+from kubedrill.providers.docker.engine_errors import translated, unavailable
+
+# Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead engine.
+CALL_TIMEOUT = 300
+
+
+class Connection:
+    """The part of `Engine` that connects, at the first call."""
+
+    def __init__(self) -> None:
+        self._connected: docker.DockerClient | None = None
+
+    @property
+    def _client(self) -> docker.DockerClient:
+        if self._connected is None:
+            # The library needs another one for ssh:// addresses, and does not know the docker command's contexts.
+            where = {"DOCKER_HOST": f"unix://{docker_socket.way()}"}
+            try:
+                client = docker.from_env(timeout=CALL_TIMEOUT, max_pool_size=64, environment=where)
+                client.ping()
+            except (docker.errors.InvalidConfigFile, ValueError) as error:
+                raise engine_logins.unreadable(error) from error
+            except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
+                raise unavailable(error) from error
+            engine_logins.withhold(client.api)
+            self._connected = client
+        return self._connected
+
+    @property
+    def _api(self) -> Any:
+        return self._client.api
+
+    def ping(self) -> None:
+        """Raise if the engine does not answer. Costs less than `info`."""
+        with translated():
+            self._api.ping()
+
+    def info(self) -> Mapping[str, Any]:
+        """Return what `docker info` shows."""
+        with translated():
+            return dict(self._api.info())
