@@ -23,6 +23,9 @@ const (
 	login = "ENTRANCE_LOGIN"
 	// Path at which the proxy shows the kernel's file of the same name.
 	processors = "/proc/stat"
+	// A client with a proxy ignores /etc/hosts and sends the name. With --connect-to, curl opens a tunnel to the address.
+	noNames = ". This proxy resolves no names.\n" +
+		"To open an Ingress by its name, use a published port, or: curl --proxy URL --connect-to ::ADDRESS: http://NAME"
 )
 
 // A node that is off does not answer. Clients have shorter limits of their own.
@@ -54,7 +57,7 @@ func guarded(login string, inside http.Handler) http.Handler {
 	return http.HandlerFunc(func(answer http.ResponseWriter, request *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(request.Header.Get("Proxy-Authorization")), wanted) != 1 {
 			answer.Header().Set("Proxy-Authenticate", "Basic")
-			http.Error(answer, "this lab's kubeconfig has the login", http.StatusProxyAuthRequired)
+			http.Error(answer, "this cluster's kubeconfig has the login", http.StatusProxyAuthRequired)
 			return
 		}
 		inside.ServeHTTP(answer, request)
@@ -86,8 +89,12 @@ func proxy(lab *net.IPNet) http.Handler {
 			http.Error(answer, "this is a proxy: curl --proxy URL", http.StatusMethodNotAllowed)
 			return
 		}
-		if !isNode(lab, net.ParseIP(request.URL.Hostname())) {
-			http.Error(answer, fmt.Sprintf("%s is no address of this lab", request.Host), http.StatusForbidden)
+		if target := net.ParseIP(request.URL.Hostname()); !isNode(lab, target) {
+			refusal := fmt.Sprintf("%s is no address of this cluster", request.Host)
+			if target == nil {
+				refusal += noNames
+			}
+			http.Error(answer, refusal, http.StatusForbidden)
 			return
 		}
 		if request.Method != http.MethodConnect {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os/exec"
 	"strings"
 	"testing"
 )
@@ -23,14 +24,14 @@ func TestOnlyTheLabIsReached(t *testing.T) {
 	for _, test := range []struct{ lab, address, want string }{
 		{loopback, unencrypted.URL, "hello"},
 		{loopback, unencrypted.URL + processors, "hello"},
-		{"172.28.0.0/24", unencrypted.URL, "no address of this lab"},
+		{"172.28.0.0/24", unencrypted.URL, "no address of this cluster"},
 		{loopback, server.URL, "hello"},
 		{"172.28.0.0/24", server.URL, "Forbidden"},
 		{loopback, "https://127.0.0.1:1", "Bad Gateway"},
 		{loopback, "https://localhost:1", "Forbidden"},
 		// Here the server has the gateway's address.
 		{"127.0.0.0/24", server.URL, "Forbidden"},
-		{"127.0.0.0/24", unencrypted.URL, "no address of this lab"},
+		{"127.0.0.0/24", unencrypted.URL, "no address of this cluster"},
 	} {
 		_, lab, _ := net.ParseCIDR(test.lab)
 		entrance := httptest.NewServer(proxy(lab))
@@ -44,6 +45,31 @@ func TestOnlyTheLabIsReached(t *testing.T) {
 		}
 		transport.CloseIdleConnections()
 		entrance.Close()
+	}
+}
+
+func TestAnIngressIsOpenedByItsName(t *testing.T) {
+	if _, err := exec.LookPath("curl"); err != nil {
+		t.Skip(err)
+	}
+	_, lab, _ := net.ParseCIDR(loopback)
+	ingress := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, request *http.Request) {
+		io.WriteString(answer, "host "+request.Host)
+	}))
+	defer ingress.Close()
+	entrance := httptest.NewServer(guarded("lab:secret", proxy(lab)))
+	defer entrance.Close()
+	_, port, _ := net.SplitHostPort(ingress.Listener.Addr().String())
+	name := "web.example:" + port
+	curl := []string{"--silent", "--noproxy", "", "--proxy", "http://lab:secret@" + entrance.Listener.Addr().String()}
+	for option, want := range map[[2]string]string{
+		{"--resolve", name + ":127.0.0.1"}: "--connect-to ::ADDRESS:",
+		{"--connect-to", "::127.0.0.1:"}:   "host " + name,
+	} {
+		said, err := exec.Command("curl", append(curl, option[0], option[1], "http://"+name)...).Output()
+		if !strings.Contains(string(said), want) {
+			t.Errorf("%s: %q (%v), not %q", option[0], said, err, want)
+		}
 	}
 }
 
