@@ -49,6 +49,12 @@ HANDOVER = {"kube-controller-manager": 17, "kube-scheduler": 3}
 LOOK, START = 3, 5
 # Seconds. While clients watch through it, an API server keeps running until its pod's grace period is over.
 GRACE = 30
+# Seconds. A changed static pod waits until the old one has ended, and the kubelet checks that only every 10 to 15 s
+# (allowPodStart in pkg/kubelet/pod_workers.go).
+RETRY = 15
+# Seconds of downtime that the only API server may cost: the old one ends, the kubelet has just missed that, and the new
+# one starts slowly.
+SINGLE_RESTART = GRACE + RETRY + 3 * START
 # Seconds between two checks whether a process itself serves. Each check starts a dozen processes on the node, and five
 # checks per second would take a core from the component that is starting.
 LOOK_EACH = 1.0
@@ -62,7 +68,7 @@ def selfhosting(lab: Lab) -> None:
 
 @scenario(control_planes=1, workers=1)
 def selfhosting_single(lab: Lab) -> None:
-    """Like selfhosting, with a single control plane: its API is down only while its one API server starts."""
+    """Like selfhosting, with a single control plane: its API is down only while its one API server restarts."""
     run(lab)
 
 
@@ -103,7 +109,7 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     # With several control planes, another one always answers. But three API servers that start at once on one computer
     # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
     # after its pod is deleted, and for the return to a static pod.
-    limit = 10 if several else 45
+    limit = 10 if several else SINGLE_RESTART
     for lane in ("api-read", "api-write"):
         lab.require_downtime(lane, limit, between=(began, rolled), when="pivot, rollouts, deletion, changed flag")
         lab.require_downtime(lane, limit, between=(recovered, lab.now()), when="return to static pods")
@@ -145,7 +151,7 @@ def _pivot(lab: Lab, component: str, planes: Sequence[str]) -> None:
                     _yes,
                     within=180,
                     every=LOOK_EACH,
-                    predicted=START + (GRACE if component == "kube-apiserver" else 1),
+                    predicted=START + (GRACE + RETRY / 2 if component == "kube-apiserver" else RETRY),
                 )
     manifest = to_yaml([daemon_set(lab.node(first).run(["cat", shared], show=False).stdout)])
     step(
