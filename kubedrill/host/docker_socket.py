@@ -64,7 +64,22 @@ def way() -> Path:
         return path
     from kubedrill.host import engine_relay
 
-    return engine_relay.opened(address(), certificates())
+    return engine_relay.opened(address(), certificates(), not _skips_verification())
+
+
+def failure() -> tuple[str, ...]:
+    """Return why the latest connection to an engine on another host failed, such as the error of the TLS handshake."""
+    if socket_path():
+        return ()
+    from kubedrill.host import engine_relay
+
+    return engine_relay.failure()
+
+
+def _skips_verification() -> bool:
+    """Return whether the docker command's context was made with skip-tls-verify."""
+    found = _endpoint(os.environ)
+    return found is not None and found[1].get("SkipTLSVerify") is True
 
 
 def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
@@ -103,14 +118,19 @@ def context(environ: Mapping[str, str] | None = None) -> tuple[str, str] | None:
 
     https://docs.docker.com/engine/manage-resources/contexts/
     """
-    known = os.environ if environ is None else environ
+    found = _endpoint(os.environ if environ is None else environ)
+    return None if found is None else (found[0], str(found[1]["Host"]))
+
+
+def _endpoint(known: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] | None:
     try:
         folder = _settings(known)
         name = known.get("DOCKER_CONTEXT") or json.loads((folder / "config.json").read_text()).get("currentContext")
         if not name or name == "default" or known.get("DOCKER_HOST"):
             return None
         meta = folder / "contexts" / "meta" / _key(name) / "meta.json"
-        return name, str(json.loads(meta.read_text())["Endpoints"]["docker"]["Host"])
+        endpoint = json.loads(meta.read_text())["Endpoints"]["docker"]
+        return (name, endpoint) if endpoint["Host"] else None
     except (OSError, ValueError, KeyError, AttributeError, TypeError, RuntimeError):  # RuntimeError: no home folder
         return None
 

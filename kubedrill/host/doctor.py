@@ -113,7 +113,8 @@ def examine(
         unreachable: returns the sites of official packages that do not answer. None: do not check them.
     """
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
-        return [Finding("engine", "no container engine answers", "fail", "; ".join(engine_check.remedies()))]
+        found = ": ".join(["no container engine answers", *docker_socket.failure()])
+        return [Finding("engine", found, "fail", "; ".join(engine_check.remedies()))]
     seen = look(engine_info, network=network, unreachable=unreachable, nodes=nodes)
     return judge(spec or ClusterSpec(), seen, built=built)
 
@@ -182,7 +183,8 @@ def _engine_rows(facts: Facts) -> list[Finding]:
 
 def _engine_row(info: Mapping[str, Any] | None) -> Finding:
     if info is None:
-        return Finding("engine", "Docker's engine does not answer", "fail", "; ".join(engine_check.remedies()))
+        silent = ": ".join(["Docker's engine does not answer", *docker_socket.failure()])
+        return Finding("engine", silent, "fail", "; ".join(engine_check.remedies()))
     found = f"Docker {info.get('ServerVersion', '?')} on {info.get('OperatingSystem', '?')}, {info.get('Driver', '?')}"
     if "BuildahVersion" in info:
         follows = "no cluster has run on Podman; to use Docker's engine: unset DOCKER_HOST, then invoke setup"

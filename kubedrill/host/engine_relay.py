@@ -17,12 +17,14 @@ import socket
 import ssl
 import tempfile
 import threading
+from collections import deque
 from collections.abc import Callable
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 from kubedrill import shell
 from kubedrill.errors import EngineUnavailable, TimedOut
+from kubedrill.host import tls as host_tls
 from kubedrill.wait import until
 
 _PIECE, _PILE = 1 << 16, 1 << 20
@@ -35,29 +37,44 @@ _GONE = {"TCP_KEEPIDLE": 15, "TCP_KEEPALIVE": 15, "TCP_KEEPINTVL": 15, "TCP_KEEP
 _LOGIN = 30.0
 _PORT = 2375
 _ENGINE = "/var/run/docker.sock"
+# Why the latest connection to an engine failed, if it did. A relay's client sees only that its own connection ends.
+_failure: deque[str] = deque(maxlen=1)
+
+
+def failure() -> tuple[str, ...]:
+    """Return why the latest connection to an engine on another host failed. Empty if it did not."""
+    return tuple(_failure)
 
 
 @functools.cache
-def opened(address: str, certificates: Path | None = None) -> Path:
+def opened(address: str, certificates: Path | None = None, verify: bool = True) -> Path:
     """Return a unix socket that leads to an engine as long as this process runs.
 
     Args:
-        address: tcp://HOST:PORT or ssh://USER@HOST:PORT.
+        address: tcp://HOST:PORT or ssh://USER@HOST:PORT, which may end with the path of Docker's socket there.
         certificates: the folder with ca.pem, cert.pem and key.pem, if the engine is behind TLS.
+        verify: False to use TLS without checking the engine's certificate.
 
     Raises:
         EngineUnavailable: the address is of another kind, a certificate is unusable, or ssh does not reach the host.
     """
-    where = urlsplit(address)
+    try:
+        where = urlsplit(address)
+        port = where.port
+    except ValueError as error:
+        raise _unavailable(f"{address} is malformed: {error}") from error
     # A socket's path may have about 100 bytes, so it is not in the folder of this user's state.
     folder = Path(tempfile.mkdtemp(prefix="kubedrill-"))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     path = folder / "engine.sock"
     if where.scheme == "ssh" and where.hostname:
-        _forward_by_ssh(where.username or "", where.hostname, where.port, path)
+        remote = unquote(where.path) if where.path.strip("/") else _ENGINE
+        if ":" in remote:  # ssh would read it as HOST:PORT
+            raise _unavailable(f"ssh cannot forward a socket with a colon in its path: {remote}")
+        _forward_by_ssh(where.username or "", where.hostname, port, path, remote)
     elif where.scheme in ("tcp", "http", "https") and where.hostname:
-        target = (where.hostname, where.port or _PORT)
-        tls = _tls(certificates) if certificates or where.scheme == "https" else None
+        target = (where.hostname, port or _PORT)
+        tls = _tls(certificates, verify) if certificates or where.scheme == "https" or not verify else None
         serve(path, lambda: _connected(target, tls))
     else:
         raise _unavailable(f"{address} is no unix://, tcp:// or ssh:// address")
@@ -118,38 +135,49 @@ def _received(source: socket.socket) -> bytes | None:
         return source.recv(_PIECE)
     except (BlockingIOError, *_LATER):
         return None
-    except OSError:  # it was cut off
+    except OSError as error:  # it was cut off
+        if isinstance(error, ssl.SSLError):  # with TLS 1.3, a refusal of our certificate comes after the handshake
+            _failure.append(str(error))
         return b""
 
 
 def _connected(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.socket:
-    plain = socket.create_connection(target, timeout=_CONNECT)
-    plain.settimeout(None)
-    plain.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    try:
+        made = socket.create_connection(target, timeout=_CONNECT)
+        if tls:
+            made = tls.wrap_socket(made, server_hostname=target[0])
+    except OSError as error:
+        _failure.append(f"{target[0]}:{target[1]}: {error}")
+        raise
+    _failure.clear()
+    made.settimeout(None)
+    made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _GONE.items():
         if hasattr(socket, name):
-            plain.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-    return tls.wrap_socket(plain, server_hostname=target[0]) if tls else plain
+            made.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+    return made
 
 
-def _tls(certificates: Path | None) -> ssl.SSLContext:
+def _tls(certificates: Path | None, verify: bool) -> ssl.SSLContext:
+    """Return the TLS settings. A context of the docker command may lack the CA, or the client's certificate."""
     try:
-        tls = ssl.create_default_context(cafile=str(certificates / "ca.pem") if certificates else None)
-        if certificates:
-            tls.load_cert_chain(certificates / "cert.pem", certificates / "key.pem")
+        files = {file.name: str(file) for file in certificates.iterdir()} if certificates else {}
+        tls = host_tls.client(files.get("ca.pem"), verify=verify)
+        if "cert.pem" in files:
+            tls.load_cert_chain(files["cert.pem"], files.get("key.pem"))
     except OSError as error:  # ssl.SSLError is an OSError
         raise _unavailable(f"the certificates in {certificates} cannot be used: {error}") from error
     return tls
 
 
-def _forward_by_ssh(user: str, host: str, port: int | None, path: Path) -> None:
+def _forward_by_ssh(user: str, host: str, port: int | None, path: Path, remote: str) -> None:
     """Let ssh forward the socket. Its settings for the host count, as for the docker command."""
     settings = ("BatchMode=yes", "ExitOnForwardFailure=yes", "ControlPath=none", "ServerAliveInterval=15")
     options = ["-T", *(word for setting in settings for word in ("-o", setting))]
     login = [*(["-l", user] if user else []), *(["-p", str(port)] if port else [])]
     log = path.with_name("ssh.log")
     # `cat` ends with its input, and so with this process, even if that is killed.
-    command = ["ssh", *options, *login, "-L", f"{path}:{_ENGINE}", "--", host, "cat"]
+    command = ["ssh", *options, *login, "-L", f"{path}:{remote}", "--", host, "cat"]
     process = shell.start_daemon(command, log, tied=True)
 
     def end() -> None:
@@ -178,6 +206,7 @@ def real_host(name: str) -> str:
 
 
 def _unavailable(*evidence: str) -> EngineUnavailable:
+    _failure.append("; ".join(evidence))
     return EngineUnavailable(
         "the container engine on another computer cannot be reached",
         evidence=list(evidence),

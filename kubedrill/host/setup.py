@@ -177,14 +177,16 @@ def _refuse(machine: Machine, steps: Sequence[Step]) -> None:
     """Raise if this process may not do the steps."""
     foreign = [step for step in steps if step.kind in ("update", "install")] if not machine.distribution.has_apt else []
     if machine.engine == "remote":
-        raise MissingPrerequisite("the engine that DOCKER_HOST names does not answer", todo=[ELSEWHERE])
+        raise MissingPrerequisite(
+            "the engine that DOCKER_HOST names does not answer", evidence=docker_socket.failure(), todo=[ELSEWHERE]
+        )
     if machine.engine == "silent" and not facts.is_linux():
         raise MissingPrerequisite("no container engine answers", todo=[START])
     if machine.engine == "elsewhere" and (found := docker_socket.context()):
         name, address = found
         raise MissingPrerequisite(
             f"the engine of the docker command's context '{name}' does not answer",
-            evidence=[f"its address is {address}"],
+            evidence=[f"its address is {address}", *docker_socket.failure()],
             todo=CONTEXT,
         )
     if not steps or (machine.root and not foreign and machine.engine != "forbidden"):

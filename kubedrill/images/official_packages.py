@@ -20,7 +20,7 @@ import requests
 
 from kubedrill import paths, versions
 from kubedrill.errors import BuildFailed, InvalidSpec
-from kubedrill.host import cache, processor
+from kubedrill.host import cache, processor, tls
 from kubedrill.images import components, digest, essentials, oci, rootfs, store
 from kubedrill.images import node_image as node
 from kubedrill.images.bundle import Bundle
@@ -77,7 +77,7 @@ def unreachable() -> tuple[str, ...]:
 
 def _answers(site: str) -> bool:
     try:
-        return requests.head(site, timeout=_PATIENCE).status_code not in _GATEWAY_ERRORS
+        return tls.session().head(site, timeout=_PATIENCE).status_code not in _GATEWAY_ERRORS
     except requests.RequestException:
         return False
 
@@ -93,7 +93,7 @@ def newest_patch(minor: str) -> str | None:
     """
     url = f"{mirror() or 'https:/'}/dl.k8s.io/release/stable-{minor}.txt"
     try:
-        answer = requests.get(url, timeout=_PATIENCE)
+        answer = tls.session().get(url, timeout=_PATIENCE)
     except requests.RequestException:
         return None
     version = answer.text.strip()

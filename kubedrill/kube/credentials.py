@@ -22,6 +22,7 @@ import yaml
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.host import proxy
+from kubedrill.host import tls as host_tls
 
 # A login is renewed this many seconds before its end, or after 80 % of its time if that is later.
 _AHEAD = 60.0
@@ -87,7 +88,13 @@ class Credentials:
         from kubernetes import client
 
         made = client.ApiClient(self._settings)
-        made.rest_client.pool_manager.headers = dict(self._headers)
+        pools = made.rest_client.pool_manager
+        pools.headers = dict(self._headers)
+        # The library's own TLS settings refuse some clusters since Python 3.13. If ours cannot be made, its settings
+        # fail for the same reason, at the first request.
+        with contextlib.suppress(BrokenKubeconfig):
+            files = dict.fromkeys(("ca_certs", "cert_file", "key_file"))  # ours have loaded them
+            pools.connection_pool_kw.update(ssl_context=self._new_tls(), **files)
         return made
 
     @property
@@ -112,17 +119,13 @@ class Credentials:
         Raises:
             BrokenKubeconfig: a certificate or key cannot be used.
         """
+        return self._new_tls()
+
+    def _new_tls(self) -> ssl.SSLContext | None:
         if not self.server.startswith("https:"):
             return None
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.minimum_version = ssl.TLSVersion.TLSv1_2
         try:
-            if not self._settings.verify_ssl:
-                tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
-            elif self._settings.ssl_ca_cert:
-                tls.load_verify_locations(self._settings.ssl_ca_cert)
-            else:
-                tls.load_default_certs()
+            tls = host_tls.client(self._settings.ssl_ca_cert, verify=self._settings.verify_ssl)
             self._present_certificate(tls)
         except (OSError, ValueError) as error:  # ssl.SSLError is an OSError
             raise BrokenKubeconfig(

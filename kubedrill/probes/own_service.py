@@ -6,7 +6,6 @@ import hashlib
 import json
 import re
 import shlex
-import ssl
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -14,7 +13,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
-from kubedrill.host import proxy
+from kubedrill.host import proxy, tls
 from kubedrill.probes.base import Answered, Probe, unanswered_read
 from kubedrill.probes.http import Endpoint, Head, Link, Unanswered, ask_once, parse_head
 from kubedrill.probes.url_secrets import shown as shown
@@ -230,10 +229,8 @@ def require_good(service: OwnService) -> None:
 
 def _endpoint(service: OwnService) -> tuple[Endpoint, str]:
     parts = urlsplit(service.url)
-    # Trusts what the system trusts, or the file in SSL_CERT_FILE.
-    tls = ssl.create_default_context() if parts.scheme == "https" else None
     endpoint = replace(
-        Endpoint.of(service.url, tls),
+        Endpoint.of(service.url, tls.client() if parts.scheme == "https" else None),
         server_name=service.host,
         authority=service.host or parts.netloc,
         proxy=proxy.of_url(service.url),

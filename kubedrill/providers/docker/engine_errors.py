@@ -12,7 +12,7 @@ import docker.errors
 import requests.exceptions
 
 from kubedrill.errors import EngineUnavailable, KubedrillError, NotFound
-from kubedrill.host import engine_check
+from kubedrill.host import docker_socket, engine_check
 
 
 @contextlib.contextmanager
@@ -56,6 +56,6 @@ def unavailable(error: Exception) -> EngineUnavailable:
     where = os.environ.get("DOCKER_HOST", "")
     return EngineUnavailable(
         "Docker's engine does not answer",
-        evidence=[text, *([f"DOCKER_HOST={where}"] if where else [])],
+        evidence=[*(docker_socket.failure() or [text]), *([f"DOCKER_HOST={where}"] if where else [])],
         todo=engine_check.remedies(),
     )

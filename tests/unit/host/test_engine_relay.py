@@ -120,7 +120,7 @@ def test_nobody_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not docker_socket.engine_answers()
 
 
-@pytest.mark.parametrize("address", ["npipe:////./pipe/docker_engine", "fd://", "tcp://"])
+@pytest.mark.parametrize("address", ["npipe:////./pipe/docker_engine", "fd://", "tcp://", "tcp://host:port"])
 def test_other_kinds_of_address(address: str) -> None:
     with pytest.raises(EngineUnavailable) as raised:
         engine_relay.opened(address)
@@ -144,3 +144,20 @@ def test_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, works: bool) -> No
         with pytest.raises(EngineUnavailable) as raised:
             engine_relay.opened(address)
         assert raised.value.evidence == ("no route",)
+
+
+@pytest.mark.parametrize(
+    ("path", "forwarded"), [("/", "/var/run/docker.sock"), ("/run/other%20one.sock", "/run/other one.sock")]
+)
+def test_ssh_with_the_path_of_a_socket(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, forwarded: str
+) -> None:
+    program = tmp_path / "ssh"
+    program.write_text('#!/bin/sh\nfor last; do case $last in /*:/*) echo "forward ${last#*:}" >&2;; esac; done\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    with pytest.raises(EngineUnavailable) as raised:
+        engine_relay.opened(f"ssh://far{path}")
+    assert raised.value.evidence == (f"forward {forwarded}",)
+    with pytest.raises(EngineUnavailable, match="colon"):
+        engine_relay.opened("ssh://far/run:22")

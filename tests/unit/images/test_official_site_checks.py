@@ -29,7 +29,7 @@ def sites_answer(monkeypatch: pytest.MonkeyPatch, answers: Mapping[str, int]) ->
     """Let some URLs answer with a status, and others not at all. Return the list of those that will be asked."""
     asked: list[str] = []
 
-    def head(url: str, timeout: float) -> requests.Response:
+    def head(_: object, url: str, timeout: float) -> requests.Response:
         assert timeout == 3
         asked.append(url)
         if url not in answers:
@@ -38,7 +38,7 @@ def sites_answer(monkeypatch: pytest.MonkeyPatch, answers: Mapping[str, int]) ->
         response.status_code = answers[url]
         return response
 
-    monkeypatch.setattr(requests, "head", head)
+    monkeypatch.setattr(requests.Session, "head", head)
     return asked
 
 
@@ -66,11 +66,11 @@ def test_reachable(
 def test_all_sites_are_asked_at_the_same_time(monkeypatch: pytest.MonkeyPatch) -> None:
     together = threading.Barrier(len(SITES))
 
-    def head(url: str, timeout: float) -> requests.Response:
+    def head(_: object, url: str, timeout: float) -> requests.Response:
         together.wait(10)
         raise requests.ConnectTimeout("timed out")
 
-    monkeypatch.setattr(requests, "head", head)
+    monkeypatch.setattr(requests.Session, "head", head)
     assert official_packages.unreachable() == SITES
 
 

@@ -1,0 +1,49 @@
+"""Make TLS clients that accept the certificates which docker and kubectl accept, with any version of Python.
+
+Since 3.13, Python and urllib3 refuse a CA without the extension keyUsage, and certificates without key identifiers.
+Docker's own manual makes such a CA, and so do many companies and older installers of Kubernetes.
+"""
+
+from __future__ import annotations
+
+import ssl
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    import requests
+
+
+def client(authority: str | None = None, *, verify: bool = True) -> ssl.SSLContext:
+    """Return the TLS settings of a client.
+
+    Args:
+        authority: a file with the only certificates to trust. None: those of the system, or of SSL_CERT_FILE.
+
+    Raises:
+        OSError: the file is missing or has no certificate.
+    """
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.minimum_version = ssl.TLSVersion.TLSv1_2
+    # As in Go, a trusted certificate need not be a root.
+    tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    if not verify:
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    elif authority:
+        tls.load_verify_locations(authority)
+    else:
+        tls.load_default_certs()
+    return tls
+
+
+def session() -> requests.Session:
+    """Return a session of requests for one thread. It trusts the system's certificates besides those of requests."""
+    import requests.adapters
+
+    class Adapter(requests.adapters.HTTPAdapter):
+        def build_connection_pool_key_attributes(self, *arguments: Any, **named: Any) -> Any:
+            host, pool = super().build_connection_pool_key_attributes(*arguments, **named)
+            return host, {**pool, "ssl_context": client()}
+
+    made = requests.Session()
+    made.mount("https://", Adapter())
+    return made
