@@ -120,8 +120,12 @@ def place(
     if (contained or _is_contained)():  # a CI job with the engine's socket, for example
         if not known or (same and any(map(mine, known))):
             return Place()
+        why = "this process is in a container or network of its own"
+        if "Docker Desktop" in str(info.get("OperatingSystem")):
+            # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not exist.
+            return Place(why, "host.docker.internal")
         via = (router or _router)()  # the engine's computer
-        return Place("this process is in a container or network of its own", via, via or _LOOPBACK)
+        return Place(why, via, via or _LOOPBACK)
     if same and "Docker Desktop" not in str(info.get("OperatingSystem")):
         # Most engines have the same first gateway, so that alone does not tell a VM's engine from this computer's.
         is_own = info.get("Name", platform.node()) == platform.node() or (served_here or _is_served_here)()

@@ -31,7 +31,11 @@ def variables(direct: Sequence[str] = (), engine: Mapping[str, str] | None = Non
         direct: subnets that are reached without the proxy, in addition to those in NO_PROXY.
         engine: the result of `of_engine`, which counts if this process's environment names no proxy.
     """
-    found = _found(engine)
+    return as_variables(_found(engine), direct)
+
+
+def as_variables(found: Mapping[str, str], direct: Sequence[str] = ()) -> dict[str, str]:
+    """Return the environment variables for a proxy that is given in the form of `getproxies`."""
     settings = {f"{scheme}_proxy": found[scheme] for scheme in _SCHEMES if scheme in found}
     if not settings:
         return {}
@@ -63,7 +67,11 @@ def login(url: str) -> dict[str, str]:
 
 def is_local(engine: Mapping[str, str] | None = None) -> bool:
     """Return whether the proxy listens on a loopback address, which containers and VMs cannot reach."""
-    found = _found(engine)
+    return is_loopback(_found(engine))
+
+
+def is_loopback(found: Mapping[str, str]) -> bool:
+    """Return whether a proxy that is given in the form of `getproxies` listens on a loopback address."""
     hosts = [_host(found[scheme]) for scheme in _SCHEMES if scheme in found]
     return any(host in ("localhost", "::1") or host.startswith("127.") for host in hosts)
 

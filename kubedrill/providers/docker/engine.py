@@ -172,7 +172,7 @@ class Engine(ImageCalls):
         """
         if host.get("network_mode") == "bridge" and not self.has_network("bridge"):  # daemon.json: "bridge": "none"
             host = {**host, **isolation.OF_HOST}
-        host, environment = isolation.network(host)
+        host, environment = isolation.network(host, self.info)
         with translated():
             made = self._api.create_container(
                 image,

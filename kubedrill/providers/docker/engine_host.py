@@ -19,6 +19,9 @@ from kubedrill.providers.docker.engine import BUILDER, Engine
 # Images of kubedrill with a shell, the smallest first.
 _IMAGES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
 _COPIES = "/copies"
+# Docker Desktop lets containers mount only some paths of its VM. kind mounts this one, too. Unlike an entry of `binds`,
+# this form makes Docker refuse a missing directory instead of creating it.
+_MODULES = {"Type": "bind", "Source": "/lib/modules", "Target": "/host/lib/modules", "ReadOnly": True}
 # Most files of /proc say that they are empty, so they are read here. dockerd's status takes the place of that of
 # process 1, because it says which capabilities containers can have.
 _LOOK = f"""
@@ -66,12 +69,14 @@ def of(engine: Engine) -> Computer:
         return Computer()
     if (image := _image(engine)) is None:
         raise KubedrillError("the engine has no image to look at its computer with", todo=["run: invoke build"])
-    host = {
-        "network_mode": "host",
-        "pid_mode": "host",
-        "binds": ["/lib:/host/lib:ro", "/dev:/host/dev:ro"],
-    }
-    result, copies = engine.run_once(image, ["bash", "-c", _LOOK], host=host, labels={BUILDER: "look"}, fetch=_COPIES)
+    host = {"network_mode": "host", "pid_mode": "host", "binds": ["/dev:/host/dev:ro"]}
+    look = functools.partial(engine.run_once, image, ["bash", "-c", _LOOK], labels={BUILDER: "look"}, fetch=_COPIES)
+    try:
+        result, copies = look(host={**host, "mounts": [_MODULES]})
+    except KubedrillError as error:
+        if not any("/lib/modules" in line for line in (error.what, *error.evidence)):
+            raise
+        result, copies = look(host=host)
     if result.status != 0:
         raise KubedrillError(
             "the computer of Docker's engine could not be looked at", evidence=result.output.splitlines()[-5:]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import platform
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -33,23 +34,31 @@ def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
     return replaced
 
 
-def network(host: Mapping[str, Any]) -> tuple[Mapping[str, Any], Mapping[str, str]]:
+def network(
+    host: Mapping[str, Any], engine_info: Callable[[], Mapping[str, Any]] = dict
+) -> tuple[Mapping[str, Any], Mapping[str, str]]:
     """Choose the network of a build container, and its environment: this computer's HTTP proxy.
 
     Args:
         host: arguments of Docker's HostConfig. Without a network_mode, the container gets no network and no proxy.
+        engine_info: returns what `docker info` shows.
 
     Returns:
         The arguments with a network_mode, and the environment.
     """
     if "network_mode" not in host:
         return {**host, "network_mode": "none"}, {}
-    if proxy.is_local() and not facts.is_linux():
-        return host, {}  # the engine is in a VM, which has a proxy of its own
-    if proxy.is_local():
+    if not proxy.is_local():
+        return host, proxy.variables()
+    info = engine_info()
+    same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
+    if facts.is_linux() and same_kernel and "Docker Desktop" not in str(info.get("OperatingSystem")):
         # Only the host's own network has the loopback address of the proxy.
-        host = {**host, **OF_HOST}
-    return host, proxy.variables()
+        return {**host, **OF_HOST}, proxy.variables()
+    # Docker is in a VM or on another host. colima gives dockerd the address under which the VM reaches the proxy.
+    # Docker Desktop passes containers' traffic to the proxy by itself.
+    its_own = proxy.of_engine(info)
+    return ({**host, **OF_HOST} if proxy.is_loopback(its_own) else host), proxy.as_variables(its_own)
 
 
 def isolation(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:

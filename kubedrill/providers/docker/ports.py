@@ -57,7 +57,7 @@ def told(place: Place, metadata: Mapping[str, str], spec: ClusterSpec) -> list[s
         elif place.publish != LOCALHOST or (place.ssh and port.protocol != "tcp"):
             where = f"{LOCALHOST}:{number} of Docker's host, which this machine does not reach"
         else:
-            where = f"{LOCALHOST}:{number}{', through ssh' if place.ssh else ''}"
+            where = f"{place.host}:{number}{', through ssh' if place.ssh else ''}"
         lines.append(f"node port {port.node_port}/{port.protocol} is published at {where}")
     if place.publish != LOCALHOST and PROXY in metadata:
         lines.append(

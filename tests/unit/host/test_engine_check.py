@@ -58,6 +58,7 @@ def test_an_engine_that_cannot_run_nodes_is_refused(info: dict[str, Any]) -> Non
 
 
 VM, NAME = ("a VM", "127.0.0.1", "127.0.0.1"), platform.node()
+DESKTOP = {"OperatingSystem": "Docker Desktop"}
 
 
 @pytest.mark.parametrize(
@@ -73,6 +74,8 @@ VM, NAME = ("a VM", "127.0.0.1", "127.0.0.1"), platform.node()
         ({"Name": "host"}, ["172.17.0.1"], "", True, "", Place()),  # a container in the host's network
         ({"Name": "host"}, ["172.17.0.5"], "", True, "172.17.0.1", ("a container", "172.17.0.1", "172.17.0.1")),
         ({"Name": "host"}, ["10.0.0.5"], "", True, "", ("a container", "", "127.0.0.1")),
+        (DESKTOP, ["172.17.0.5"], "", True, "172.17.0.1", ("a container", "host.docker.internal", "127.0.0.1")),
+        (DESKTOP, ["172.17.0.1"], "", True, "192.168.65.1", Place()),  # a dev container in the VM's own network
     ],
 )
 def test_where_published_ports_are_reached(

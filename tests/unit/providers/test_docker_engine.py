@@ -69,6 +69,27 @@ def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Engine:
     return made
 
 
+@pytest.mark.parametrize("linux", [False, True])
+@pytest.mark.parametrize(
+    ("its_proxy", "network", "told"),
+    [
+        ("http://192.168.5.2:3128", "bridge", "http://192.168.5.2:3128"),  # colima
+        ("http.docker.internal:3128", "bridge", None),  # Docker Desktop
+        ("http://127.0.0.1:8080", "host", "http://127.0.0.1:8080"),  # another host, with a proxy of its own
+        ("", "bridge", None),
+    ],
+)
+def test_a_vm_does_not_reach_a_proxy_on_this_machine_s_loopback(
+    engine: Engine, api: FakeApi, monkeypatch: pytest.MonkeyPatch, linux: bool, its_proxy: str, network: str, told: str
+) -> None:
+    monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:3128")
+    monkeypatch.setattr(isolation.facts, "is_linux", lambda: linux)
+    monkeypatch.setattr(api, "info", lambda: {"KernelVersion": "6.8.0-of-a-vm", "HttpsProxy": its_proxy})
+    engine.run_once("image", ["true"], host=isolation.ONLINE, labels={})
+    assert api.created["host_config"]["network_mode"] == network
+    assert api.created["environment"].get("https_proxy") == told
+
+
 @pytest.mark.parametrize(
     ("host", "proxy", "network", "told"),
     [

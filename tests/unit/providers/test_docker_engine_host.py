@@ -1,0 +1,46 @@
+"""The container that looks at the host of a Docker that is not this machine's."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from kubedrill.errors import KubedrillError
+from kubedrill.providers.docker import engine_host
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.shell import Result
+
+
+def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock, list[str]]:
+    """Return a Docker that lets containers mount only some paths, and the paths that the container then had."""
+    mounted: list[str] = []
+
+    def run_once(*_: object, host: dict[str, Any], **__: object) -> tuple[Result, bytes]:
+        sources = [bind.split(":")[0] for bind in host["binds"]] + [one["Source"] for one in host.get("mounts", ())]
+        if denied := set(sources) - shared:
+            raise KubedrillError("Docker's engine refused the request", evidence=[f"{min(denied)} is not shared"])
+        mounted.extend(sources)
+        tar = io.BytesIO()
+        tarfile.open(fileobj=tar, mode="w").close()
+        return Result(0, "", ""), tar.getvalue()
+
+    monkeypatch.setattr(engine_host, "is_away", lambda _: True)
+    engine = Mock(spec=Engine, run_once=run_once, info=dict)
+    engine.images.return_value = [{"RepoTags": ["kubedrill/node:1"]}]
+    return engine, mounted
+
+
+@pytest.mark.parametrize("shared", [{"/dev", "/lib/modules"}, {"/dev"}])
+def test_it_needs_no_more_of_lib_than_the_modules(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    engine, mounted = docker_with(shared, monkeypatch)
+    engine_host.of(engine)
+    assert set(mounted) == shared
+
+
+def test_another_refusal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(KubedrillError, match="/dev is not shared"):
+        engine_host.of(docker_with(set(), monkeypatch)[0])
