@@ -8,6 +8,9 @@ from kubedrill.api import Lab, Result, scenario, workload
 
 _DENY = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
 _ASK = "curl -sS -m 2 -o /dev/null http://hello/healthz"
+# A request to another namespace, so that only the policy of the client can stop it.
+_LOOK_UP = ["dig", "+time=2", "+tries=1", "kubernetes.default.svc.cluster.local"]
+_DIG_TIMED_OUT = 9
 
 
 @scenario(workers=2)
@@ -42,6 +45,8 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
         lab.apply(_policy("deny-all", _DENY))
         for name in client:
             asks(name, answered=False)
+    first = _first_request(lab)
+    if forbidden:
         lab.apply(
             _policy("names", {"podSelector": {}, "egress": [{"ports": [{"port": 53, "protocol": "UDP"}]}]}),
             _policy("to-hello", {**_of("friend"), "egress": [{"to": [_of("hello")]}]}),
@@ -53,6 +58,24 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
     lab.require(
         "the stranger still gets no answer", refused.status != 0, refused.output.partition("\n")[0] or "an answer"
     )
+    lab.require("the first request of a new pod gets no answer", first == _DIG_TIMED_OUT, f"dig exited with {first}")
+
+
+def _first_request(lab: Lab) -> int:
+    """Run a pod that sends a DNS request as soon as it starts. Return the exit status of dig."""
+    (hello,) = workload.deployment("newcomer", 1)["spec"]["template"]["spec"]["containers"]
+    container = {"name": "dig", "image": hello["image"], "imagePullPolicy": "IfNotPresent", "command": _LOOK_UP}
+    about = {"name": "newcomer", "namespace": workload.NAMESPACE}
+    pod = {"restartPolicy": "Never", "containers": [container]}
+    lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": about, "spec": pod})
+    status = "jsonpath={.status.containerStatuses[0].state.terminated.exitCode}"
+    ended = lab.expect(
+        "a new pod sends a request and ends",
+        lambda: lab.kubectl("--namespace", workload.NAMESPACE, "get", "pod", "newcomer", "-o", status, check=False),
+        lambda result: (result.stdout.isdigit(), result.output.strip() or "not ended"),
+        within=60,
+    )
+    return int(ended.stdout)
 
 
 def _policy(name: str, spec: dict[str, Any]) -> dict[str, Any]:

@@ -27,6 +27,8 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
         ],
         # If the program cannot reach the API, all traffic passes.
         "readinessProbe": {"tcpSocket": {"host": "127.0.0.1", "port": HEALTH_PORT}},
+        # `kubectl describe` then shows what the kernel lacks.
+        "terminationMessagePolicy": "FallbackToLogsOnError",
         "securityContext": {"privileged": False, "capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
         "volumeMounts": [
             {"name": "nri", "mountPath": "/var/run/nri"},

@@ -24,13 +24,12 @@ def test_go(component: str) -> None:
     assert result.status == 0, result.output
 
 
-def test_rules_and_log_for_network_policies() -> None:
+def test_rules_for_network_policies() -> None:
     """The whole program needs modules that only its build changes: see build.toml."""
-    files = [f"./cmd/network-policies/{name}" for name in ("rules.go", "rules_test.go", "log.go", "log_test.go")]
+    files = [f"./cmd/network-policies/{name}" for name in ("rules.go", "rules_test.go")]
     result = go("network-policies", "test", "-vet=all", "-v", *files)
     assert result.status == 0, result.output
     assert "PASS: TestNoPacketIsQueuedWithoutPolicies" in result.stdout
-    assert "PASS: TestOnlyFailedRulesOfNftablesAreLeftOutOfTheLog" in result.stdout
 
 
 @pytest.mark.parametrize(

@@ -1,19 +1,13 @@
 package main
 
 import (
-	"context"
 	"log"
 	"net"
-
-	"k8s.io/client-go/tools/cache"
 )
 
-// answer takes connections at an address once the API has told all that policies depend on. Until then all traffic
-// passes. An API that is away later changes nothing: the policies that are known stay in force.
-func answer(ctx context.Context, address string, synced ...cache.InformerSynced) {
-	if !cache.WaitForCacheSync(ctx.Done(), synced...) {
-		return
-	}
+// answer takes connections at an address, which tells the kubelet that policies are enforced. An outage of the API
+// changes nothing: the policies that are known stay in force.
+func answer(address string) {
 	listener, err := net.Listen("tcp", address)
 	for err == nil {
 		var connection net.Conn

@@ -6,26 +6,16 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/google/nftables"
-	"github.com/google/nftables/expr"
 	"k8s.io/client-go/tools/cache"
 )
 
-// hasNftablesQueue reports whether nftables can send packets to a queue. It adds such a rule and removes it at once.
-func hasNftablesQueue() bool {
-	nft, err := nftables.New()
-	if err != nil {
-		return false
-	}
-	table := nft.AddTable(&nftables.Table{Family: nftables.TableFamilyINet, Name: "kubedrill-trial"})
-	trial := nft.AddChain(&nftables.Chain{Name: "trial", Table: table})
-	nft.AddRule(&nftables.Rule{Table: table, Chain: trial, Exprs: []expr.Any{&expr.Queue{Num: queue}}})
-	nft.DelTable(table)
-	return nft.Flush() == nil
-}
+// needs begins the message of each failure that a kernel can cause.
+const needs = "network policies are not enforced on this node; they need a kernel with the modules nfnetlink_queue, " +
+	"xt_NFQUEUE, xt_owner and xt_conntrack (see: invoke doctor)"
 
-// queueByIptables sends packets to the queue while there are policies, until the context ends.
-func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, pods string) error {
+// queueByIptables sends packets to the queue while there are policies, until the context ends. It calls ready
+// once the rules are in place.
+func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, pods string, ready func()) error {
 	changed := make(chan struct{}, 1)
 	notify := func(any) {
 		select {
@@ -36,10 +26,6 @@ func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, po
 	if _, err := policies.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: notify, DeleteFunc: notify}); err != nil {
 		return err
 	}
-	// An earlier process may have left its rules. They stay until this one knows all policies.
-	if !cache.WaitForCacheSync(ctx.Done(), policies.HasSynced) {
-		return nil
-	}
 	if err := write(pods, len(policies.GetStore().ListKeys()) > 0); err != nil {
 		return err
 	}
@@ -48,6 +34,7 @@ func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, po
 			return err
 		}
 	}
+	ready()
 	for {
 		select {
 		case <-ctx.Done():
@@ -72,7 +59,7 @@ func iptables(action string) error {
 
 func output(command *exec.Cmd) error {
 	if said, err := command.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", command, err, said)
+		return fmt.Errorf("%s: %s: %w: %s", needs, command, err, said)
 	}
 	return nil
 }

@@ -1,23 +1,21 @@
 // Command network-policies enforces the NetworkPolicies of a cluster for the pods of its node.
 //
-// kube-network-policies judges the first packet of each connection. Rules of nftables send it these packets. They need a
-// kernel with CONFIG_NFT_QUEUE; on other kernels, rules of iptables do the same.
+// kube-network-policies judges the first packet of each connection. Rules of iptables queue these packets for the whole
+// subnet of the pods. The library's own rules (nftables) are not used: they cover a pod only once the API knows its
+// address, so its first connections pass.
 package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"log"
-	"os"
 	"os/signal"
 	"syscall"
 
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
-	"k8s.io/klog/v2"
-	"k8s.io/klog/v2/textlogger"
+	"k8s.io/client-go/tools/cache"
 	"sigs.k8s.io/kube-network-policies/pkg/networkpolicy"
 )
 
@@ -52,27 +50,21 @@ func run(ctx context.Context, node, pods, health string) error {
 		namespaces,
 		all,
 		nil, nil, nil, nil, // AdminNetworkPolicies
-		networkpolicy.Config{FailOpen: true, NodeName: node, QueueID: queue, NetfilterBug1766Fix: true},
+		networkpolicy.Config{NodeName: node},
 	)
 	if err != nil {
 		return err
 	}
 	factory.Start(ctx.Done())
-	go answer(ctx, health, policies.Informer().HasSynced, namespaces.Informer().HasSynced, all.Informer().HasSynced)
-
-	ctx, stop := context.WithCancel(ctx)
-	ended := make(chan error, 1)
-	go func() {
-		defer stop()
-		ended <- controller.Run(ctx)
-	}()
-	if hasNftablesQueue() {
-		<-ctx.Done()
-	} else {
-		log.Print("this kernel lacks CONFIG_NFT_QUEUE: iptables sends the packets instead")
-		klog.SetLogger(textlogger.NewLogger(textlogger.NewConfig(textlogger.Output(withoutNftables{os.Stderr}))))
-		err = queueByIptables(ctx, policies.Informer(), pods)
+	go followRuntime(ctx, controller)
+	// An earlier process may have left its rules. They stay until this one knows all policies.
+	if !cache.WaitForCacheSync(
+		ctx.Done(), policies.Informer().HasSynced, namespaces.Informer().HasSynced, all.Informer().HasSynced,
+	) {
+		return nil
 	}
-	stop()
-	return errors.Join(err, <-ended)
+	if err := judge(ctx, controller); err != nil {
+		return err
+	}
+	return queueByIptables(ctx, policies.Informer(), pods, func() { go answer(health) })
 }

@@ -11,8 +11,7 @@ const (
 	queue = 100
 )
 
-// rules returns the input of iptables-restore that replaces the chain. They are those that kube-network-policies has for
-// nftables, but for all pods.
+// rules returns the input of iptables-restore that replaces the chain.
 func rules(pods string, active bool) string {
 	lines := []string{"*mangle", ":" + chain + " - [0:0]"}
 	if active {
