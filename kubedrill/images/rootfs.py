@@ -37,6 +37,10 @@ done"""
 MERGED = {"bookworm": ["--hook-dir=/usr/share/mmdebstrap/hooks/maybe-merged-usr"]}
 
 
+class BaseFailed(BuildFailed):
+    """Failed build of the rootfs. Every source of nodes needs the rootfs, so no other source can help."""
+
+
 @dataclass(frozen=True)
 class Suite:
     """Distribution that a rootfs is made of, its apt sources, and the reason for the choice.
@@ -213,7 +217,7 @@ def bootstrap(
             files = {str(sources): suite.sources.encode(), **_keyrings()}
             workshop.run(command, files, say, fetch=str(made), into=target)
     except CommandFailed as error:
-        raise BuildFailed(
+        raise BaseFailed(
             f"the rootfs could not be built from {suite.distribution} {suite.codename}",
             evidence=error.evidence,
             todo=[
