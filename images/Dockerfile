@@ -9,7 +9,7 @@ COPY files/ /
 # kubelet that finds no folder of manifests at its start looks again after up to 20 s. A host's AppArmor confines
 # programs in containers, too, by their path: Ubuntu 25.10 lets /usr/bin/curl read little, but /usr/local/bin/curl all.
 # The kernel is the host's: the distribution's sysctls go, and scripts guard its swap and modules.
-RUN cp /usr/bin/curl /usr/bin/dig /usr/bin/tar /usr/local/bin/ && cp /usr/sbin/runc /usr/local/sbin/ \
+RUN (cd /usr/bin && cp curl dig nslookup ping tar tcpdump /usr/local/bin/) && cp /usr/sbin/runc /usr/local/sbin/ \
  && mkdir -p /usr/lib/sysimage /etc/kubernetes/manifests && mv /var/lib/dpkg /usr/lib/sysimage/dpkg && ln -s ../../usr/lib/sysimage/dpkg /var/lib/dpkg \
  && mkdir -p /etc/systemd/system-generators \
  && for one in cryptsetup debug fstab getty gpt-auto hibernate-resume integritysetup rc-local run system-update sysv veritysetup; do \

@@ -22,12 +22,25 @@ libraries() {
     ldd "$1" 2>/dev/null | grep -o '/[^ ]*' | while read -r library; do trace "$library"; done
 }
 
+# A host's AppArmor confines programs in containers, too, by their real path: Ubuntu lets /usr/bin/curl read no
+# service account's certificate. So programs move below /usr/local, and leave a link behind.
+move() {
+    case $1 in
+        /usr/bin/* | /usr/sbin/*) moved=/usr/local/${1#/usr/} ;;
+        *) return 0 ;;
+    esac
+    cp -p "$1" "$moved"
+    ln -sf "$moved" "$1"
+    trace "$1"
+}
+
 # shellcheck disable=SC2048
 for wanted in $*; do
     case $wanted in
         /*) [ ! -d "$wanted" ] || { find "$wanted" ! -type d | while read -r file; do trace "$file"; libraries "$file"; done; continue; }
             program=$wanted ;;
-        *) program=$(command -v "$wanted") || { echo "the rootfs has no '$wanted'" >&2; exit 1; } ;;
+        *) program=$(command -v "$wanted") || { echo "the rootfs has no '$wanted'" >&2; exit 1; }
+           move "$(readlink -f "$program")" ;;
     esac
     trace "$program"
     libraries "$(readlink -f "$program")"

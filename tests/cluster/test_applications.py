@@ -117,3 +117,23 @@ def test_a_replaced_node_gets_its_volumes_and_loaded_images(
     now.node(name).run(["crictl", "inspecti", "--quiet", loaded])
     assert now.node(name).run(["sh", "-c", f"cat {storage.FOLDER}/*_data-db-0/name"]).stdout.strip() == "db-0"
     assert status.cluster_status(now).lost_claims == ()
+
+
+def test_a_user_namespace_gets_a_proc_and_no_path_leads_to_the_sysctls_of_the_host(lab: Cluster) -> None:
+    """runc mounts a proc like this for a pod with hostUsers: false."""
+    node = lab.node("worker-1")
+    node.run(["unshare", "--map-root-user", "--pid", "--fork", "--mount-proc", "true"])
+    places = node.run(["findmnt", "--noheadings", "--list", "--types", "proc", "--output", "TARGET"]).stdout.split()
+    assert "/proc" in places
+    for place in places:
+        assert node.run(["test", "-w", f"{place}/sys/vm/swappiness"], check=False).status == 1, place
+
+
+def test_no_tool_of_drills_has_a_path_that_the_apparmor_of_a_host_confines(lab: Cluster) -> None:
+    """AppArmor goes by the real path. The usual path still works."""
+    script = "/usr/bin/curl -V >/dev/null && for one in curl dig; do test -L /usr/bin/$one && command -v $one; done"
+    run = ["run", "paths", f"--image={HELLO}", "--restart=Never", "--command", "--", "sh", "-c"]
+    kubectl(lab, *run, script)
+    kubectl(lab, "wait", "pod/paths", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s")
+    assert kubectl(lab, "logs", "paths").stdout.split() == ["/usr/local/bin/curl", "/usr/local/bin/dig"]
+    kubectl(lab, "delete", "pod", "paths")
