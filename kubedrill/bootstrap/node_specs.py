@@ -164,7 +164,7 @@ def of_vms(engine: Engine, built: Built, console: Reporter, driver: str = "auto"
     box = vagrant_box.ensure(suite, components.go_version(), console.say, kind)
     store = built.store
     refresh = (lambda: None) if virtualbox else Virsh().refresh
-    disk = store_disk.ensure(store, engine.volume_folder, refresh, console.say)
+    disk = store_disk.ensure(store, engine.volume_folder, refresh, console.say, virtualbox)
     if virtualbox:
         store_disk.for_virtualbox(disk)
     return NodeImages(

@@ -13,10 +13,12 @@ from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.images import node_image, rootfs, workshop
 from kubedrill.kube import subnets
+from kubedrill.node_kinds import VMS
 from kubedrill.providers import record, way
 from kubedrill.providers.base import Provider
 from kubedrill.providers.docker import engine_host, ports, trial
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.vagrant import virtualbox
 from kubedrill.spec import ClusterSpec
 
 _ALLOW = "allow that in the engine's policy, or use another engine: export DOCKER_HOST=ADDRESS"
@@ -105,8 +107,24 @@ def node_subnet(provider: Provider, engine: Engine, spec: ClusterSpec) -> IPv4Ne
         IPv4Network(spec.service_subnet),
         *map(IPv4Network, host.nameservers()),
     ]
+    if spec.provider == VMS and spec.vm.driver == "virtualbox":
+        return _virtualbox_subnet(taken, host.networks())
     pools = subnets.engine_pools(engine.info()) if spec.kind.shares_kernel else ()
     return subnets.free_subnet(taken, host.networks(), pools)
+
+
+def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Network]) -> IPv4Network:
+    allowed, networks = virtualbox.allowed_ranges(), virtualbox.VBox().host_only_networks()
+    # A removed cluster leaves its network with a route, and Vagrant uses that network again. Else 8 clusters in a row
+    # would use up the default range.
+    used = [*taken, *(subnet for subnet, attached in networks.items() if attached)]
+    if found := subnets.free_subnet_within(allowed, used, [route for route in routes if route not in networks]):
+        return found
+    raise KubedrillError(
+        "no private /24 is free for the nodes in the ranges that VirtualBox allows",
+        evidence=[f"allowed: {', '.join(map(str, allowed)) or 'none'}"],
+        todo=[f"allow more with this line in {virtualbox.RANGES}: * {' '.join(map(str, [*allowed, subnets.POOL]))}"],
+    )
 
 
 def findings(provider: Provider, engine: Engine, spec: ClusterSpec, missing: frozenset[str]) -> list[Finding]:

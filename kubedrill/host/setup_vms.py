@@ -10,7 +10,7 @@ from kubedrill.host import facts, libvirtd, prerequisites
 from kubedrill.host.prerequisites import APT, INSTALL, VAGRANT_HOME, Prerequisite, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_VMS as PREREQUISITES
 
-__all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "lacking", "setup", "unavailable"]
+__all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "drivers", "lacking", "setup", "unavailable"]
 
 # Hints for distributions without packages of Vagrant. kubedrill works with any Vagrant that is installed.
 OF_ITS_MAKER = (
@@ -26,6 +26,13 @@ def lacking(
 ) -> tuple[Prerequisite, ...]:
     """Return the packages in PREREQUISITES that this computer lacks."""
     return tuple(item for item in PREREQUISITES if not item.installed(which, exists))
+
+
+def drivers() -> tuple[str, ...]:
+    """Return a value of `vm.driver` for each installed hypervisor. Each hypervisor needs a box of its own kind."""
+    if not program_path("VBoxManage"):
+        return ("auto",)
+    return ("virtualbox", "auto") if program_path("virsh") else ("virtualbox",)
 
 
 def unavailable(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -24,8 +25,19 @@ def path(store: Store) -> Path:
     return libvirtd.IMAGES / f"{store.volume}.img"
 
 
+def _of_virtualbox(store: Store) -> Path:
+    """Return the path of a store's disk for VirtualBox, which runs as the user and must be able to write to it."""
+    earlier = path(store)  # where released versions put it
+    is_usable = os.access(earlier.with_suffix(".vdi"), os.R_OK | os.W_OK)
+    return earlier if is_usable else paths.cache() / "boxes" / earlier.name
+
+
 def ensure(
-    store: Store, volume: Callable[[str], Path], refresh: Callable[[], None], say: Callable[[str], None]
+    store: Store,
+    volume: Callable[[str], Path],
+    refresh: Callable[[], None],
+    say: Callable[[str], None],
+    virtualbox: bool = False,
 ) -> Path:
     """Return the path of a store's disk. Create the disk if it is missing.
 
@@ -37,7 +49,7 @@ def ensure(
         KubedrillError: the volume is not on this computer.
         CommandFailed: mke2fs failed.
     """
-    target = path(store)
+    target = _of_virtualbox(store) if virtualbox else path(store)
     with FileLock(paths.cache() / f"{target.name}.lock"):
         if target.exists():
             return target
@@ -45,7 +57,7 @@ def ensure(
             raise MissingPrerequisite(
                 "only root can create the image store's disk",
                 evidence=["it is copied out of the container engine's volume"],
-                todo=[f"run: {paths.as_root('invoke build --box')}"],
+                todo=[f"run: {paths.as_root(f'invoke build --box --kubernetes {store.kubernetes}')}"],
             )
         source = volume(store.volume)
         if not source.is_dir():
@@ -59,6 +71,7 @@ def ensure(
         unfinished = target.with_suffix(".new")
         # The disk needs no journal, because nobody writes to it. By the label a VM knows where to mount it.
         make = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", store.kubernetes, "-O", "^has_journal", "-m", "0"]
+        target.parent.mkdir(parents=True, exist_ok=True)
         unfinished.unlink(missing_ok=True)
         shell.run([*make, "-d", str(source), str(unfinished), f"{round(used * _MORE) + _ROOM_MIB}M"])
         # vagrant-libvirt attaches the disk without <readonly/>. So QEMU, which may run as a user of its own, opens it
@@ -74,4 +87,7 @@ def for_virtualbox(disk: Path) -> None:
     """Write a copy of the disk in VirtualBox's format beside it, if missing. This project's CI never runs this."""
     target = disk.with_suffix(".vdi")
     if not target.exists():
-        shell.run(["VBoxManage", "convertfromraw", str(disk), str(target), "--format", "VDI"])
+        unfinished = disk.with_suffix(".new.vdi")
+        unfinished.unlink(missing_ok=True)
+        shell.run(["VBoxManage", "convertfromraw", str(disk), str(unfinished), "--format", "VDI"])
+        unfinished.rename(target)

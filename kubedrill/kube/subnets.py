@@ -123,13 +123,30 @@ def free_subnet(
     )
 
 
+def free_subnet_within(
+    allowed: Sequence[IPv4Network], taken: Iterable[IPv4Network], routes: Iterable[IPv4Network]
+) -> IPv4Network | None:
+    """Return a free, private /24 for nodes in the ranges that a hypervisor allows. None if there is none."""
+    occupied = [*taken, *(route for route in routes if route.prefixlen >= _WIDEST)]
+    # Two subnets that overlap are one inside the other.
+    shared = [
+        max(private, one, key=lambda each: each.prefixlen)
+        for private in (POOL, *_RESERVES)
+        for one in allowed
+        if private.overlaps(one)
+    ]
+    return _last_free(24, occupied, shared)
+
+
 def _free(candidates: Iterable[IPv4Network], taken: Sequence[IPv4Network]) -> Iterator[IPv4Network]:
     return (one for one in candidates if not any(one.overlaps(other) for other in taken))
 
 
-def _last_free(prefix: int, taken: Sequence[IPv4Network]) -> IPv4Network | None:
-    """Return the last free subnet of a reserve. People number their own networks from the beginning."""
-    for pool in _RESERVES:
+def _last_free(
+    prefix: int, taken: Sequence[IPv4Network], pools: Sequence[IPv4Network] = _RESERVES
+) -> IPv4Network | None:
+    """Return the last free subnet of a pool. People number their own networks from the beginning."""
+    for pool in pools:
         if prefix >= pool.prefixlen:
             count = 2 ** (prefix - pool.prefixlen)
             size = 2 ** (32 - prefix)

@@ -88,9 +88,9 @@ def build(console: Console, kubernetes: str | None, source: str, *, box: bool) -
         with console.step("programs that drills use"):
             for name in (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT):
                 components.build(name, compiler, console.say)
-    if box:
-        with console.step("box and disk for VMs"):
-            made = node_specs.of_vms(place.engine, built, console)
+    for driver in setup_vms.drivers() if box else ():
+        with console.step("box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"):
+            made = node_specs.of_vms(place.engine, built, console, driver)
         console.say(f"box {made.image}, disk {', '.join(made.stores.values())}")
 
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Callable
+from ipaddress import IPv4Network
 from pathlib import Path
 
 from kubedrill import shell
@@ -11,6 +13,10 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
 
+# Since 6.1.28, host-only networks must lie in the ranges of this file, or without it in the default range.
+# https://www.virtualbox.org/manual/ch06.html#network_hostonly
+RANGES = Path("/etc/vbox/networks.conf")
+_DEFAULT_RANGE = IPv4Network("192.168.56.0/21")
 _SECONDS = 60
 _STATES: dict[str, State] = {
     "running": "running",
@@ -28,6 +34,25 @@ _VERBS: dict[Verb, tuple[str, ...]] = {
     "suspend": ("controlvm", "{}", "pause"),
     "resume": ("controlvm", "{}", "resume"),
 }
+
+
+def allowed_ranges() -> list[IPv4Network]:
+    """Return the IPv4 ranges in which VirtualBox creates host-only networks.
+
+    Raises:
+        KubedrillError: the file with the ranges cannot be read.
+    """
+    try:
+        lines = [line.strip() for line in RANGES.read_text(errors="replace").splitlines()]
+    except FileNotFoundError:
+        return [_DEFAULT_RANGE]
+    except OSError as error:
+        raise KubedrillError("VirtualBox's address ranges cannot be read", evidence=[str(error)]) from error
+    found = []
+    for word in (word for line in lines if line.startswith("*") for word in line[1:].split()):
+        with contextlib.suppress(ValueError):  # a range of IPv6
+            found.append(IPv4Network(word, strict=False))
+    return found
 
 
 class VBox:
@@ -72,6 +97,17 @@ class VBox:
     def remove_network(self, name: str) -> bool:
         """Do nothing: Vagrant keeps host-only networks for the next VM with such an address."""
         return False
+
+    def host_only_networks(self) -> dict[IPv4Network, bool]:
+        """Return the subnet of each host-only network, and whether a VM is attached to it, running or not."""
+        attached = set(re.findall(r"Host-only Interface '([^']+)'", self._ask("list", "--long", "vms").stdout))
+        found: dict[IPv4Network, bool] = {}
+        for block in self._ask("list", "hostonlyifs").stdout.split("\n\n"):
+            fields = dict(re.findall(r"^(\w+): +(\S+)", block, flags=re.MULTILINE))
+            with contextlib.suppress(KeyError, ValueError):  # a network without IPv4
+                subnet = IPv4Network(f"{fields['IPAddress']}/{fields['NetworkMask']}", strict=False)
+                found[subnet] = found.get(subnet, False) or fields["Name"] in attached
+        return found
 
     def has_volume(self, beginning: str) -> bool:
         """Return True: each VM has its own copy of the box's disk, so there is no import to wait for."""
