@@ -14,6 +14,7 @@ import annotations
 import deadline
 import pytest
 import slices
+from host.processors import PROCESSORS
 
 from kubedrill import program_name
 
@@ -33,6 +34,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--slice", type=int, metavar="N", help="of slow tests run only those whose turn it is at this number"
     )
+    parser.addoption(
+        "--host-processor", choices=PROCESSORS, default="amd64", help="of the host that `-m host` emulates"
+    )
 
 
 def pytest_configure() -> None:
@@ -48,9 +52,10 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out VMs unless `-m` asks for them (invoke test --vagrant does), and slow tests beyond the slice; sort."""
-    asked = re.sub(r"not +vagrant", "", str(config.getoption("markexpr")))
-    kept = [item for item in items if "vagrant" in asked or not item.get_closest_marker("vagrant")]
+    """Leave out VMs and emulated hosts unless `-m` asks for them, and slow tests beyond the slice; sort."""
+    asked = re.sub(r"not +\w+", "", str(config.getoption("markexpr")))
+    unasked = [mark for mark in ("vagrant", "host") if mark not in asked]
+    kept = [item for item in items if not any(map(item.get_closest_marker, unasked))]
     # The most important first, since CI's time may run out: drills, other tests of clusters, tests without one.
     kept.sort(key=lambda item: (item.path.parent.name != "cluster", item.path.name != "test_drills.py"))
     if (number := config.getoption("slice")) is not None:

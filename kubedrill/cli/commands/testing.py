@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib.util
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 
 from kubedrill import paths, shell, spec
@@ -27,6 +28,8 @@ LEFT_OUT = (
 )
 # pytest's exit status if no test matches.
 _NO_TESTS = 5
+# Processors of emulated hosts: tests/host/processors.py.
+_HOSTS = ("amd64", "arm64")
 
 
 def test(
@@ -56,10 +59,7 @@ def test(
             evidence=["--slice takes a number, and cannot be combined with --unit, --all or --vagrant"],
             todo=["invoke test --slice 1"],
         )
-    if paths.is_installed():
-        raise MissingPrerequisite(
-            "the tests are not part of the installed program", todo=["run them in a clone: invoke test"]
-        )
+    _require_checkout()
     if importlib.util.find_spec("xdist") is None:
         raise MissingPrerequisite("pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"])
     if not unit:
@@ -76,6 +76,35 @@ def test(
     arguments += [f"--slice={turn}"] if turn is not None else []
     others = _pytest(tests, f"--ignore={tests / 'unit'}", *arguments)
     return first if others == _NO_TESTS else others
+
+
+def in_emulated_host(processor: str, keyword: str, others: Mapping[str, bool]) -> int:
+    """Run the checks of tests/host, which install and build what they need, and return pytest's exit status.
+
+    Args:
+        others: whether each flag that chooses other tests was given.
+
+    Raises:
+        InvalidSpec: the processor is unknown, or other tests were asked for, too.
+        MissingPrerequisite: kubedrill does not run from a checkout.
+    """
+    if processor not in _HOSTS:
+        raise InvalidSpec(
+            f"--host takes {' or '.join(_HOSTS)}, not '{processor}'",
+            todo=["to choose checks: invoke test --host --keyword hello"],
+        )
+    if given := [f"--{flag}" for flag, is_given in others.items() if is_given]:
+        raise InvalidSpec(f"--host cannot be combined with {', '.join(given)}", todo=["invoke test --host"])
+    _require_checkout()
+    chosen = ["-m", "host", *(["-k", keyword] if keyword else [])]
+    return _pytest(paths.repository() / "tests" / "host", "--verbose", f"--host-processor={processor}", *chosen)
+
+
+def _require_checkout() -> None:
+    if paths.is_installed():
+        raise MissingPrerequisite(
+            "the tests are not part of the installed program", todo=["run them in a clone: invoke test"]
+        )
 
 
 def _first_drills(console: Console, tests: Path) -> int:

@@ -115,6 +115,7 @@ def prune(c: Context, dry_run: bool = False, all: bool = False) -> int:
 
 
 @task(
+    optional=["host"],
     help={
         "unit": "only rules and unit tests, which need no container engine",
         "more": "also all other tests but slow ones: within an hour",
@@ -122,7 +123,8 @@ def prune(c: Context, dry_run: bool = False, all: bool = False) -> int:
         "vagrant": "only tests in VMs, which no other run includes",
         "keyword": "only tests that match, like pytest's -k",
         "slice": "N: as --more, and slow drills, other ones for each number; CI uses the commit count",
-    }
+        "host": "only checks in an emulated Debian 13 host with a slowed clock: hours; --host arm64 for that processor",
+    },
 )
 @friendly
 def test(
@@ -133,10 +135,14 @@ def test(
     keyword: str = "",
     slice: str | None = None,
     more: bool = False,
+    host: str | bool | None = None,
 ) -> int:
     """Run rules, unit tests and two drills on a real cluster. Installs and builds first what they need."""
     from kubedrill.cli.commands import testing
 
+    if host is not None:
+        others = {"unit": unit, "all": all, "vagrant": vagrant, "slice": slice is not None, "more": more}
+        return testing.in_emulated_host(host if isinstance(host, str) else "amd64", keyword, others)
     return testing.test(console(), unit=unit, everything=all, vagrant=vagrant, keyword=keyword, turn=slice, more=more)
 
 

@@ -1,0 +1,85 @@
+"""Bring the checkout and its builds into an emulated host, which is too slow to build anything."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import sys
+import tarfile
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from host import disk, machine
+from host.disk import System
+from host.machine import Host
+
+from kubedrill import paths, shell
+from kubedrill.host import cache
+from kubedrill.images import digest
+
+# A file of `invoke build --save`, to be used instead of this machine's build.
+VARIABLE = "KUBEDRILL_HOST_BUILD"
+
+
+def saved_build(say: Callable[[str], None]) -> Path:
+    """Return a saved build of this checkout, with MetalLB. Build and save it if the cache lacks it."""
+    if given := os.environ.get(VARIABLE):
+        return Path(given).resolve(strict=True)
+    root = paths.repository()
+    address = digest.content_address(digest.of_tree(root / "images"), *_sources(root / "kubedrill" / "images"))
+    save = [sys.executable, "-m", "invoke", "build", "--extras", "--save"]
+    return cache.ensure(
+        disk.directory() / f"build-{address}.tar",
+        lambda file: shell.run([*save, str(file)], cwd=root),
+        cache.timed(say, "saving this machine's build for the emulated host", "saved the build"),
+    )
+
+
+def with_build(system: System, build: Path, say: Callable[[str], None]) -> Path:
+    """Return a disk on top of the system's, on which the user has loaded a saved build."""
+    with build.open("rb") as opened:
+        address = digest.content_address(system.directory.name, hashlib.file_digest(opened, "sha256").digest())
+
+    def load(layer: Path) -> None:
+        machine.new_layer(system.directory / "disk.raw", layer)
+        with machine.booted(system, layer, layer.parent, factor=1) as host:
+            copy_checkout(host)
+            host.invoke("build", "--load", host.share(build), within=3600)
+            host.power_off()
+
+    report = cache.timed(say, "loading the build in the emulated host", "loaded the build")
+    return cache.ensure(disk.directory() / f"loaded-{address}.qcow2", load, report)
+
+
+@contextlib.contextmanager
+def running(system: System, loaded: Path, logs: Path, factor: int) -> Iterator[Host]:
+    """Boot a host with the checkout as it is now. All that the host writes is dropped afterwards."""
+    # Not among temporary files: those may be in memory, and nodes write gigabytes.
+    with tempfile.TemporaryDirectory(dir=disk.directory(), prefix=".run-") as place:
+        layer = machine.new_layer(loaded, Path(place) / "disk.qcow2")
+        with machine.booted(system, layer, logs, factor) as host:
+            layer.unlink()  # QEMU keeps it open, so that not even a killed run leaves it behind
+            copy_checkout(host)
+            yield host
+
+
+def copy_checkout(host: Host) -> None:
+    """Replace the user's checkout by this one."""
+    pack(paths.repository(), host.shared / "checkout.tar")
+    host.run(f"rm -rf kubedrill && mkdir kubedrill && tar -xmf {machine.SHARED}/checkout.tar -C kubedrill")
+
+
+def pack(checkout: Path, archive: Path) -> None:
+    """Write the files of a checkout to an archive, with uncommitted changes, and without what git ignores."""
+    listed = shell.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=checkout).stdout
+    with tarfile.open(archive, "w") as tar:
+        for name in listed.split("\0"):
+            if (checkout / name).is_file():
+                tar.add(checkout / name, name)
+    archive.chmod(0o644)
+
+
+def _sources(package: Path) -> list[bytes]:
+    return [file.read_bytes() for file in sorted(package.glob("*.py"))]

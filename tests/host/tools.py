@@ -1,0 +1,49 @@
+"""Install what this machine needs to run an emulated host."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+from host import machine
+from host.processors import Processor
+
+from kubedrill.errors import MissingPrerequisite
+from kubedrill.host import prerequisites
+from kubedrill.host.prerequisites import Prerequisite
+
+
+def needed(processor: Processor) -> list[Prerequisite]:
+    """Return the packages for a host with this processor."""
+    return [
+        Prerequisite(processor.package, "emulates the host", programs=(processor.emulator,)),
+        Prerequisite("qemu-utils", "creates layers on its disk", programs=("qemu-img",)),
+        Prerequisite("libfaketime", "slows its clock", files=(machine.FAKETIME,)),
+        Prerequisite("mmdebstrap", "installs its system", programs=("mmdebstrap",)),
+        Prerequisite("debian-archive-keyring", "verifies its packages", files=("/usr/share/keyrings/debian-archive*",)),
+        Prerequisite("uidmap", "lets mmdebstrap work without root", programs=("newuidmap",)),
+        Prerequisite("fakeroot", "keeps the owners of its files", programs=("fakeroot",)),
+        Prerequisite("e2fsprogs", "writes its disk", programs=("mke2fs",)),
+        Prerequisite("openssh-client", "runs commands in it", programs=("ssh", "ssh-keygen")),
+        Prerequisite("git", "lists the files of the checkout", programs=("git",)),
+    ]
+
+
+def ensure(processor: Processor, say: Callable[[str], None]) -> None:
+    """Install the missing packages.
+
+    Raises:
+        MissingPrerequisite: some are missing, and this is not root or the machine has no apt.
+    """
+    if not (missing := [one for one in needed(processor) if not one.installed()]):
+        return
+    names = [one.package for one in missing]
+    if os.geteuid() != 0 or not prerequisites.program_path("apt-get"):
+        raise MissingPrerequisite(
+            "an emulated host needs Debian or Ubuntu with more packages",
+            evidence=[f"{one.package}: {one.why}" for one in missing],
+            todo=[f"sudo apt-get install --no-install-recommends {' '.join(names)}"],
+        )
+    say(f"installing {', '.join(names)}")
+    prerequisites.apt([*prerequisites.APT, "update"])
+    prerequisites.apt([*prerequisites.INSTALL, *names])

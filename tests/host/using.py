@@ -1,0 +1,20 @@
+"""Use kubedrill and kubectl on an emulated host, by their command lines."""
+
+from __future__ import annotations
+
+import shlex
+
+from host.machine import Host
+
+from kubedrill.shell import Result
+
+
+def kubectl(host: Host, *words: str, stdin: str | None = None, check: bool = True) -> Result:
+    """Run the kubectl that `invoke up` has put into the user's virtual environment."""
+    return host.run(f"venv/bin/kubectl {shlex.join(words)}", stdin=stdin, check=check)
+
+
+def require_passed(result: Result) -> None:
+    """Fail unless `invoke scenario` has run one drill, which passed. Inconclusive is a failure here."""
+    assert result.status == 0, result.output
+    assert "1 passed" in result.output, result.output
