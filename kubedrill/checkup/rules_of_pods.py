@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -105,7 +106,7 @@ def one_replica(workload: Workload, there: Inventory) -> Iterator[Finding]:
         lost = ", and its data may be lost" if state.volatile(workload) else ""
         yield finding("one-replica", workload, what, hurts + lost, hazard=hazard)
         return
-    spread = {} if _spreads(workload, HOST) or _template_hazard(workload, there) else _spread(workload, HOST)
+    spread = {} if _spreads(workload, HOST) or _template_hazard(workload, there) else _spread(workload, there, HOST)
     if scaler:
         most = {"maxReplicas": 2} if scaler["spec"]["maxReplicas"] == 1 else {}
         changes = [part(scaler, {"minReplicas": 2, **most}), *([part(workload.item, spread)] if spread else [])]
@@ -183,7 +184,7 @@ def _one_place(rule: str, workload: Workload, there: Inventory, key: str) -> Ite
         hazard = f"let the {'DaemonSet' if len(team) == 1 else 'workloads behind the Service'} run in another {place}"
     elif not (hazard := hazards.pinned(workload, there, key)) and _spreads(workload, key):
         hazard = f"it asks to be spread already, but no other {place} took its pods; a new pod may go elsewhere"
-    changes = [] if hazard else [part(workload.item, _spread(workload, key))]
+    changes = [] if hazard else [part(workload.item, _spread(workload, there, key))]
     what = f"all of {whose} are {where}"
     yield finding(rule, workload, what, hurts, *changes, hazard=hazard or _template_hazard(workload, there))
 
@@ -193,13 +194,18 @@ def _spreads(workload: Workload, key: str) -> bool:
     return key in str([pod.get("topologySpreadConstraints"), pod.get("affinity", {}).get("podAntiAffinity")])
 
 
-def _spread(workload: Workload, key: str) -> dict[str, Any]:
-    spread = {"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "ScheduleAnyway"}
-    spread["labelSelector"] = workload.selector
+def _spread(workload: Workload, there: Inventory, key: str) -> dict[str, Any]:
+    keys = [key]
+    # The scheduler spreads over nodes and zones by default, but only pods without any constraint of their own.
+    if not workload.template.get("topologySpreadConstraints") and len(hazards.places(there.nodes, ZONE)) > 1:
+        keys = [HOST, ZONE]
+    spread: dict[str, Any] = {"whenUnsatisfiable": "ScheduleAnyway", "labelSelector": workload.selector}
     # The API refuses a key that the selector has, too.
     if workload.kind == "Deployment" and "pod-template-hash" not in str(workload.selector):
         spread["matchLabelKeys"] = ["pod-template-hash"]
-    return _pods({"topologySpreadConstraints": [spread]})
+    return _pods(
+        {"topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": one, **copy.deepcopy(spread)} for one in keys]}
+    )
 
 
 def no_readiness(workload: Workload, there: Inventory) -> Iterator[Finding]:

@@ -51,6 +51,8 @@ PROBE = {"name": "web", "readinessProbe": {"tcpSocket": {"port": "web"}, "period
 HOOK = {"name": "web", "lifecycle": SERVER["lifecycle"]}
 NEW = {"maxUnavailable": 1, "unhealthyPodEvictionPolicy": "AlwaysAllow", "selector": {"matchLabels": LABELS}}
 ZONES = [node("a", "x"), node("b", "x"), node("c", "y")]
+# A pod's first constraint ends the scheduler's own spread, over nodes and over zones.
+BOTH = of_pods(topologySpreadConstraints=[*spread(HOST), *spread(ZONE)])
 
 
 @pytest.mark.parametrize(
@@ -64,7 +66,19 @@ ZONES = [node("a", "x"), node("b", "x"), node("c", "y")]
         ),
         (deployment(), [SERVICE, *pods("a", "b")], "no-budget", {"PodDisruptionBudget": NEW}),
         (deployment(), [SERVICE, BUDGET, *pods("a", "a")], "one-node", of_pods(topologySpreadConstraints=spread(HOST))),
-        (deployment(), [*ALL, *ZONES], "one-zone", of_pods(topologySpreadConstraints=spread(ZONE))),
+        (deployment(), [*ALL, *ZONES], "one-zone", BOTH),
+        (
+            deployment(topologySpreadConstraints=spread(HOST)),
+            [*ALL, *ZONES],
+            "one-zone",
+            of_pods(topologySpreadConstraints=spread(ZONE)),
+        ),
+        (
+            deployment(1),
+            [SERVICE, BUDGET, *pods("a"), *ZONES],
+            "one-replica",
+            {"Deployment": {"replicas": 2, **BOTH["Deployment"]}},
+        ),
         (deployment(nodeSelector={ZONE: "x"}), [*ALL, *ZONES], "one-zone", {}),
         (updated({"type": "Recreate"}), ALL, "all-at-once", {}),
         (updated({"rollingUpdate": {"maxUnavailable": "100%"}}), ALL, "all-at-once", ROLLING),
