@@ -1,6 +1,7 @@
-# Each change: rules, unit tests, the wheel; then all quick tests on real clusters of the newest Kubernetes, and the first
-# drill on those of the others. What failed fails it; what this computer had no time for is a warning. Those clusters are
-# built from Go modules; one of each version is made of official packages and images besides.
+# Each change: rules, unit tests and the wheel. Then the README's first command, and all quick tests on real clusters, both with
+# the default Kubernetes. Each version of the nightly matrix gets the first drill on a cluster from Go modules, and a cluster of
+# official packages. A failure fails the run; a test for which the runner had no time is a warning.
+# kubedrill runs as it does for its users: as an ordinary user in the group docker.
 name: ci
 
 on:
@@ -35,6 +36,50 @@ jobs:
       - name: Workflows and the wheel
         run: .venv/bin/python -m pytest tests/ci tests/packaging
 
+  readme:
+    name: the README's first command
+    needs: quick
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    # Nothing is prepared or cached: the runner's own Python, and the default directories.
+    env:
+      XDG_CACHE_HOME: ""
+      XDG_STATE_HOME: ""
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - name: Create a cluster
+        run: python3 -m venv .venv && .venv/bin/pip install -q -e . && .venv/bin/invoke setup up
+
+  tests:
+    name: tests on real clusters
+    needs: quick
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/install
+      - name: Test
+        # A test that could not end before this job does is skipped (tests/deadline.py). Such tests, and drills without a
+        # verdict, are warnings (tests/annotations.py).
+        run: KUBEDRILL_TESTS_END=$(($(date +%s) + 70 * 60)) .venv/bin/invoke test --more
+      - name: Upload reports and logs
+        if: always()
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: state-tests
+          path: /opt/kubedrill/state/kubedrill/
+          if-no-files-found: ignore
+          overwrite: true
+          retention-days: 14
+
   plan:
     name: plan
     runs-on: ubuntu-24.04
@@ -58,7 +103,7 @@ jobs:
     name: clusters of Kubernetes ${{ matrix.kubernetes }}
     needs: [quick, plan]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     permissions:
       contents: read
     strategy:
@@ -80,10 +125,10 @@ jobs:
         env:
           KUBERNETES: ${{ matrix.kubernetes }}
         run: |
-          .ci/as-root .venv/bin/invoke setup
-          .ci/as-root .venv/bin/invoke build --kubernetes "$KUBERNETES" --source modules
+          .venv/bin/invoke setup
+          .venv/bin/invoke build --kubernetes "$KUBERNETES" --source modules
           # What came from the cache and is of no use any more must not go there again.
-          .ci/as-root .venv/bin/invoke prune
+          .venv/bin/invoke prune
       - name: Keep what was built
         if: steps.cache.outputs.cache-hit != 'true'
         uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
@@ -91,28 +136,17 @@ jobs:
           path: /opt/kubedrill/cache/kubedrill
           key: builds-${{ runner.os }}-${{ matrix.kubernetes }}-${{ matrix.cache }}
       - name: First drill
-        if: ${{ !matrix.newest }}
         env:
           KUBERNETES: ${{ matrix.kubernetes }}
         run: |
           status=0
-          .ci/as-root .venv/bin/invoke scenario --setting "kubernetes=$KUBERNETES" --drill hello || status=$?
+          .venv/bin/invoke scenario --setting "kubernetes=$KUBERNETES" --drill hello || status=$?
           # Any other reason for no verdict, such as a cluster that cannot be made, fails the job.
           if [ "$status" = 3 ] && grep -q '"cause": "busy"' "$XDG_STATE_HOME"/kubedrill/runs/*-hello/report.json; then
             echo "::warning title=Inconclusive::hello on Kubernetes $KUBERNETES: the runner was too busy for a verdict"
             exit 0
           fi
           exit "$status"
-      - name: Test
-        if: matrix.newest
-        # Tests of clusters that could not end before this job does are skipped, and say so (tests/deadline.py); these and
-        # those that had no verdict are warnings (tests/annotations.py).
-        run: |
-          end=$(($(date +%s) + 60 * 60))
-          .ci/as-root env "KUBEDRILL_TESTS_END=$end" "GITHUB_ACTIONS=$GITHUB_ACTIONS" .venv/bin/invoke test --more
-      - name: Let reports be read
-        if: always()
-        run: sudo chown -R "$(id -u)" "$XDG_STATE_HOME"
       - name: Upload reports and logs
         if: always()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
@@ -144,5 +178,5 @@ jobs:
         env:
           KUBERNETES: ${{ matrix.kubernetes }}
         run: |
-          .ci/as-root .venv/bin/invoke setup
-          .ci/as-root .venv/bin/invoke up --kubernetes "$KUBERNETES" --workers 1 --source packages
+          .venv/bin/invoke setup
+          .venv/bin/invoke up --kubernetes "$KUBERNETES" --workers 1 --source packages

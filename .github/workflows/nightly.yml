@@ -77,10 +77,10 @@ jobs:
         env:
           KUBERNETES: ${{ matrix.kubernetes }}
         run: |
-          .ci/as-root .venv/bin/invoke setup
-          .ci/as-root .venv/bin/invoke build --kubernetes "$KUBERNETES" --source modules
+          .venv/bin/invoke setup
+          .venv/bin/invoke build --kubernetes "$KUBERNETES" --source modules
           # What came from the cache and is of no use any more must not go there again.
-          .ci/as-root .venv/bin/invoke prune
+          .venv/bin/invoke prune
       - name: Keep what was built
         if: steps.cache.outputs.cache-hit != 'true'
         uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
@@ -129,9 +129,9 @@ jobs:
           KUBERNETES: ${{ matrix.kubernetes }}
           ALSO: ${{ matrix.also }}
         run: |
-          .ci/as-root .venv/bin/invoke setup
+          .venv/bin/invoke setup
           for minor in $KUBERNETES $ALSO; do
-            .ci/as-root .venv/bin/invoke build --kubernetes "$minor" --source modules
+            .venv/bin/invoke build --kubernetes "$minor" --source modules
           done
       - name: Run drills
         shell: bash
@@ -140,16 +140,13 @@ jobs:
         run: |
           status=0
           # Told to end it heals what it broke; cut off by the job's own limit it would not.
-          .ci/as-root timeout --foreground --kill-after=5m 75m .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/plan/matrix.json" --job "$JOB" 2>&1 | tee "$RUNNER_TEMP/drills.log" || status=$?
+          timeout --foreground --kill-after=5m 75m .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/plan/matrix.json" --job "$JOB" 2>&1 | tee "$RUNNER_TEMP/drills.log" || status=$?
           { echo '```'; sed -n '/^job  *drill  *verdict/,$p' "$RUNNER_TEMP/drills.log"; echo '```'; } >>"$GITHUB_STEP_SUMMARY"
           if [ "$status" = 3 ]; then
             echo "::warning title=Inconclusive::$JOB: no drill failed, but some said nothing about the cluster"
             exit 0
           fi
           exit "$status"
-      - name: Let reports be read
-        if: always()
-        run: sudo chown -R "$(id -u)" "$XDG_STATE_HOME"
       - name: Upload reports
         if: always()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
@@ -169,6 +166,9 @@ jobs:
     timeout-minutes: 20
     permissions:
       contents: read
+    # If only `publish` is run again, it needs the page of an earlier attempt.
+    outputs:
+      artifact: github-pages-${{ github.run_attempt }}
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
@@ -185,6 +185,12 @@ jobs:
         run: |
           runs="$XDG_STATE_HOME/kubedrill/runs"
           mkdir -p "$runs"
+          # If only one artifact matches, it is unpacked without a directory of its own.
+          if [ -d /opt/kubedrill/artifacts/runs ] || [ -f /opt/kubedrill/artifacts/history.jsonl ]; then
+            mv /opt/kubedrill/artifacts /opt/kubedrill/artifacts-one
+            mkdir /opt/kubedrill/artifacts
+            mv /opt/kubedrill/artifacts-one /opt/kubedrill/artifacts/state-job
+          fi
           for state in /opt/kubedrill/artifacts/state-*; do
             if [ -d "$state/runs" ]; then
               cp -r "$state/runs" "$runs/${state##*/state-}"
@@ -241,4 +247,4 @@ jobs:
       - id: deployment
         uses: actions/deploy-pages@d6db90164ac5ed86f2b6aed7e0febac5b3c0c03e # v4.0.5
         with:
-          artifact_name: github-pages-${{ github.run_attempt }}
+          artifact_name: ${{ needs.page.outputs.artifact }}

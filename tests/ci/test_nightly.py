@@ -58,9 +58,7 @@ class TestWhatFailedIsSeen:
         """Those of failed drills are the ones that matter: on success() alone, none of them would be uploaded."""
         job, upload = REPORTING[file]
         steps = WORKFLOWS[file]["jobs"][job]["steps"]
-        assert named(steps, "Let reports be read")["if"] == "always()"
         assert named(steps, upload)["if"] == "always()"
-        assert position(steps, "Let reports be read") < position(steps, upload)
 
     def test_a_failed_drill_takes_neither_the_page_nor_its_publication(self) -> None:
         """Without always() a job is skipped where any job before it failed, and so the page of a bad night."""
@@ -121,13 +119,40 @@ class TestReports:
         assert upload["name"] == prefix + "${{ matrix.name }}"
         gather = named(NIGHTLY["page"]["steps"], "Gather them")["run"]
         assert f"for state in {take['path']}/{prefix}*; do" in gather
-        # One artifact alone would be unpacked without a folder of its own if it were asked for by name.
         assert "name" not in take
         assert "merge-multiple" not in take
 
     def test_what_is_published_is_the_folder_of_pages(self, state: str) -> None:
         (publish,) = using(NIGHTLY["page"]["steps"], "upload-pages-artifact")
         assert publish["with"]["path"] == f"{state}/runs"
+
+    def test_a_publication_that_is_run_again_finds_the_page(self) -> None:
+        """The number of the attempt has grown by then. A job that is not run again keeps its outputs."""
+        (upload,) = using(NIGHTLY["page"]["steps"], "upload-pages-artifact")
+        (deploy,) = using(NIGHTLY["publish"]["steps"], "deploy-pages")
+        assert deploy["with"]["artifact_name"] == "${{ needs.page.outputs.artifact }}"
+        assert NIGHTLY["page"]["outputs"]["artifact"] == upload["with"]["name"]
+
+
+class TestAsUsersDo:
+    def test_kubedrill_never_runs_as_root(self) -> None:
+        for file, name, step in each():
+            for line in shell_of(step.get("run", "")).splitlines():
+                assert "invoke" not in line or not re.search(r"sudo|root", line), f"{file}: {name}"
+
+    def test_the_first_command_of_the_readme_runs_with_nothing_before_it(self) -> None:
+        readme = (paths.repository() / "README.md").read_text().splitlines()
+        first = next(line.strip() for line in readme if line.startswith("    ") and "invoke" in line)
+        checkout, command = WORKFLOWS["ci.yml"]["jobs"]["readme"]["steps"]
+        assert using([checkout], "checkout")
+        assert command["run"] == first
+
+    def test_jobs_of_a_matrix_name_their_version(self) -> None:
+        """Without one, each of them would get the default version."""
+        for file, name, step in each():
+            if "strategy" in WORKFLOWS[file]["jobs"][name]:
+                for command in re.findall(r"bin/invoke (?:up|build|scenario|test)\b.*", step.get("run", "")):
+                    assert re.search(r'--kubernetes "\$|"kubernetes=\$', command), f"{file}: {name}"
 
 
 class TestCaches:

@@ -117,11 +117,11 @@ class TestMatrix:
             assert jobs["plan"]["outputs"][found[1]] == f"${{{{ steps.plan.outputs.{found[1]} }}}}"
             assert f"{found[1]}=\\({{include: .{found[1]}}})" in plan["run"]
 
-    def test_no_job_without_a_matrix_has_a_cluster(self, file: Path) -> None:
+    def test_only_the_default_version_has_clusters_without_a_matrix(self, file: Path) -> None:
         for name, job in yaml.safe_load(file.read_text())["jobs"].items():
             scripts = "\n".join(step.get("run", "") for step in job["steps"])
             runs = re.findall(r"bin/invoke (?:up|scenario|test(?! --unit)|matrix --run)", scripts)
-            assert not runs or "strategy" in job, name
+            assert not runs or "strategy" in job or name in ("readme", "tests"), name
 
     def test_builds_are_cached_by_their_content_address(self, file: Path) -> None:
         saved = [step["with"]["key"] for step in steps(file) if step.get("uses", "").startswith("actions/cache/save@")]
@@ -130,12 +130,10 @@ class TestMatrix:
 
 
 def test_each_change_runs_on_every_kubernetes() -> None:
-    """The newest is tested whole, of the others each is brought up and drilled once."""
-    steps = {one.get("name"): one for one in yaml.safe_load(WORKFLOWS[0].read_text())["jobs"]["clusters"]["steps"]}
-    assert steps["Test"]["if"] == "matrix.newest"
-    assert steps["First drill"]["if"] == "${{ !matrix.newest }}"
-    # sudo takes away what is not named, and tests/conftest.py tells GitHub nothing without it
-    assert '"GITHUB_ACTIONS=$GITHUB_ACTIONS"' in steps["Test"]["run"]
+    """The default version gets all quick tests, and each version of the matrix one drill."""
+    named = {one.get("name"): one for one in steps(WORKFLOWS[0])}
+    assert named["Test"]["run"].endswith("invoke test --more")
+    assert "if" not in {**named["Test"], **named["First drill"]}
 
 
 def test_each_change_makes_a_cluster_of_official_packages() -> None:

@@ -53,7 +53,7 @@ class TestRunDrills:
 
     def run(self, folder: Path, status: int) -> Result:
         table = "job      drill   verdict\\n1.37-x  hello   whatever"
-        stand_in(folder / ".ci" / "as-root", f'echo "$@" >called\nprintf "noise\\n{table}\\n"\nexit {status}')
+        stand_in(folder / ".venv" / "bin" / "invoke", f'echo "$@" >called\nprintf "noise\\n{table}\\n"\nexit {status}')
         environment = {
             "JOB": "1.37-x",
             "RUNNER_TEMP": str(folder),
@@ -67,7 +67,7 @@ class TestRunDrills:
         result = self.run(tmp_path, status)
         assert result.status == becomes
         assert ("::warning title=Inconclusive::1.37-x" in result.stdout) is (status == 3)
-        called = (tmp_path / "called").read_text().partition("invoke ")[2]
+        called = (tmp_path / "called").read_text()
         assert called == f"matrix --run --plan {tmp_path}/plan/matrix.json --job 1.37-x\n"
         summary = (tmp_path / "summary").read_text()
         assert "1.37-x  hello   whatever" in summary
@@ -80,7 +80,7 @@ class TestRunDrills:
 )
 def test_the_first_drill_of_a_change(tmp_path: Path, status: int, cause: str | None, becomes: int) -> None:
     """Only busy cores make a warning of a drill without a verdict; if no cluster could be made there is no report."""
-    stand_in(tmp_path / ".ci" / "as-root", f'echo "$@" >called\nexit {status}')
+    stand_in(tmp_path / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
     if cause is not None:
         folder = tmp_path / "kubedrill" / "runs" / "20261201-hello"
         folder.mkdir(parents=True)
@@ -91,7 +91,7 @@ def test_the_first_drill_of_a_change(tmp_path: Path, status: int, cause: str | N
     assert result.status == becomes
     assert ("::warning title=Inconclusive::hello on Kubernetes 1.36" in result.stdout) is (cause == "busy")
     called = (tmp_path / "called").read_text()
-    assert called == ".venv/bin/invoke scenario --setting kubernetes=1.36 --drill hello\n"
+    assert called == "scenario --setting kubernetes=1.36 --drill hello\n"
 
 
 class TestHistory:
@@ -170,6 +170,14 @@ class TestPage:
         assert result.status == 1
         assert "there is no report" in result.output
         assert len(records.read(tmp_path / "state" / "kubedrill" / "history.jsonl")) == 2
+
+    def test_a_night_with_a_single_artifact(self, tmp_path: Path) -> None:
+        """actions/download-artifact then makes no directory for it."""
+        (tmp_path / "artifacts" / "runs" / "20261126-021700-hello").mkdir(parents=True)
+        records.append(bring_up(1), tmp_path / "artifacts" / "history.jsonl")
+        assert self.gathered(tmp_path).status == 0
+        assert records.read(tmp_path / "state" / "kubedrill" / "history.jsonl")
+        assert list((tmp_path / "state" / "kubedrill" / "runs").glob("*/20261126-021700-hello"))
 
     def test_a_line_that_was_cut_off_takes_no_other_with_it(self, tmp_path: Path) -> None:
         for number, job in enumerate(["1.36-docker", "1.37-docker"]):
