@@ -30,7 +30,7 @@ _HOOKS = Path(__file__).with_name("install.sh")
 _APT_SETTINGS = ("Acquire::Check-Valid-Until", "Acquire::http::Proxy")
 # Under fakeroot, files keep their owners without root's permissions. The disk is a sparse file.
 _FORMAT = """
-mkdir root && tar -xf root.tar -C root
+mkdir -p root/dev && tar -xf root.tar -C root
 cp root/boot/vmlinuz-* "$1/kernel" && cp root/boot/initrd.img-* "$1/initrd"
 PATH=$PATH:/usr/sbin mke2fs -q -t ext4 -m 0 -E lazy_itable_init=1,lazy_journal_init=1 -d root "$1/disk.raw" 40G
 """
