@@ -82,6 +82,8 @@ class Scenario:
         for key in sorted(settings.keys() & self.needs.keys()):
             given, needed = settings[key], self.needs[key]
             if key == "kubernetes":
+                if needed == versions.PREVIOUS and given == versions.kubernetes_minors()[-2]:
+                    continue  # the nightly matrix upgrades to its newest version, whichever the default is
                 needed = versions.in_components(needed) or needed
             if key in COUNTS:
                 if needed > given:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from kubedrill import versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import config, plan
 from kubedrill.scenario import Scenario, settings
@@ -228,3 +229,10 @@ class TestWithin:
     )
     def test_conflicts(self, needs: dict[str, Any], given: dict[str, Any], why: list[str]) -> None:
         assert drill("it", **needs).conflicts(given) == why
+
+    def test_an_upgrade_stays_in_the_matrix_if_the_default_is_older(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(versions, "in_components", lambda _: "1.33.4")
+        *_, before, newest = versions.kubernetes_minors()
+        upgrade = drill("it", kubernetes=versions.PREVIOUS)
+        assert not upgrade.conflicts({"kubernetes": before})
+        assert upgrade.conflicts({"kubernetes": newest})
