@@ -69,7 +69,10 @@ def of(engine: Engine) -> Computer:
         return Computer()
     if (image := _image(engine)) is None:
         raise KubedrillError("the engine has no image to look at its computer with", todo=["run: invoke build"])
-    host = {"network_mode": "host", "pid_mode": "host", "binds": ["/dev:/host/dev:ro"]}
+    told = engine.info()
+    # kind mounts nothing of /dev in Docker Desktop. Its nodes are privileged there, and so have the devices anyway.
+    devices = [] if "Docker Desktop" in str(told.get("OperatingSystem")) else ["/dev:/host/dev:ro"]
+    host = {"network_mode": "host", "pid_mode": "host", "binds": devices}
     look = functools.partial(engine.run_once, image, ["bash", "-c", _LOOK], labels={BUILDER: "look"}, fetch=_COPIES)
     try:
         result, copies = look(host={**host, "mounts": [_MODULES]})
@@ -84,7 +87,6 @@ def of(engine: Engine) -> Computer:
     folder = Path(tempfile.mkdtemp(prefix="kubedrill-"))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     files.unpack(copies, folder)
-    told = engine.info()
     return Computer(folder, f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip())
 
 

@@ -41,6 +41,13 @@ def test_it_needs_no_more_of_lib_than_the_modules(shared: set[str], monkeypatch:
     assert set(mounted) == shared
 
 
+def test_docker_desktop_gets_only_the_mount_that_kind_has(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine, mounted = docker_with({"/lib/modules"}, monkeypatch)
+    engine.info = lambda: {"OperatingSystem": "Docker Desktop"}
+    assert not engine_host.of(engine).has("/dev/mapper")
+    assert mounted == ["/lib/modules"]
+
+
 def test_another_refusal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(KubedrillError, match="/dev is not shared"):
         engine_host.of(docker_with(set(), monkeypatch)[0])
