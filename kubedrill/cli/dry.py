@@ -38,7 +38,12 @@ EFFECTS: Mapping[str, str | Callable[[_Flags], str]] = {
     "add-node": "add a node to {cluster}",
     "addons": _first("install the add-on manager in {cluster}", remove="remove the add-on manager of {cluster}"),
     "bench": "create, measure and remove clusters, or compare earlier measurements",
-    "build": _first("download and build images", list=""),
+    "build": _first(
+        "download and build images",
+        load="check the saved build {load}, and add its node image and image store to Docker",
+        save="download and build images, and save them to {save}",
+        list="",
+    ),
     "checkpoint": _first(
         "stop {cluster}, save it as a checkpoint, and start it again",
         remove="remove the checkpoint '{remove}' of {cluster}",

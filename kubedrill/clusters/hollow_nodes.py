@@ -8,7 +8,7 @@ from kubedrill.bootstrap.node_specs import BALANCER
 from kubedrill.clusters import hollow_parts, services
 from kubedrill.console import Reporter
 from kubedrill.host.cpu import Stopwatch, Taken
-from kubedrill.images import components
+from kubedrill.images import loaded
 from kubedrill.kube import kubeconfig
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import File, Node
@@ -34,7 +34,7 @@ def add(spec: ClusterSpec, nodes: tuple[Node, ...], api: Kube, console: Reporter
     """
     leader = next(node for node in nodes if node.name == f"{spec.name}-control-plane-1")
     home = next((node for node in nodes if node.name == f"{spec.name}-{BALANCER}"), leader)
-    program = components.build(COMPONENT, components.go_version(), console.say) / "kwok"
+    program = loaded.program(COMPONENT, console.say) / "kwok"
     watch = Stopwatch()
     with console.step(f"kwok on {home.name}"):
         _install(spec, home, leader, program)

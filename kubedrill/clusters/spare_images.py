@@ -13,7 +13,7 @@ from kubedrill import paths, shell
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.host import go_toolchain, processor
-from kubedrill.images import build, components, kubernetes_modules, oci, store
+from kubedrill.images import build, kubernetes_modules, loaded, oci, store
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.nodes import of_role
@@ -42,7 +42,7 @@ def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[P
         BuildFailed: the program does not compile.
     """
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
-    program = components.build(component, components.go_version(), say) / spare
+    program = loaded.program(component, say) / spare
     image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": program}, [f"/{spare}"])
     with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".spare-") as folder:
         oci.archive(image, processor.of_nodes(), Path(folder, "image.tar"))

@@ -15,7 +15,12 @@ from kubedrill.host import processor
 from kubedrill.shell import Result
 
 # Where the sources of nodes leave their kubectl, below the cache.
-_BUILT = ("components/kubernetes-*/kubectl", "packages/*/bin/kubectl", "packages/conda-forge-*/kubectl")
+_BUILT = (
+    "components/kubernetes-*/kubectl",
+    "packages/*/bin/kubectl",
+    "packages/conda-forge-*/kubectl",
+    "loaded/v*/kubectl",
+)
 
 
 def program() -> str:

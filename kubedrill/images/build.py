@@ -11,7 +11,16 @@ from typing import Protocol, TypeVar
 from kubedrill import versions
 from kubedrill.errors import BuildFailed, CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, go_release, go_toolchain
-from kubedrill.images import components, kubernetes_modules, official_packages, releases, rootfs, store, workshop
+from kubedrill.images import (
+    components,
+    kubernetes_modules,
+    loaded,
+    official_packages,
+    releases,
+    rootfs,
+    store,
+    workshop,
+)
 from kubedrill.images import node_image as node
 from kubedrill.images.bundle import Bundle
 from kubedrill.images.ready_made import ReadyMade
@@ -150,6 +159,8 @@ def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: 
 
 def is_built(engine: Engine, kubernetes: str, source: str = AUTO) -> bool:
     """Return whether `ensure` would find everything already built."""
+    if loaded.find(engine, kubernetes, source):
+        return True
     return _Sources(engine, frozenset(), lambda _: None, compiler_or_none()).built(kubernetes, source) is not None
 
 
@@ -178,6 +189,9 @@ def ensure(
         MissingPrerequisite: the source needs a Go toolchain, and none is usable.
         BuildFailed: a build failed. The evidence is the end of its output.
     """
+    if found := loaded.find(engine, kubernetes, source):
+        say(f"nodes are made from a loaded build: Kubernetes {found.store.kubernetes}, from {found.source}")
+        return found
     return _made(engine, kubernetes, missing, say, source, reachable, _built)
 
 

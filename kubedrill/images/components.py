@@ -108,6 +108,11 @@ def go_version_here() -> str:
     return go_toolchain.compiler()
 
 
+def cached(name: str, compiler: str) -> Path:
+    """Return the directory that a component's programs have in the cache. It is missing until they are built."""
+    return paths.cache() / "components" / f"{name}-{key(load(name), compiler)}"
+
+
 def build(name: str, compiler: str, say: Say) -> Path:
     """Return the folder with a component's programs. Build them if the cache lacks them.
 
@@ -120,7 +125,7 @@ def build(name: str, compiler: str, say: Say) -> Path:
     if kubernetes := _kubernetes(name):
         kubernetes_modules.ensure(kubernetes)
     component = load(name)
-    target = paths.cache() / "components" / f"{name}-{key(component, compiler)}"
+    target = cached(name, compiler)
     title = component.title()
     report = cache.timed(say, f"building {title} {component.version}".rstrip(), f"built {title}")
     return cache.ensure(target, lambda folder: _compile(component, compiler, folder, say), report)

@@ -10,14 +10,16 @@ from pathlib import Path
 
 from kubedrill import paths, shell
 from kubedrill.host import go_toolchain, processor
-from kubedrill.images import components, oci
+from kubedrill.images import components, loaded, oci
 
-_NAME = "metallb"
+COMPONENT = "metallb"
+# File beside the programs of a loaded build.
+MANIFEST = "manifest.yaml"
 
 
 def image_name() -> str:
     """Return the name of the image, which no registry has."""
-    return f"kubedrill.local/{_NAME}:{components.load(_NAME).version}"
+    return f"kubedrill.local/{COMPONENT}:{components.load(COMPONENT).version}"
 
 
 @contextlib.contextmanager
@@ -31,9 +33,9 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
         MissingPrerequisite: no Go toolchain is usable.
         BuildFailed: a program does not compile.
     """
-    folder = components.build(_NAME, components.go_version(), say)
+    folder = loaded.program(COMPONENT, say)
     image = oci.Image(image_name(), {f"/{name}": folder / name for name in ("controller", "speaker")})
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=f".{_NAME}-") as place:
+    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=f".{COMPONENT}-") as place:
         archive = Path(place) / "image.tar"
         oci.archive(image, processor.of_nodes(), archive)
         yield archive
@@ -41,7 +43,9 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
 
 def published_manifest() -> str:
     """Return the manifest for `kube.metallb.metallb_manifest`. It is in the module that the image is built from."""
+    if brought := loaded.programs_of(COMPONENT):
+        return (brought / MANIFEST).read_text()
     argv, env = go_toolchain.go_command()
-    folder = components.load(_NAME).folder
+    folder = components.load(COMPONENT).folder
     told = shell.run([*argv, "mod", "download", "-json", "go.universe.tf/metallb"], cwd=folder, env=env).stdout
     return (Path(json.loads(told)["Dir"]) / "config/manifests/metallb-native.yaml").read_text()

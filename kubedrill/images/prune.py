@@ -28,7 +28,7 @@ _ADDRESS = re.compile(r"(?<![0-9a-f])[0-9a-f]{16}(?![0-9a-f])")
 _OWN = tuple(f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "kind-balancer"))
 _IMAGES = (*_OWN, pod_image.IMAGE, workshop.IMAGE)
 # Folders of the cache. Each entry in them is a complete file or folder.
-_FOLDERS = ("rootfs", "components", "packages", "boxes", "stores", "go")
+_FOLDERS = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
 # No build takes a day on any computer. So a killed build left what nobody has written to for that long.
 _DAY = 24 * 3600
 

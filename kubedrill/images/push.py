@@ -13,9 +13,10 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill import paths, shell
-from kubedrill.errors import InvalidSpec
-from kubedrill.images import components
+from kubedrill.errors import CommandFailed, InvalidSpec
+from kubedrill.images import loaded, new_file
 from kubedrill.providers import files
+from kubedrill.providers.docker.engine_images import ABSENT
 
 # Component in images/components with the programs `registry` and `crane`.
 COMPONENT = "registry"
@@ -113,7 +114,9 @@ def push(archive: Path, url: str, path: str, tag: str, say: Callable[[str], None
         _crane(say, "push", str(source), f"{host}/{path}:{tag}", *insecure, proxy=proxy, timeout=None)
 
 
-def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], None]) -> Reference | None:
+def deliver(
+    target: str, write: Callable[[Path], None], say: Callable[[str], None], *, overwrite: bool = False
+) -> Reference | None:
     """Write an image to an archive, or push it to a registry and return its name there.
 
     Args:
@@ -121,18 +124,31 @@ def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], Non
         write: writes the image's archive to a file. Called only if the target is valid.
 
     Raises:
-        InvalidSpec: the target is neither.
+        InvalidSpec: the target is neither, or it exists and `overwrite` is not set.
         CommandFailed: the registry refuses the image.
     """
     if target.endswith(".tar"):
-        write(Path(target))
+        with new_file.written(Path(target), overwrite=overwrite) as file:
+            write(file)
         return None
     name = Reference.of(target)
+    if not overwrite and _is_in_registry(name, say):
+        raise new_file.exists(name)
     with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".image-") as folder:
         archive = Path(folder) / "image.tar"
         write(archive)
         push(archive, f"https://{name.host}", name.path, name.tag, say)
     return name
+
+
+def _is_in_registry(name: Reference, say: Callable[[str], None]) -> bool:
+    try:
+        _crane(say, "digest", str(name), proxy="")
+    except CommandFailed as error:
+        if ABSENT.search(" ".join(error.evidence)):
+            return False
+        raise
+    return True
 
 
 def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:
@@ -152,8 +168,7 @@ def program(name: str, say: Callable[[str], None]) -> Path:
         MissingPrerequisite: no Go toolchain is usable.
         BuildFailed: the program could not be built.
     """
-    compiler = components.go_version_here() if name == CRANE else components.go_version()
-    return components.build(COMPONENT, compiler, say) / name
+    return loaded.program(COMPONENT, say, here=name == CRANE) / name
 
 
 def _crane(say: Callable[[str], None], *words: str, proxy: str, timeout: float | None = _TIMEOUT) -> str:

@@ -6,7 +6,7 @@ import io
 import shutil
 import tarfile
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -79,7 +79,7 @@ def _save(tar: tarfile.TarFile, member: tarfile.TarInfo, path: Path, mode: int) 
 
 def save_file(pieces: Iterable[bytes], target: Path) -> None:
     """Write the only file in a tar, which comes in pieces, to a file. The tar is never in memory as a whole."""
-    with tarfile.open(fileobj=io.BufferedReader(_Pieces(iter(pieces))), mode="r|") as tar:
+    with io.BufferedReader(_Pieces(iter(pieces))) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
         for entry in tar:
             if (content := tar.extractfile(entry)) is not None:
                 with target.open("wb") as opened:
@@ -91,16 +91,22 @@ class _Pieces(io.RawIOBase):
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         super().__init__()
-        self._pieces, self._left = pieces, b""
+        self._pieces, self._left = pieces, memoryview(b"")
 
     def readable(self) -> bool:
         return True
+
+    def close(self) -> None:
+        # Docker locks a container while it sends its files: after Ctrl-C, the container could not be removed.
+        if isinstance(self._pieces, Generator):
+            self._pieces.close()
+        super().close()
 
     def readinto(self, buffer: Any) -> int:
         while not self._left:
             if (piece := next(self._pieces, None)) is None:
                 return 0
-            self._left = piece
+            self._left = memoryview(piece)  # a slice of bytes would copy the rest at each read
         taken, self._left = self._left[: len(buffer)], self._left[len(buffer) :]
         buffer[: len(taken)] = taken
         return len(taken)

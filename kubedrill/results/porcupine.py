@@ -9,7 +9,7 @@ from pathlib import Path
 
 from kubedrill import shell
 from kubedrill.errors import KubedrillError
-from kubedrill.images import components
+from kubedrill.images import loaded
 from kubedrill.results import linearizability
 from kubedrill.results.availability import Restored
 from kubedrill.results.linearizability import Judgement, Operation
@@ -29,7 +29,7 @@ def ensure(say: Callable[[str], None]) -> Path:
         MissingPrerequisite: the build needs a Go toolchain, which is missing.
         BuildFailed: the build failed.
     """
-    return components.build(COMPONENT, components.go_version_here(), say) / PROGRAM
+    return loaded.program(COMPONENT, say, here=True) / PROGRAM
 
 
 def check(

@@ -18,7 +18,7 @@ from kubedrill.faults.injection import heal
 from kubedrill.faults.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
-from kubedrill.images import components
+from kubedrill.images import loaded
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.locks import Owner, only_one
 from kubedrill.results import live, notes
@@ -48,9 +48,8 @@ def build(drill: Scenario, console: Console) -> None:
         MissingPrerequisite: there is no Go toolchain.
         BuildFailed: a program could not be built.
     """
-    compiler = components.go_version() if drill.builds else ""
     for name in drill.builds:
-        components.build(name, compiler, console.say)
+        loaded.program(name, console.say)
 
 
 class Parts(NamedTuple):

@@ -82,8 +82,8 @@ def fakes(monkeypatch: pytest.MonkeyPatch, pytester: pytest.Pytester) -> Fakes:
     made = Fakes()
     monkeypatch.setattr(pool, "Pool", made.pool)
     monkeypatch.setattr(runner, "run", made.run)
-    monkeypatch.setattr(runner.components, "go_version", lambda: "go version go1 linux/amd64")
-    monkeypatch.setattr(runner.components, "build", made.build)
+    monkeypatch.setattr(runner.loaded.components, "go_version", lambda: "go version go1 linux/amd64")
+    monkeypatch.setattr(runner.loaded.components, "build", made.build)
     return made
 
 

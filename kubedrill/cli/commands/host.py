@@ -21,7 +21,7 @@ from kubedrill.errors import EngineUnavailable, InvalidSpec, KubedrillError, Mis
 from kubedrill.host import doctor as examination
 from kubedrill.host import libvirtd, setup_vms
 from kubedrill.host import setup as install
-from kubedrill.images import available, components, official_packages, push, rootfs
+from kubedrill.images import available, components, loaded, official_packages, push, rootfs, saving
 from kubedrill.images import build as building
 from kubedrill.images import pod_image as pods
 from kubedrill.images import prune as pruning
@@ -77,21 +77,29 @@ def setup(console: Console, provider: str) -> None:
         console.say(line)
 
 
-def build(console: Console, kubernetes: str | None, source: str, *, box: bool) -> None:
+def build(console: Console, kubernetes: str | None, source: str, *, box: bool, extras: bool = False) -> None:
     """Build what nodes are made of; skip what is already built."""
+    built = ensure_built(console, kubernetes, source, extras=extras)
+    for driver in setup_vms.drivers() if box else ():
+        with console.step("box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"):
+            made = node_specs.of_vms(cluster.lab(console).engine, built, console, driver)
+        console.say(f"box {made.image}, disk {', '.join(made.stores.values())}")
+
+
+def ensure_built(console: Console, kubernetes: str | None, source: str, *, extras: bool) -> building.Built:
+    """Build the node image, the store, and the programs of drills. With `extras`, also those of add-ons."""
     asked = spec.load(None, {"kubernetes": kubernetes})
     place = cluster.lab(console)
     with console.step("node image and image store"):
         built = building.ensure(place.engine, asked.wanted_kubernetes(), place.missing, console.say, source=source)
     console.say(f"node image {built.node_image}, image store {built.store.volume}")
-    if (compiler := building.compiler_or_none()) is not None:
+    if extras or building.compiler_or_none() is not None:
         with console.step("programs that drills use"):
-            for name in (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT):
-                components.build(name, compiler, console.say)
-    for driver in setup_vms.drivers() if box else ():
-        with console.step("box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"):
-            made = node_specs.of_vms(place.engine, built, console, driver)
-        console.say(f"box {made.image}, disk {', '.join(made.stores.values())}")
+            for name in (
+                saving.AT_FIRST_USE if extras else (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT)
+            ):
+                loaded.program(name, console.say)
+    return built
 
 
 def list_versions(console: Console) -> None:
@@ -101,7 +109,7 @@ def list_versions(console: Console) -> None:
     console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
 
 
-def pod_image(console: Console, kubernetes: str | None, source: str, target: str) -> None:
+def pod_image(console: Console, kubernetes: str | None, source: str, target: str, *, overwrite: bool = False) -> None:
     """Build the image of nodes that are pods, and write it to an archive or push it to a registry.
 
     Args:
@@ -120,7 +128,7 @@ def pod_image(console: Console, kubernetes: str | None, source: str, target: str
         with file.open("wb") as sink:
             sink.writelines(place.engine.export_image(made))
 
-    if name := push.deliver(target, write, console.say):
+    if name := push.deliver(target, write, console.say, overwrite=overwrite):
         console.say(f"pushed {name}; use it with: invoke up --provider {PODS} --context CTX --image {name}")
     else:
         console.say(f"{target} holds the image; load it into each host: docs/larger-labs.md")
@@ -156,7 +164,7 @@ def _refresh() -> None:
 def _wanted(engine: Engine) -> list[str]:
     """Return the names of all builds that this checkout would use."""
     compiler = building.compiler_or_none()
-    wanted = building.wanted(engine, compiler)
+    wanted = [*building.wanted(engine, compiler), *loaded.names()]
     if compiler is not None:
         wanted += [*image.names(wanted, rootfs.choose(), compiler), *pods.names(rootfs.choose(), compiler)]
     return wanted

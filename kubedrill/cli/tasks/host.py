@@ -71,6 +71,10 @@ def doctor(
         "pod_image": "only the image of nodes that are pods: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",
         "image": "only the image that `measure` needs elsewhere: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",
         "list": "only show which Kubernetes versions can be had, and from where",
+        "save": "also save the build for other machines: to FILE.tar, or to oci://REGISTRY/PATH[:TAG]",
+        "load": "install a saved build instead of building: FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]",
+        "overwrite": "with --save, --image or --pod-image: replace the file or tag if it exists",
+        "extras": "also build what is otherwise built at first use: MetalLB and metrics-server",
     }
 )
 @friendly
@@ -82,22 +86,36 @@ def build(
     image: str = "",
     pod_image: str = "",
     list: bool = False,
+    save: str | None = None,
+    load: str | None = None,
+    overwrite: bool = False,
+    extras: bool = False,
 ) -> None:
     """Build what nodes are made of: rootfs, components, image store, node image. Skips what is built already."""
-    from kubedrill.cli.commands import host
+    from kubedrill.cli.commands import host, saved_builds
 
+    others = {"box": box, "image": image, "pod-image": pod_image, "list": list}
+    if load is not None:
+        more = {"save": save is not None, "source": source != "auto", "overwrite": overwrite, "extras": extras}
+        saved_builds.require_without("load", others | more)
+        saved_builds.load(console(), kubernetes, load)
+        return
+    if save is not None:
+        saved_builds.require_without("save", others)
+        saved_builds.save(console(), kubernetes, source, save, overwrite=overwrite, extras=extras)
+        return
     if list:
         host.list_versions(console())
         return
     if pod_image:
-        host.pod_image(console(), kubernetes, source, pod_image)
+        host.pod_image(console(), kubernetes, source, pod_image, overwrite=overwrite)
         return
     if image:
         from kubedrill.cli.commands import remote
 
-        remote.image(console(), image)
+        remote.image(console(), image, overwrite=overwrite)
         return
-    host.build(console(), kubernetes, source, box=box)
+    host.build(console(), kubernetes, source, box=box, extras=extras)
 
 
 @task(

@@ -154,7 +154,7 @@ class Engine(ImageCalls):
         *,
         host: Mapping[str, Any],
         labels: Mapping[str, str],
-        archives: Sequence[tuple[str, bytes | IO[bytes]]] = (),
+        archives: Sequence[tuple[str, bytes | IO[bytes] | Iterator[bytes]]] = (),
         fetch: str = "",
         into: Path | None = None,
         keep: str = "",

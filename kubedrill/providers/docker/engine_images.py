@@ -18,6 +18,9 @@ from kubedrill.providers.docker import engine_logins
 from kubedrill.providers.docker.engine_connection import Connection
 from kubedrill.providers.docker.engine_errors import translated
 
+# A registry does not tell a missing repository from one that the user must not read.
+ABSENT = re.compile(r"(manifest|name)[ _]unknown|not found|denied|unauthorized|forbidden", flags=re.IGNORECASE)
+
 
 class ImageCalls(Connection):
     """The part of `Engine` that is about images."""
@@ -61,6 +64,76 @@ class ImageCalls(Connection):
             return self._transfer("push", tag, login)
         except KubedrillError as error:
             raise login.added_to(error) from error
+
+    def digest_in_registry(self, tag: str) -> str:
+        """Return the digest that an image's name has in its registry. Nothing is pulled.
+
+        Raises:
+            NotFound: the registry lacks the image, or does not show it to this user.
+            KubedrillError: the registry does not respond.
+        """
+        login = engine_logins.find(tag)
+        try:
+            with translated():
+                return str(self._api.inspect_distribution(tag, dict(login.credentials))["Descriptor"]["digest"])
+        except EngineUnavailable:
+            raise
+        except KubedrillError as error:
+            evidence = list(error.evidence) or [error.what]
+            if isinstance(error, NotFound) or ABSENT.search(" ".join(evidence)):
+                todo = ["check the name", "if the registry needs a login: docker login REGISTRY"]
+                absent = NotFound(f"the registry has no {tag} that you can read", evidence=evidence, todo=todo)
+                raise login.added_to(absent) from error
+            todo = ["check the address, and Docker's proxy and insecure registries: docker info"]
+            raise KubedrillError(f"Docker cannot reach the registry of {tag}", evidence=evidence, todo=todo) from error
+
+    @contextlib.contextmanager
+    def pulled(self, tag: str) -> Iterator[None]:
+        """Pull an image for a `with` block. An image that Docker had before stays."""
+        if self.has_image(tag):
+            yield
+            return
+        try:
+            self.pull(tag)
+            yield
+        finally:
+            # Without force: another process may be reading the image.
+            with contextlib.suppress(KubedrillError), translated():
+                self._api.remove_image(tag)
+
+    def copy_from_image(self, tag: str, path: str, sink: IO[bytes], labels: Mapping[str, str]) -> None:
+        """Write a tar of a path in an image, through a container with these labels. The container never starts.
+
+        Raises:
+            NotFound: the image lacks the path.
+        """
+        with translated():
+            made = self._api.create_container(tag, entrypoint=["/none"], labels=dict(labels), use_config_proxy=False)
+            try:
+                with contextlib.closing(self._api.get_archive(made, path)[0]) as pieces:
+                    sink.writelines(pieces)
+            finally:
+                self._api.remove_container(made, force=True, v=True)
+
+    def import_configured(self, tar: Path, tag: str, changes: Sequence[str]) -> None:
+        """Create an image from a tar of files, and lines of a Dockerfile such as 'LABEL a=b'."""
+        repository, _, version = tag.rpartition(":")
+        with translated():
+            told = self._api.import_image(src=str(tar), repository=repository, tag=version, changes=list(changes))
+        if not self.has_image(tag):  # the failure is one of the messages
+            raise KubedrillError(
+                f"Docker could not import {tag}",
+                evidence=str(told).splitlines()[-3:],
+                todo=["check that there is free disk space: docker system df"],
+            )
+
+    def load_image(self, archive: Iterator[bytes]) -> None:
+        """Create the images of an archive, with the names that it gives them, as `docker load` does."""
+        with translated():
+            for message in self._api.load_image(archive):
+                if error := _error(message):
+                    todo = ["check that there is free disk space: docker system df"]
+                    raise KubedrillError("Docker could not load an image", evidence=[error], todo=todo)
 
     def _transfer(self, action: str, tag: str, login: engine_logins.Login) -> str:
         """Pull or push an image. Return the last digest that Docker reported; '' if it reported none."""

@@ -105,8 +105,8 @@ class FakeApi:
 def kwok(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A kwok that is built."""
     (tmp_path / "kwok").write_text("#!/bin/sh\n")
-    monkeypatch.setattr(hollow_nodes.components, "build", lambda name, compiler, say: tmp_path)
-    monkeypatch.setattr(hollow_nodes.components, "go_version", lambda: "go version go1 linux/amd64")
+    monkeypatch.setattr(hollow_nodes.loaded.components, "build", lambda name, compiler, say: tmp_path)
+    monkeypatch.setattr(hollow_nodes.loaded.components, "go_version", lambda: "go version go1 linux/amd64")
     return tmp_path
 
 
@@ -142,7 +142,7 @@ def test_what_it_took_does_not_count_the_build_of_kwok(kwok: Path, monkeypatch: 
     def watch() -> Stopwatch:
         return Stopwatch(lambda: clock[0], lambda: None)
 
-    monkeypatch.setattr(hollow_nodes.components, "build", build)
+    monkeypatch.setattr(hollow_nodes.loaded.components, "build", build)
     monkeypatch.setattr(hollow_nodes, "Stopwatch", watch)
     api = FakeApi(3)
     asked = load(None, {"workers": 1, "hollow": 3})

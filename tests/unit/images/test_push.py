@@ -99,8 +99,8 @@ class TestCrane:
             lines.append([*(f"{key}={value}" for key, value in (env or {}).items()), *argv, *inside])
             return Result(0, "b/c\na\n" if argv[1] == "catalog" else "", "")
 
-        monkeypatch.setattr(push.components, "go_version_here", lambda: "go version go1 linux/amd64")
-        monkeypatch.setattr(push.components, "build", lambda name, compiler, say: tmp_path / name)
+        monkeypatch.setattr(push.loaded.components, "go_version_here", lambda: "go version go1 linux/amd64")
+        monkeypatch.setattr(push.loaded.components, "build", lambda name, compiler, say: tmp_path / name)
         monkeypatch.setattr(push.shell, "run", run)
         return lines
 

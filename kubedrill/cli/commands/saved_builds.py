@@ -1,0 +1,57 @@
+"""The commands that hand a build on: `invoke build --save` and `--load`."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+
+from kubedrill import spec, versions
+from kubedrill.cli.commands import host
+from kubedrill.clusters import cluster
+from kubedrill.console import Console
+from kubedrill.errors import InvalidSpec
+from kubedrill.images import loaded, loading, saved_location, saving
+from kubedrill.images.saved_build import Description
+
+
+def require_without(flag: str, others: Mapping[str, object]) -> None:
+    """Raise if one of the other flags is set."""
+    if given := [f"--{name}" for name, value in others.items() if value]:
+        raise InvalidSpec(f"--{flag} cannot be combined with {', '.join(given)}", todo=["run one after the other"])
+
+
+def save(console: Console, kubernetes: str | None, source: str, target: str, *, overwrite: bool, extras: bool) -> None:
+    """Build what is missing, and save the build to a file or a registry.
+
+    Args:
+        extras: first compile everything that is otherwise compiled at first use.
+    """
+    location = saved_location.to_save(target, _wanted(kubernetes))
+    engine = cluster.lab(console).engine
+    saving.require_free(engine, location, overwrite=overwrite)
+    built = host.ensure_built(console, kubernetes, source, extras=extras)
+    with console.step(f"saving to {location}"):
+        exact, description = saving.save(engine, built, location, console.say, overwrite=overwrite)
+    _say_contents(console, "saved", description)
+    console.line(f"load it with: invoke build --load {shlex.quote(exact)}")
+
+
+def load(console: Console, kubernetes: str | None, origin: str) -> None:
+    """Install a saved build, and print the command that creates a cluster from it."""
+    location = saved_location.to_load(origin, _wanted(kubernetes))
+    with console.step(f"loading {location}"):
+        description = loading.load(cluster.lab(console).engine, location, _wanted(kubernetes), console.say)
+    _say_contents(console, "loaded", description)
+    plain = loaded.is_wanted(versions.DEFAULT, description.kubernetes)
+    flag = "" if plain else f" --kubernetes {description.kubernetes.removeprefix('v')}"
+    console.line(f"create a cluster from it: invoke up{flag}")
+
+
+def _wanted(kubernetes: str | None) -> str:
+    return spec.load(None, {"kubernetes": kubernetes}).wanted_kubernetes()
+
+
+def _say_contents(console: Console, done: str, description: Description) -> None:
+    console.say(f"{done} Kubernetes {description.kubernetes} for {description.architecture}, from {description.source}")
+    if lacking := [name for name in saving.AT_FIRST_USE if name not in description.programs]:
+        console.say(f"not included, and built at first use: {', '.join(lacking)} (--save with --extras includes them)")

@@ -1,0 +1,113 @@
+"""Find the builds that `invoke build --load` has installed. Nothing here needs Go, apt or a network.
+
+Docker holds the node image and the store. A directory in the cache holds the description and the programs. It appears
+last, so a load that was interrupted is never found.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pydantic import TypeAdapter
+
+from kubedrill import paths, versions
+from kubedrill.host import processor
+from kubedrill.images import components, saved_build
+from kubedrill.images.saved_build import Description
+
+if TYPE_CHECKING:
+    from kubedrill.images.build import Built
+    from kubedrill.providers.docker.engine import Engine
+
+# Directory of the cache.
+DIRECTORY = "loaded"
+_PLAIN_UP = "1.34.3"
+
+
+@dataclass(frozen=True)
+class Loaded:
+    """Loaded build. The description names the image and the volume that it has here."""
+
+    directory: Path
+    description: Description
+
+    def built(self) -> Built:
+        """Return the node image and the store."""
+        return built_of(self.description)
+
+
+def built_of(description: Description) -> Built:
+    """Return the build in a description.
+
+    Raises:
+        ValueError: the description does not have the fields of a build.
+    """
+    from kubedrill.images.build import Built  # build.py asks this module first
+
+    return TypeAdapter(Built).validate_python(description.built)
+
+
+def builds() -> list[Loaded]:
+    """Return the loaded builds that fit this checkout and Docker's architecture: of each version, the last loaded."""
+    found: list[tuple[float, Loaded]] = []
+    for file in (paths.cache() / DIRECTORY).glob(f"v*/{saved_build.DESCRIPTION}"):
+        with contextlib.suppress(OSError, ValueError):  # another version of kubedrill wrote it, or `prune` is at work
+            found.append((file.stat().st_mtime, Loaded(file.parent, Description.model_validate_json(file.read_text()))))
+    fitting = (saved_build.FORMAT, processor.of_nodes(), saved_build.recipes()) if found else None
+    last = {
+        one.description.kubernetes: one
+        for _, one in sorted(found, key=lambda pair: pair[0])
+        if (one.description.format, one.description.architecture, one.description.recipes) == fitting
+    }
+    return [last[version] for version in sorted(last, key=versions.number, reverse=True)]
+
+
+def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
+    """Return the loaded build of a Kubernetes version. None if there is none, or if Docker no longer has it."""
+    from kubedrill.images import store
+
+    for one in builds():
+        if source in ("auto", one.description.source) and is_wanted(wanted, one.description.kubernetes):
+            built = one.built()
+            if store.is_finished(engine, built.store.volume, built.node_image):
+                return built
+    return None
+
+
+def is_wanted(wanted: str, version: str) -> bool:
+    """Return whether an exact version, such as 'v1.34.3', is the one that a user wants."""
+    wanted = _PLAIN_UP if wanted == versions.DEFAULT else wanted
+    if wanted == versions.PREVIOUS:  # an upgrade follows, which needs a source anyway
+        return False
+    if wanted in versions.kubernetes_minors():
+        return version == versions.kubernetes_version(wanted)
+    return versions.covers(wanted.removeprefix(versions.ABOUT), version)
+
+
+def programs_of(component: str) -> Path | None:
+    """Return the directory with a component's programs for nodes. None if no loaded build brought them."""
+    return next((one.directory / component for one in builds() if component in one.description.programs), None)
+
+
+def program(component: str, say: Callable[[str], None], *, here: bool = False) -> Path:
+    """Return the directory with a component's programs. Compile them unless a loaded build brought them.
+
+    Args:
+        here: the programs run on this machine, not in nodes.
+
+    Raises:
+        MissingPrerequisite: no Go toolchain is usable.
+        BuildFailed: the build failed.
+    """
+    if (found := programs_of(component)) and (not here or processor.is_the_same()):
+        return found
+    return components.build(component, components.go_version_here() if here else components.go_version(), say)
+
+
+def names() -> list[str]:
+    """Return the names of everything that belongs to the loaded builds. Each name contains a content address."""
+    return [name for one in builds() for name in (one.directory.name, one.built().node_image, one.built().store.volume)]

@@ -1,0 +1,177 @@
+"""Format of a saved build: the file that `invoke build --save` writes and `--load` reads.
+
+The file is a plain tar with one directory. In a registry, the same tar is the only layer of an image. The store stays
+packed inside, because an image's layer cannot hold the whiteouts and extended attributes of its snapshots.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import shutil
+import tarfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import IO, Any
+
+from pydantic import BaseModel, Field, ValidationError
+
+from kubedrill import paths
+from kubedrill.errors import KubedrillError
+from kubedrill.host import processor
+from kubedrill.images import digest
+
+# Raise this number when an older kubedrill would misread a file.
+FORMAT = 1
+DIRECTORY = "kubedrill-build"
+SUMS, DESCRIPTION = "SHA256SUMS", "description.json"
+NODE, STORE, PROGRAMS = "node.tar.gz", "store.tar.gz", "programs.tar.gz"
+_CONTENTS = (DESCRIPTION, NODE, STORE, PROGRAMS)
+_LONGEST_TEXT = 2**20
+
+
+class Description(BaseModel, frozen=True):
+    """Description of a saved build.
+
+    Args:
+        recipes: the result of `recipes` in the checkout that saved the build.
+        node_layer: the SHA-256 of the tar in NODE, by which Docker names that layer.
+        built: the fields of `build.Built`, with the list of parts.
+        programs: names of the components that are otherwise compiled at first use.
+    """
+
+    format: int = FORMAT
+    architecture: str = Field(pattern=r"^[a-z0-9]+$")
+    kubernetes: str = Field(pattern=r"^v1\.[0-9]+\.[0-9]+$")
+    source: str = Field(pattern=r"^[a-z-]+$")
+    recipes: str = Field(pattern=r"^[0-9a-f]+$")
+    node_layer: str = Field(pattern=r"^[0-9a-f]{64}$")
+    built: dict[str, Any]
+    programs: tuple[str, ...] = ()
+
+
+def recipes() -> str:
+    """Return the content address of images/, which is what a checkout contributes to nodes."""
+    return digest.of_tree(paths.repository() / "images")
+
+
+def sha256(opened: Any) -> str:
+    """Return the SHA-256 of an open file, in hexadecimal digits."""
+    return hashlib.file_digest(opened, "sha256").hexdigest()
+
+
+def write(description: Description, directory: Path, sink: IO[bytes]) -> None:
+    """Write a saved build from a directory that holds NODE, STORE and PROGRAMS."""
+    (directory / DESCRIPTION).write_text(description.model_dump_json(indent=1) + "\n")
+    (directory / SUMS).write_text("".join(f"{_sum_of(directory / name)}  {name}\n" for name in _CONTENTS))
+    with tarfile.open(fileobj=sink, mode="w") as tar:
+        entry = tarfile.TarInfo(DIRECTORY)
+        entry.type, entry.mode = tarfile.DIRTYPE, 0o755
+        tar.addfile(entry)
+        for name in (SUMS, *_CONTENTS):
+            entry = tarfile.TarInfo(f"{DIRECTORY}/{name}")
+            entry.size = (directory / name).stat().st_size
+            with (directory / name).open("rb") as opened:
+                tar.addfile(entry, opened)
+
+
+def read(source: IO[bytes], directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
+    """Check a saved build, and copy its files into a directory.
+
+    Args:
+        name: what the user calls the build.
+
+    Returns:
+        The description, and the SHA-256 of each file.
+
+    Raises:
+        KubedrillError: this is no saved build, it is damaged, or it does not fit this kubedrill or this Docker.
+    """
+    try:
+        with tarfile.open(fileobj=source, mode="r:") as tar:
+            if (first := tar.next()) is None or first.name.partition("/")[0] != DIRECTORY:
+                raise foreign(name)
+            try:
+                return _checked(tar, directory, name)
+            except (tarfile.TarError, KeyError) as error:
+                raise _damaged(name, f"it is cut off or incomplete: {error}") from error
+    except tarfile.TarError as error:
+        raise foreign(name) from error
+
+
+def foreign(name: str) -> KubedrillError:
+    """Return the error for a file or an image that is no saved build."""
+    return KubedrillError(
+        f"{name} is not a saved build; nothing was changed",
+        todo=[
+            "create one with: invoke build --save FILE.tar",
+            "to load an image into a cluster instead: invoke load IMAGE",
+        ],
+    )
+
+
+def _checked(tar: tarfile.TarFile, directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
+    listed = _member(tar, SUMS).read(_LONGEST_TEXT).decode(errors="replace")
+    sums = {file: value for value, file in re.findall(r"^([0-9a-f]{64})  (\S+)$", listed, flags=re.MULTILINE)}
+
+    def copy(file: str) -> Path:
+        with (directory / file).open("wb") as sink:
+            shutil.copyfileobj(_member(tar, file), sink, 2**20)
+        if _sum_of(directory / file) != sums.get(file):
+            raise _damaged(name, f"{file} does not match its checksum")
+        return directory / file
+
+    description = _described(copy(DESCRIPTION), name)
+    _require_fit(description, name)
+    for file in (NODE, STORE, PROGRAMS):
+        copy(file)
+    return description, {file: sums[file] for file in _CONTENTS}
+
+
+def _member(tar: tarfile.TarFile, file: str) -> IO[bytes]:
+    member = tar.getmember(f"{DIRECTORY}/{file}")
+    if not member.isfile() or member.issparse() or (opened := tar.extractfile(member)) is None:
+        raise KeyError(f"{file} is not a regular file")
+    return opened
+
+
+def _described(file: Path, name: str) -> Description:
+    try:
+        with file.open("rb") as opened:
+            fields = json.loads(opened.read(_LONGEST_TEXT))
+        if (number := int(fields["format"])) != FORMAT:
+            raise _other_version(name, f"it has format {number}, and this kubedrill reads format {FORMAT}")
+        return Description.model_validate(fields)
+    except (ValueError, ValidationError, KeyError, TypeError) as error:
+        raise _damaged(name, f"{DESCRIPTION} is invalid") from error
+
+
+def _require_fit(description: Description, name: str) -> None:
+    if description.architecture != processor.of_nodes():
+        raise KubedrillError(
+            f"{name} is for {description.architecture}, but Docker runs on {processor.of_nodes()}; nothing was changed",
+            todo=[f"load a build that was saved on {processor.of_nodes()}", "or build here: invoke build"],
+        )
+    if description.recipes != recipes():
+        raise _other_version(name, f"its images/ had the digest {description.recipes}; yours has {recipes()}")
+
+
+def _other_version(name: str, why: str) -> KubedrillError:
+    return KubedrillError(
+        f"{name} was saved by another version of kubedrill; nothing was changed",
+        evidence=[why],
+        todo=[
+            "use the same version of kubedrill as whoever saved it, with no changed or added files in images/",
+            "or build here: invoke build",
+        ],
+    )
+
+
+def _damaged(name: str, why: str) -> KubedrillError:
+    return KubedrillError(f"{name} is damaged; nothing was changed", evidence=[why], todo=["download or copy it again"])
+
+
+def _sum_of(file: Path) -> str:
+    with file.open("rb") as opened:
+        return sha256(opened)
