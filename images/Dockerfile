@@ -9,7 +9,10 @@ COPY files/ /
 # kubelet that finds no folder of manifests at its start looks again after up to 20 s. A host's AppArmor confines
 # programs in containers, too, by their path: Ubuntu 25.10 lets /usr/bin/curl read little, but /usr/local/bin/curl all.
 # The kernel is the host's: the distribution's sysctls go, and scripts guard its swap and modules.
-RUN (cd /usr/bin && cp curl dig nslookup ping tar tcpdump /usr/local/bin/) && cp /usr/sbin/runc /usr/local/sbin/ \
+# runc may bring a newer libseccomp, which must come before the distribution's.
+RUN (cd /usr/bin && cp curl dig nslookup ping tar tcpdump /usr/local/bin/) \
+ && { [ -e /usr/local/sbin/runc ] || cp "$(command -v runc)" /usr/local/sbin/; } \
+ && echo /usr/local/lib >/etc/ld.so.conf.d/00-runc.conf && ldconfig && runc --version \
  && mkdir -p /usr/lib/sysimage /etc/kubernetes/manifests && mv /var/lib/dpkg /usr/lib/sysimage/dpkg && ln -s ../../usr/lib/sysimage/dpkg /var/lib/dpkg \
  && mkdir -p /etc/systemd/system-generators \
  && for one in cryptsetup debug fstab getty gpt-auto hibernate-resume integritysetup rc-local run system-update sysv veritysetup; do \

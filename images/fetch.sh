@@ -1,11 +1,11 @@
 #!/bin/sh
 # Fetches programs of nodes from their official sites into TARGET, and compares each with its published SHA-256:
-#   fetch.sh TARGET MIRROR runtime CONTAINERD CRI_TOOLS CNI_PLUGINS   bin/ (containerd, its shim, ctr, crictl) and cni/
-#   fetch.sh TARGET MIRROR kubernetes VERSION   bin/ (kubeadm, kubelet, kubectl, etcdutl) and images, a list for pull.sh
+#   fetch.sh TARGET MIRROR PART VERSION
+# TARGET/bin gets the binaries of PART: containerd, runc, cri-tools, cni-plugins or kubernetes. The last one includes
+# etcdutl, and writes TARGET/images, a list for pull.sh.
 # Versions are written as v1.37.2. MIRROR is a URL below which each site is a folder; '' asks the sites themselves.
 set -eu
-target=$1 mirror=$2 what=$3
-shift 3
+target=$1 mirror=$2 part=$3 version=$4
 work=$(mktemp -d)
 architecture=$(dpkg --print-architecture)
 mkdir -p "$target/bin"
@@ -22,10 +22,11 @@ get() {
 }
 
 # verified SITE/FOLDER NAME CHECKSUMS. A file of checksums holds one alone (Kubernetes, cri-tools), or lines with names.
+# That of runc is signed, and the lines of its signature are single words, too.
 verified() {
     get "$2" "$1/$2"
     get checksums "$1/$3"
-    awk -v name="$2" 'NF == 1 || $2 == name { print $1 "  " name }' "$work/checksums" >"$work/checksum"
+    awk -v name="$2" '(NR == 1 && NF == 1) || $2 == name { print $1 "  " name }' "$work/checksums" >"$work/checksum"
     (cd "$work" && sha256sum --check --strict checksum) || { echo "could not verify $1/$2" >&2; exit 1; }
 }
 
@@ -36,19 +37,30 @@ unpack() {
     tar --extract --gzip --no-same-owner --file "$archive" --directory "$folder" "$@"
 }
 
-runtime() {
+containerd() {
     name=containerd-${1#v}-linux-$architecture.tar.gz
     verified "github.com/containerd/containerd/releases/download/$1" "$name" "$name.sha256sum"
     unpack "$name" "$target" bin/containerd bin/containerd-shim-runc-v2 bin/ctr
-    name=crictl-$2-linux-$architecture.tar.gz
-    verified "github.com/kubernetes-sigs/cri-tools/releases/download/$2" "$name" "$name.sha256"
+}
+
+runc() {
+    verified "github.com/opencontainers/runc/releases/download/$1" "runc.$architecture" runc.sha256sum
+    install -m 755 "$work/runc.$architecture" "$target/bin/runc"
+}
+
+cri_tools() {
+    name=crictl-$1-linux-$architecture.tar.gz
+    verified "github.com/kubernetes-sigs/cri-tools/releases/download/$1" "$name" "$name.sha256"
     unpack "$name" "$target/bin" crictl
-    name=cni-plugins-linux-$architecture-$3.tgz
-    verified "github.com/containernetworking/plugins/releases/download/$3" "$name" "$name.sha256"
-    mkdir "$target/cni" "$work/cni"
+}
+
+cni_plugins() {
+    name=cni-plugins-linux-$architecture-$1.tgz
+    verified "github.com/containernetworking/plugins/releases/download/$1" "$name" "$name.sha256"
+    mkdir "$work/cni"
     unpack "$name" "$work/cni"
     # Beside the plugins lie their licence and a README.
-    find "$work/cni" -type f -perm -u=x -exec cp {} "$target/cni/" \;
+    find "$work/cni" -type f -perm -u=x -exec cp {} "$target/bin/" \;
 }
 
 kubernetes() {
@@ -65,5 +77,5 @@ kubernetes() {
     install -m 755 "$work/$name/etcdutl" "$target/bin/"
 }
 
-"$what" "$@"
+"$(echo "$part" | tr - _)" "$version"
 rm -rf "$work"

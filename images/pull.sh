@@ -13,29 +13,37 @@ timeout 60 sh -c 'while [ ! -S /run/pull.sock ]; do kill -0 "$1" || exit 1; slee
 platform=linux/$(dpkg --print-architecture)
 hosts=/store/certs.d
 
-# fetch IMAGE. Not `images pull`, which unpacks too: store.sh does that, on the store's own filesystem.
-fetch() {
+# save IMAGE NAME. Not `images pull`, which unpacks too: store.sh does that, on the store's own filesystem.
+save() {
     for pause in 2 5 0; do
-        ctr content fetch --hosts-dir "$hosts" --skip-metadata --platform "$platform" "$1" >/build/pull.out 2>&1 && return
+        if ctr content fetch --hosts-dir "$hosts" --skip-metadata --platform "$platform" "$1" >"$2.out" 2>&1; then
+            ctr images export --local --platform "$platform" "$2.tar" "$1" >"$2.out" 2>&1 && return
+            printf '%s\ncould not save %s\n' "$(tail -n 5 "$2.out")" "$1" >&2
+            return 1
+        fi
         sleep "$pause"
     done
-    tail -n 5 /build/pull.log /build/pull.out >&2
-    echo "could not pull $1" >&2
-    exit 1
+    printf '%s\ncould not pull %s\n' "$(tail -n 5 /build/pull.log "$2.out")" "$1" >&2
+    return 1
 }
 
-number=0
 while read -r image mirror; do
-    number=$((number + 1))
-    if [ -n "$mirror" ]; then
-        mkdir -p "$hosts/${image%%/*}"
-        # https://github.com/containerd/containerd/blob/main/docs/hosts.md
-        printf 'server = "%s"\noverride_path = true\n' "$mirror" >"$hosts/${image%%/*}/hosts.toml"
-    fi
-    fetch "$image"
-    ctr images export --local --platform "$platform" "/build/pull-$number.tar" "$image" >/build/pull.out 2>&1 ||
-        { tail -n 5 /build/pull.out >&2; echo "could not save $image" >&2; exit 1; }
+    [ -n "$mirror" ] || continue
+    mkdir -p "$hosts/${image%%/*}"
+    # https://github.com/containerd/containerd/blob/main/docs/hosts.md
+    printf 'server = "%s"\noverride_path = true\n' "$mirror" >"$hosts/${image%%/*}/hosts.toml"
 done </build/pull
+# All at the same time: a pull mostly waits for the network.
+number=0 pulls= failed=
+while read -r image _; do
+    number=$((number + 1))
+    save "$image" "/build/pull-$number" &
+    pulls="$pulls $!"
+done </build/pull
+for pull in $pulls; do
+    wait "$pull" || failed=yes
+done
+[ -z "$failed" ] || exit 1
 trap - EXIT
 kill "$daemon"
 wait "$daemon" || true

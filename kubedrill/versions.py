@@ -5,7 +5,7 @@ A Kubernetes version is written in one of these forms:
 - '1.37': a minor version. For those in images/components, its go.mod names the patch version.
 - '1.34.3': an exact version.
 - '~1.34.3': the same, or another patch version of 1.34 if no source has it.
-- DEFAULT and PREVIOUS: images/releases.py finds out which version that is on this computer.
+- DEFAULT and PREVIOUS: the user named no version, or wants one to upgrade from. FIXED has these versions.
 """
 
 from __future__ import annotations
@@ -23,8 +23,10 @@ OFFICIAL = ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
 PREFIX = "kubernetes-"
 # The oldest Kubernetes version that kubedrill can run.
 OLDEST_MINOR = "1.32"
-# The newest version that this computer can have in minutes, and the minor version before it.
 DEFAULT, PREVIOUS = "default", "previous"
+# The same on every machine: the newest version that is available without compiling Kubernetes even if the official
+# sites are not, and one minor version before it. images/pinned.toml has the packages of both.
+FIXED = {DEFAULT: "1.34.3", PREVIOUS: "1.33.4"}
 # Words of other tools for the newest version.
 _NEWEST = ("latest", "stable", "newest")
 # Prefix of a version that another patch version may replace.
@@ -44,7 +46,7 @@ def kubernetes_minors() -> tuple[str, ...]:
 
 
 def newest_minor() -> str:
-    """Return the newest available Kubernetes minor version, which is the default."""
+    """Return the newest available Kubernetes minor version."""
     return kubernetes_minors()[-1]
 
 
@@ -99,14 +101,23 @@ def in_components(wanted: str) -> str | None:
     Returns:
         None for a minor version that images/components lacks.
     """
-    minors = kubernetes_minors()
-    wanted = {DEFAULT: minors[-1], PREVIOUS: minors[-2]}.get(wanted, wanted)
-    return wanted if wanted in minors or is_exact(wanted) else None
+    wanted = FIXED.get(wanted, wanted)
+    return wanted if wanted in kubernetes_minors() or is_exact(wanted) else None
 
 
 def is_supported(version: str) -> bool:
     """Return whether kubedrill can run an exact version, which is a release such as '1.34.3'."""
     return is_exact(version) and number(version) >= number(OLDEST_MINOR)
+
+
+def etcd_serves(etcd: str, kubernetes: str) -> bool:
+    """Return whether an etcd, such as '3.5.30' or '3.6.5-0', starts with the flags of a version of kubeadm.
+
+    From 1.36 on, kubeadm always sets flags that etcd got with 3.6 (kubernetes/kubernetes pull 135701). Before 1.34 it
+    sets experimental flags that etcd 3.7 has dropped.
+    """
+    of_etcd, of_kubeadm = number(minor_of(etcd)), number(minor_of(kubernetes))
+    return not (of_etcd < (3, 6) and of_kubeadm >= (1, 36)) and not (of_etcd >= (3, 7) and of_kubeadm < (1, 34))
 
 
 def number(version: str) -> tuple[int, ...]:

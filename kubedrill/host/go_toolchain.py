@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import json
 import os
+import platform
 import re
 import shutil
 from collections.abc import Callable, Mapping, Sequence
@@ -25,6 +26,8 @@ USUAL_PLACES = ("/usr/local/go/bin/go", "/usr/lib/go-*/bin/go", "/usr/lib/go/bin
 
 # With this value of GOTOOLCHAIN a go command does not switch to another release.
 _LOCAL = "local"
+# Seconds in which a go command must have fetched another release, some 70 MB.
+_FETCH = 1800
 
 Version = tuple[int, int, int]
 
@@ -169,8 +172,9 @@ def fetched(path: str, release: str) -> str:
     Raises:
         CommandFailed: the release could not be fetched.
     """
-    argv = [path, "mod", "download", "-json", f"golang.org/toolchain@v0.0.1-{release}.linux-{facts.architecture()}"]
-    told = shell.run(argv, env={"GOFLAGS": "", "GOWORK": "off"}, cwd=Path("/")).stdout
+    here = f"{platform.system().lower()}-{facts.architecture()}"
+    argv = [path, "mod", "download", "-json", f"golang.org/toolchain@v0.0.1-{release}.{here}"]
+    told = shell.run(argv, env={"GOFLAGS": "", "GOWORK": "off"}, cwd=Path("/"), timeout=_FETCH).stdout
     folder = Path(json.loads(told)["Dir"])
     # Files of a module are not executable. A newer go command sets the same modes after fetching a toolchain.
     for program in [*folder.glob("bin/*"), *folder.glob("pkg/tool/**/*")]:
@@ -207,7 +211,10 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
     choice = choose(required, installed(), {}, may_install=False)
     if choice.kind in ("enough", "fetches"):
         return command_for(choice, required)
-    return [str(go_release.ensure(say))], {"GOTOOLCHAIN": f"{name(required)}+auto"}
+    path = str(go_release.ensure(say))
+    # Go takes a named release as its default, and fetches it even if it is the older one.
+    enough = (_ask(path) or (0, 0, 0)) >= required
+    return [path], {"GOTOOLCHAIN": _LOCAL if enough else f"{name(required)}+auto"}
 
 
 def compiler() -> str:
@@ -256,5 +263,5 @@ def answer(path: str, toolchain: str = _LOCAL) -> str:
 @functools.cache
 def _answer(path: str, toolchain: str, *_of_file: int) -> str:
     # Run in '/': in another folder, a go.mod nearby could make the go command name or fetch another release.
-    limit = 30 if toolchain == _LOCAL else None
+    limit = 30 if toolchain == _LOCAL else _FETCH
     return shell.run([path, "version"], env={"GOTOOLCHAIN": toolchain}, cwd=Path("/"), timeout=limit).stdout.strip()

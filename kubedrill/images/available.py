@@ -15,10 +15,10 @@ Row = tuple[str, str, str, str]
 def rows(engine: Engine) -> list[Row]:
     """Return the rows of a table, the newest minor version first: minor version, source, versions, what they take."""
     found = [*_packages()]
-    if build.compiler_or_none() is not None:
-        found += [(build.CONDA_FORGE, one) for one in releases.ready_made()]
-        pinned = [versions.kubernetes_version(one).removeprefix("v") for one in versions.kubernetes_minors()]
-        found += [(build.MODULES, one) for one in {*pinned, *kubernetes_modules.releases()}]
+    found += [(build.CONDA_FORGE, one) for one in releases.ready_made()]
+    pinned = [versions.kubernetes_version(one).removeprefix("v") for one in versions.kubernetes_minors()]
+    compiled = {versions.FIXED[versions.DEFAULT], *pinned, *kubernetes_modules.releases()}
+    found += [(build.MODULES, one) for one in compiled]
     groups: dict[tuple[str, str], list[str]] = {}
     for source, version in found:
         groups.setdefault((versions.minor_of(version), source), []).append(version)

@@ -4,33 +4,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
 
-from kubedrill import versions
-from kubedrill.errors import BuildFailed, CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite
+from kubedrill import parts, versions
+from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import facts, go_release, go_toolchain
-from kubedrill.images import (
-    components,
-    kubernetes_modules,
-    loaded,
-    official_packages,
-    releases,
-    rootfs,
-    store,
-    workshop,
-)
-from kubedrill.images import node_image as node
+from kubedrill.images import builder, components, loaded, official_packages, releases, rootfs, sources, store, workshop
+from kubedrill.images.builder import Builder
 from kubedrill.images.bundle import Bundle
-from kubedrill.images.ready_made import ReadyMade
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.versions import DEFAULT, PREVIOUS, number
+from kubedrill.versions import DEFAULT, number
 
-AUTO, MODULES, PACKAGES, CONDA_FORGE = "auto", "modules", "packages", "conda-forge"
-SOURCES = (AUTO, PACKAGES, CONDA_FORGE, MODULES)
+AUTO, MODULES, PACKAGES, CONDA_FORGE = "auto", sources.MODULES, sources.PACKAGES, sources.CONDA_FORGE
+SOURCES = (AUTO, *sources.NAMES)
 # Minutes of one core that it takes to compile Kubernetes.
 _COMPILING = 18
+_BUILT = "built already"
 _T = TypeVar("_T")
 
 
@@ -44,7 +34,7 @@ class Built:
 
 
 class Source(Protocol):
-    """Source from which the node image and the image store are made.
+    """What a `Builder` offers.
 
     What cannot be fetched or built raises BuildFailed, whose evidence is the end of the output.
     """
@@ -70,53 +60,8 @@ class Source(Protocol):
         ...
 
 
-@dataclass(frozen=True)
-class Modules:
-    """Source 'modules': everything is built from checksummed Go modules. Fields as in official_packages.Packages."""
-
-    engine: Engine
-    kubernetes: str
-    suite: rootfs.Suite
-    compiler: str
-    missing: frozenset[str]
-    say: Callable[[str], None]
-
-    def ready(self) -> bool:
-        """Return whether the node image and a finished store exist."""
-        if not kubernetes_modules.folder(self.kubernetes).is_dir():
-            return False
-        volume, image = store.name(self.kubernetes, self.suite, self.compiler), node.name(self.suite, self.compiler)
-        return store.is_finished(self.engine, volume, image)
-
-    def node_image(self) -> str:
-        """Return the name of the node image. Build the image if it is missing."""
-        if not self.ready():
-            self._make_parts()
-        return node.ensure(self.engine, self.suite, self.compiler, self.say)
-
-    def _make_parts(self) -> None:
-        """Build the rootfs and the components at the same time: the rootfs mostly waits for the network."""
-        with ThreadPoolExecutor(max_workers=1) as pool:
-            files = pool.submit(node.ensure_rootfs, self.engine, self.suite, self.say)
-            for part in (*store.parts(self.kubernetes), *node.PROGRAMS, node.CNI):
-                components.build(part, self.compiler, self.say)
-            files.result()
-
-    def image_store(self) -> store.Store:
-        """Return the image store. Build the store if it is missing."""
-        return store.ensure(self.engine, self.kubernetes, self.suite, self.compiler, self.missing, self.say)
-
-    def cargo(self) -> Bundle:
-        """Return the built programs, and the images to be made of them."""
-        made, images, programs = store.contents(self.engine, self.kubernetes, self.suite, self.compiler, self.say)
-        return Bundle(made.kubernetes, programs, {image.name: image for image in images})
-
-    def names(self) -> Sequence[str]:
-        """Return the names of the node image and the store, and the content address of their rootfs."""
-        if not kubernetes_modules.folder(self.kubernetes).is_dir():
-            return []
-        made = store.name(self.kubernetes, self.suite, self.compiler)
-        return [node.name(self.suite, self.compiler), made, rootfs.key(self.suite)]
+class Modules(builder.OfSource):
+    """Builder of the source 'modules', which compiles Kubernetes, too."""
 
 
 @dataclass(frozen=True)
@@ -148,9 +93,9 @@ def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: 
         )
     if source != AUTO:
         return Choice(source, "asked for")
-    for name in (MODULES, PACKAGES, CONDA_FORGE):
+    for name in sources.NAMES:
         if name in built:
-            return Choice(name, "built already")
+            return Choice(name, _BUILT)
     sites = "the mirror" if official_packages.mirror() else "the official sites"
     if reachable:
         return Choice(PACKAGES, f"reached {sites}")
@@ -161,7 +106,7 @@ def is_built(engine: Engine, kubernetes: str, source: str = AUTO) -> bool:
     """Return whether `ensure` would find everything already built."""
     if loaded.find(engine, kubernetes, source):
         return True
-    return _Sources(engine, frozenset(), lambda _: None, compiler_or_none()).built(kubernetes, source) is not None
+    return _Sources(engine, frozenset(), lambda _: None).built(kubernetes, source) is not None
 
 
 def ensure(
@@ -172,16 +117,17 @@ def ensure(
     source: str = AUTO,
     *,
     reachable: Callable[[], bool] = official_packages.reachable,
+    prefer: str = "",
 ) -> Built:
     """Build or fetch what is missing of the node image and the image store.
 
     Args:
-        kubernetes: the version: '1.37', '1.34.3', DEFAULT (the newest that can be had in minutes), or PREVIOUS (one
-            from which an upgrade can be had in minutes, too).
-        source: 'packages' (official programs and images, without a Go toolchain), 'conda-forge' (ready-made programs),
-            'modules' (everything is compiled from Go modules), or 'auto'. 'auto' takes what is built already, else the
-            first of these that has the version. If a source fails, 'auto' takes the next one.
+        kubernetes: the version: '1.37', '1.34.3', DEFAULT or PREVIOUS.
+        source: 'packages' (official binaries and images), 'conda-forge' (prebuilt binaries), 'modules' (compiled from
+            Go modules), or 'auto'. 'auto' takes what is built already, else the first of these that has the version.
+            If a source fails, 'auto' takes the next one.
         reachable: returns whether the official sites answer. Called only if the choice depends on it.
+        prefer: the source that 'auto' tries before all others: that of an existing cluster.
 
     Raises:
         KubedrillError: the source is unknown.
@@ -189,10 +135,13 @@ def ensure(
         MissingPrerequisite: the source needs a Go toolchain, and none is usable.
         BuildFailed: a build failed. The evidence is the end of its output.
     """
+    if kubernetes == DEFAULT:
+        newest = f"for the newest, {versions.newest_minor()}: invoke up --kubernetes latest"
+        say(f"Kubernetes {versions.FIXED[DEFAULT]} is the default; {newest}")
     if found := loaded.find(engine, kubernetes, source):
         say(f"nodes are made from a loaded build: Kubernetes {found.store.kubernetes}, from {found.source}")
         return found
-    return _made(engine, kubernetes, missing, say, source, reachable, _built)
+    return _Sources(engine, missing, say, reachable).make(kubernetes, source, prefer, _built)
 
 
 def cargo(
@@ -203,6 +152,7 @@ def cargo(
     source: str = AUTO,
     *,
     reachable: Callable[[], bool] = official_packages.reachable,
+    prefer: str = "",
 ) -> tuple[Built, Bundle]:
     """Build or fetch what is missing for an upgrade of running nodes to a Kubernetes version.
 
@@ -216,104 +166,106 @@ def cargo(
         InvalidSpec: no source has the version.
         BuildFailed: a build failed. The evidence is the end of its output.
     """
-    return _made(
-        engine, kubernetes, missing, say, source, reachable, lambda name, found: (_built(name, found), found.cargo())
-    )
+    found = _Sources(engine, missing, say, reachable)
+    return found.make(kubernetes, source, prefer, lambda name, one: (_built(name, one), one.cargo()))
 
 
 def _built(name: str, source: Source) -> Built:
     return Built(source.node_image(), source.image_store(), name)
 
 
-def _made(
-    engine: Engine,
-    kubernetes: str,
-    missing: frozenset[str],
-    say: Callable[[str], None],
-    source: str,
-    reachable: Callable[[], bool],
-    make: Callable[[str, Source], _T],
-) -> _T:
-    """Choose a source and return what `make` makes from it. With 'auto', the next source replaces one that fails."""
-    choose(source, False, ())  # fail on an unknown name before doing anything else
-    compiler = components.go_version() if source in (MODULES, CONDA_FORGE) else _compiler(say)
-    sources = _Sources(engine, missing, say, compiler)
-    failed: BuildFailed | None = None
-    for choice in sources.choices(kubernetes, source, reachable):
-        if failed:
-            say(f"nodes are made from {choice.name} instead: {': '.join([failed.what, *failed.evidence[-1:]])}")
-        else:
-            say(f"nodes are made from {choice.name}: {choice.why}")
-        newest = versions.newest_minor()
-        if kubernetes == DEFAULT and number(choice.kubernetes)[:2] < number(newest):
-            say(
-                f"Kubernetes {choice.kubernetes} is the newest that can be had in minutes; for {newest}: "
-                f"invoke up --kubernetes {newest} (compiles it, about {compiling_minutes()} min)"
-            )
-        try:
-            return make(choice.name, sources.source(choice.name, choice.kubernetes))
-        except BuildFailed as error:
-            failed = error
-    if failed:
-        raise failed
-    if compiler is None:
-        components.go_version()  # raises an error that says what to do
-    raise InvalidSpec(
-        f"Kubernetes {kubernetes} cannot be had here; nothing was created",
-        evidence=["no source has it" if source == AUTO else f"the source {source} does not have it"],
-        todo=["see what can be had: invoke build --list"],
-    )
-
-
 @dataclass(frozen=True)
 class _Sources:
-    """What this computer can build with. `compiler` is the result of `compiler_or_none`."""
+    """The sources as this machine finds them."""
 
     engine: Engine
     missing: frozenset[str]
     say: Callable[[str], None]
-    compiler: str | None
+    reachable: Callable[[], bool] = official_packages.reachable
 
-    def source(self, name: str, kubernetes: str) -> Source:
-        """Return a source for a version that it has."""
+    def make(self, kubernetes: str, source: str, prefer: str, make: Callable[[str, Source], _T]) -> _T:
+        """Return what `make` makes of the first list whose parts are all available."""
+        choose(source, False, ())  # fail on an unknown name before doing anything else
+        failed: dict[parts.Part, KubedrillError] = {}
+        tried: set[parts.Parts] = set()
+        last: KubedrillError | None = None
+        for choice in self.choices(kubernetes, source, prefer):
+            builders = self.builders(choice.name, choice.kubernetes)
+            for one in sorted(builders, key=lambda one: not self._is_ready(one)):
+                if one.parts in tried or failed.keys() & set(one.parts):
+                    continue
+                self._announce(choice, one, builders[0], last)
+                try:
+                    return make(choice.name, one)
+                except builder.FAILURES as error:
+                    if parts.find(one.failed, parts.BASE):  # every list has the same one
+                        raise
+                    last, failed = error, failed | one.failed
+                    tried |= {one.parts} if one.failed else {each.parts for each in builders}
+        raise last or InvalidSpec(
+            f"Kubernetes {kubernetes} cannot be had here; nothing was created",
+            evidence=["no source has it" if source == AUTO else f"the source {source} does not have it"],
+            todo=["see what can be had: invoke build --list"],
+        )
+
+    def _announce(self, choice: Choice, one: Builder, usual: Builder, failure: KubedrillError | None) -> None:
+        """Say what nodes are made from and why, and how they differ from the usual ones of that source."""
+        others = ", ".join(part.words() for part in one.parts if part not in usual.parts)
+        what = f"{choice.name} with {others}" if others else choice.name
+        if not sources.is_complete(one.parts):
+            what = f"{choice.name} without the compiled parts"
+        if failure:
+            self.say(f"nodes are made from {what} instead: {': '.join([failure.what, *failure.evidence[-1:]])}")
+        else:
+            self.say(f"nodes are made from {what}: {choice.why}")
+        for line in sources.losses(one.parts):
+            self.say(line)
+        if choice.name == MODULES and choice.why != _BUILT and one is usual:
+            self.say(f"the first time, compiling Kubernetes {choice.kubernetes} takes about {compiling_minutes()} min")
+
+    def builders(self, name: str, kubernetes: str) -> list[Builder]:
+        """Return a builder for each list of parts of a source, the best first."""
         suite = rootfs.choose()
-        if name == PACKAGES:
-            return official_packages.Packages(self.engine, kubernetes, suite, self.compiler, self.missing, self.say)
-        assert self.compiler is not None  # `able` leaves these sources out
-        if name == CONDA_FORGE:
-            exact = versions.kubernetes_version(kubernetes).removeprefix("v")
-            return ReadyMade(self.engine, exact, suite, self.compiler, self.missing, self.say)
-        return Modules(self.engine, kubernetes, suite, self.compiler, self.missing, self.say)
-
-    def able(self) -> tuple[str, ...]:
-        """Return the names of the sources that this computer can use."""
-        return (PACKAGES, *((CONDA_FORGE, MODULES) if self.compiler else ()))
+        lists = sources.lists(name, kubernetes, suite)
+        return [Builder(self.engine, kubernetes, suite, listed, self.missing, self.say) for listed in lists]
 
     def built(self, wanted: str, source: str = AUTO) -> Choice | None:
-        """Return the source and the version that are built already. Nothing outside this computer is asked."""
-        for kubernetes in self._candidates(wanted):
-            ready = [name for name in self.able() if source in (AUTO, name) and self._is_ready(name, kubernetes)]
-            if ready:
-                return replace(choose(AUTO, False, ready), kubernetes=kubernetes)
+        """Return the source and the version that are built already. Nothing outside this machine is asked."""
+        at_hand = self.at_hand()
+        known = versions.in_components(wanted)
+        for kubernetes in [known] if known else [versions.parse(v) for v in at_hand if versions.covers(wanted, v)]:
+            if versions.kubernetes_version(kubernetes).removeprefix("v") not in at_hand:
+                continue
+            for name in sources.NAMES:
+                if source in (AUTO, name) and any(map(self._is_ready, self.builders(name, kubernetes))):
+                    return Choice(name, _BUILT, kubernetes)
         return None
 
-    def choices(self, wanted: str, source: str, reachable: Callable[[], bool]) -> Iterator[Choice]:
+    def choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[Choice]:
         """Yield the sources that have a version, the quickest first. Each is asked only when its turn comes."""
         if wanted.startswith(versions.ABOUT):
-            yield from self.choices(wanted.removeprefix(versions.ABOUT), source, reachable)
+            yield from self.choices(wanted.removeprefix(versions.ABOUT), source)
             self.say(f"{wanted.removeprefix(versions.ABOUT)} cannot be had here: another patch version replaces it")
-            yield from self.choices(versions.minor_of(wanted), source, reachable)
+            yield from self.choices(versions.minor_of(wanted), source)
             return
+        if source == AUTO and prefer in sources.NAMES:
+            if found := self.built(wanted, prefer):
+                yield found
+            elif prefer != PACKAGES or self.reachable():
+                yield from (replace(one, why="as the cluster's nodes") for one in self.choices(wanted, prefer))
         if found := self.built(wanted, source):
             yield found
             return
-        asked = source == PACKAGES or (source == AUTO and reachable())
-        if asked and (version := releases.of_packages(wanted)):
+        reached = source == PACKAGES or (source == AUTO and self.reachable())
+        if reached and (version := releases.of_packages(wanted)):
             yield replace(choose(source, True, ()), kubernetes=version)
-        if source in (AUTO, CONDA_FORGE) and self.compiler and (version := releases.of_conda_forge(wanted)):
+        if source in (AUTO, CONDA_FORGE) and (version := releases.of_conda_forge(wanted)):
             yield replace(choose(source, False, (), ready_made=True), kubernetes=versions.parse(version))
-        if source in (AUTO, MODULES) and self.compiler and (version := releases.of_modules(wanted)):
-            yield replace(choose(source, False, ()), kubernetes=version)
+        if source in (AUTO, MODULES):
+            if not versions.in_components(wanted):  # only Go can list the patch versions
+                go_toolchain.go_command(self.say)
+            if version := releases.of_modules(wanted):
+                yield replace(choose(source, False, ()), kubernetes=version)
 
     def at_hand(self) -> list[str]:
         """Return the exact versions that have an image store, the newest first."""
@@ -321,22 +273,9 @@ class _Sources:
         found = {match[1] for name in names if (match := re.match(r"kubedrill-store-v(\d+\.\d+\.\d+)-", name))}
         return sorted(found, key=number, reverse=True)
 
-    def _candidates(self, wanted: str) -> list[str]:
-        """Return the versions that may be built already and are as good as what `choices` would find."""
-        if wanted in (DEFAULT, PREVIOUS):
-            usual = releases.of_modules(wanted)
-            ready_made = releases.of_conda_forge(wanted, ask=False)
-            return [one for one in (usual, ready_made) if one and (wanted == DEFAULT or self._has_next(one))]
-        if versions.is_exact(wanted) or wanted in versions.kubernetes_minors():
-            return [wanted]
-        return [versions.parse(one) for one in self.at_hand() if versions.covers(wanted, one)]
-
-    def _has_next(self, kubernetes: str) -> bool:
-        following = versions.next_minor(versions.minor_of(f"{kubernetes}.0"))
-        return self.built(following) is not None
-
-    def _is_ready(self, name: str, kubernetes: str) -> bool:
-        return self.source(name, kubernetes).ready()
+    def _is_ready(self, one: Builder) -> bool:
+        """Return whether a list is built. One without the compiled parts counts only as long as Go is missing."""
+        return one.ready() and (sources.is_complete(one.parts) or not go_toolchain.is_at_hand())
 
 
 def wanted(engine: Engine, compiler: str | None) -> list[str]:
@@ -347,11 +286,11 @@ def wanted(engine: Engine, compiler: str | None) -> list[str]:
     Raises:
         MissingPrerequisite: nodes cannot be made here, because no distribution is available for them.
     """
-    sources = _Sources(engine, frozenset(), lambda _: None, compiler)
+    found = _Sources(engine, frozenset(), lambda _: None)
     names = [workshop.name(), *go_release.names()]
-    for kubernetes in {*versions.kubernetes_minors(), *map(versions.parse, sources.at_hand())}:
-        for source in sources.able():
-            names += sources.source(source, kubernetes).names()
+    for kubernetes in {*versions.kubernetes_minors(), *map(versions.parse, found.at_hand())}:
+        for source in sources.NAMES:
+            names += [name for one in found.builders(source, kubernetes) for name in one.names()]
     if compiler is not None:
         from kubedrill.images import vagrant_box
 
@@ -367,13 +306,7 @@ def compiling_minutes() -> int:
 
 def compiler_or_none() -> str | None:
     """Return the result of components.go_version. None if no Go toolchain is at hand: nothing is fetched."""
-    return _compiler(lambda _: None) if go_toolchain.is_at_hand() else None
-
-
-def _compiler(say: Callable[[str], None]) -> str | None:
-    """Return the result of components.go_version, or None if there is no way to a Go toolchain."""
     try:
-        go_toolchain.go_command(say)
-        return components.go_version()
-    except (BuildFailed, MissingPrerequisite, CommandFailed):
+        return components.go_version() if go_toolchain.is_at_hand() else None
+    except builder.FAILURES:
         return None

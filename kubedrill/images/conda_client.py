@@ -17,7 +17,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from rattler import Gateway, Subdir
+from rattler import Channel, Gateway, Subdir
 from rattler.exceptions import GatewayError
 from rattler.networking.client import Client
 from rattler.package_streaming import download_to_path, extract
@@ -39,9 +39,14 @@ async def packages(channel: str, platform: str, *names: str) -> str:
 
 
 async def fetch(folder: str, *wanted: str) -> str:
-    """Fetch packages, compare each with its SHA-256, and unpack all into one folder."""
+    """Fetch packages, compare each with its SHA-256, and unpack all into one folder.
+
+    A package is named by its URL, or as CHANNEL/PLATFORM/FILE.
+    """
     client = Client.default_client()
-    for url, sha256 in zip(wanted[::2], wanted[1::2], strict=True):
+    for name, sha256 in zip(wanted[::2], wanted[1::2], strict=True):
+        channel, _, path = name.partition("/")
+        url = name if "://" in name else f"{Channel(channel).base_url}{path}"
         package = Path(folder, url.rpartition("/")[2])
         await download_to_path(client, url, package)
         with package.open("rb") as opened:

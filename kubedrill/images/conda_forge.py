@@ -1,20 +1,23 @@
-"""Get Kubernetes' own programs ready-made from conda-forge, the community's channel of conda packages."""
+"""Get Kubernetes and runc prebuilt from conda-forge, the community's channel of conda packages."""
 
 from __future__ import annotations
 
 import json
+import shutil
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from kubedrill import paths, shell, versions
+from kubedrill import parts, paths, shell, versions
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, processor
-from kubedrill.images import digest
+from kubedrill.images import digest, pinned
 
 CHANNEL = "conda-forge"
 # kube-apiserver and the other servers; kubeadm, kubelet and kube-proxy; kubectl.
 PACKAGES = ("kubernetes-server", "kubernetes-node", "kubernetes-client")
+# The library that comes with runc, as in images/pinned.toml.
+_SECCOMP = {"libseccomp": "2.6.0"}
 # conda's names of architectures.
 _PLATFORMS = {"amd64": "linux-64", "arm64": "linux-aarch64"}
 # Seconds. The channel's index has 40 MB, and a release 130 MB.
@@ -34,9 +37,10 @@ def known() -> Mapping[str, Release]:
 
 def releases() -> Mapping[str, Release]:
     """Ask the channel for the releases that kubedrill can run, by version. Empty if the channel does not answer."""
-    platform = _PLATFORMS.get(processor.of_nodes(), "")
+    if processor.of_nodes() != "amd64":  # the recipe skips all others: conda-forge/kubernetes-feedstock, meta.yaml
+        return {}
     try:
-        listed = _client("list", CHANNEL, platform, *PACKAGES, timeout=_INDEX) if platform else "[]"
+        listed = _client("list", CHANNEL, _PLATFORMS["amd64"], *PACKAGES, timeout=_INDEX)
     except CommandFailed:
         return {}
     found: dict[str, dict[str, tuple[str, str]]] = {}
@@ -48,42 +52,65 @@ def releases() -> Mapping[str, Release]:
     return complete
 
 
-def programs(version: str, say: Callable[[str], None]) -> Path:
-    """Return the folder with the programs of a release. Fetch them if the cache lacks them.
+def pinned_releases() -> list[str]:
+    """Return the Kubernetes versions that images/pinned.toml has for the nodes' architecture."""
+    return [one.version for name, one in pinned.of(CHANNEL).items() if name.startswith(versions.PREFIX) and one.files]
 
-    Args:
-        version: '1.34.3'.
+
+def pin(part: str, version: str) -> pinned.Pin:
+    """Return the pinned packages of a part. There are none if only the channel's index knows them."""
+    pins = pinned.of(CHANNEL)
+    return pins.get(f"{part}-{version}") or pins.get(part) or pinned.Pin(version, {})
+
+
+def programs(version: str, say: Callable[[str], None]) -> Path:
+    """Return the `binaries` of a Kubernetes version, such as '1.34.3'."""
+    return binaries(parts.KUBERNETES, version, say)
+
+
+def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
+    """Return the directory with the binaries of Kubernetes or runc. Fetch them if the cache lacks them.
 
     Raises:
-        BuildFailed: the channel lacks the release or does not answer, or a package is not the published one.
+        BuildFailed: the channel lacks the version or does not respond, or a package has another checksum.
     """
-    target = paths.cache() / "packages" / f"{CHANNEL}-{version}-{key(version)}"
-    report = cache.timed(say, f"fetching Kubernetes {version} from {CHANNEL}", f"fetched Kubernetes {version}")
-    return cache.ensure(target, lambda folder: _fetch(version, folder), report)
+    what = f"{'Kubernetes' if part == parts.KUBERNETES else part} {version}"
 
-
-def _fetch(version: str, target: Path) -> None:
-    release = known().get(version) or releases().get(version)
-    if release is None:
-        raise BuildFailed(
-            f"{CHANNEL} has no Kubernetes {version}, or does not answer",
-            todo=["see what can be had: invoke build --list"],
-        )
-    packages = [word for package in release for word in package]
-    try:
+    def fetch(target: Path) -> None:
+        packages = [word for package in _packages(part, version) for word in package]
+        if not packages:
+            raise BuildFailed(
+                f"{CHANNEL} has no {what}, or does not answer", todo=["see what is available: invoke build --list"]
+            )
         _client("fetch", str(target.parent), *packages, timeout=_RELEASE)
+        (target.parent / "bin").rename(target)
+        if part == parts.RUNC:
+            shutil.copy(target.parent / "lib" / "libseccomp.so.2", target)
+
+    target = paths.cache() / "packages" / f"{CHANNEL}-{part}-{version}-{key(version, part)}"
+    try:
+        return cache.ensure(target, fetch, cache.timed(say, f"fetching {what} from {CHANNEL}", f"fetched {what}"))
     except CommandFailed as error:
         raise BuildFailed(
-            f"Kubernetes {version} could not be fetched from {CHANNEL}",
-            evidence=error.evidence,
-            todo=["run the command again"],
+            f"{what} could not be fetched from {CHANNEL}", evidence=error.evidence, todo=["run the command again"]
         ) from error
-    (target.parent / "bin").rename(target)
 
 
-def key(version: str) -> str:
-    """Return the content address of the programs of a release."""
-    return digest.content_address(CHANNEL, version, *PACKAGES, *processor.mark())
+def _packages(part: str, version: str) -> Release:
+    """Return the packages of a part: the pinned ones, else the newest build of that version in the index."""
+    if files := pin(part, version).files:
+        return tuple((f"{CHANNEL}/{path}", sha256) for path, sha256 in files.items())
+    if part == parts.KUBERNETES:
+        return known().get(version) or releases().get(version, ())
+    wanted, platform = {part: version, **_SECCOMP}, _PLATFORMS.get(processor.of_nodes())
+    listed = json.loads(_client("list", CHANNEL, platform, *wanted, timeout=_INDEX)) if platform else []
+    found = {one["name"]: (one["url"], one["sha256"]) for one in listed if one["version"] == wanted[one["name"]]}
+    return tuple(found.values()) if len(found) == len(wanted) else ()
+
+
+def key(version: str, part: str = parts.KUBERNETES) -> str:
+    """Return the content address of the binaries of a part."""
+    return digest.content_address(CHANNEL, part, version, pin(part, version).digest(), *processor.mark())
 
 
 def _record() -> Path:

@@ -1,7 +1,4 @@
-"""Get containerd, etcd and the CNI plugins ready-made from Debian's next release.
-
-Debian 12 and 13 have older ones, whose configuration differs. These run on the C library of any node (glibc 2.34).
-"""
+"""Get containerd, etcd and the CNI plugins prebuilt from Debian's archive, as images/pinned.toml pins them."""
 
 from __future__ import annotations
 
@@ -9,15 +6,16 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from kubedrill import paths, shell
+from kubedrill import parts, paths, shell
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, facts, processor
-from kubedrill.images import digest, rootfs, workshop
+from kubedrill.images import digest, pinned, rootfs, workshop
 from kubedrill.providers.files import unpack
 
+# The release of Debian for which the packages were made.
 RELEASE = "forky"
 PACKAGES = ("containerd", "containernetworking-plugins", "etcd-client", "etcd-server")
-# Programs by the folder that holds them here.
+# Binaries in the packages of each part.
 PROGRAMS = {
     "containerd": ("usr/bin/containerd", "usr/bin/containerd-shim-runc-v2", "usr/bin/ctr"),
     "cni-plugins": tuple(
@@ -25,8 +23,6 @@ PROGRAMS = {
     ),
     "etcd": ("usr/bin/etcd", "usr/bin/etcdctl", "usr/bin/etcdutl"),
 }
-# File beside the programs with etcd's version, by which kubeadm chooses its flags.
-_ETCD_VERSION = "etcd-version"
 
 
 def sources(etc: Path = Path("/etc")) -> str:
@@ -42,53 +38,61 @@ def sources(etc: Path = Path("/etc")) -> str:
     return ""
 
 
-def key() -> str:
-    """Return the content address of these programs. It covers their names, not their versions in the archive."""
-    return digest.content_address(RELEASE, *PACKAGES, str(PROGRAMS), *processor.mark())
+def key(part: str = "") -> str:
+    """Return the content address of the binaries of a part, or of all parts."""
+    pins = pinned.of(parts.DEBIAN)
+    return digest.content_address(*(f"{pins[one].digest()} {PROGRAMS[one]}" for one in PROGRAMS if part in ("", one)))
+
+
+def binaries(part: str, say: Callable[[str], None]) -> Path:
+    """Return the directory with the binaries of a part. Fetch its packages if the cache lacks them.
+
+    Raises:
+        BuildFailed: the archive lacks a package, does not respond, or sends one with another checksum.
+    """
+    pin = pinned.of(parts.DEBIAN)[part]
+    what = f"{part} {pin.version}"
+    target = paths.cache() / "packages" / f"debian-{part}-{pin.version}-{key(part)}"
+    report = cache.timed(say, f"fetching {what} from Debian's archive", f"fetched {what}")
+    try:
+        return cache.ensure(target, lambda folder: _fetch(part, pin, folder, say), report)
+    except CommandFailed as error:
+        raise BuildFailed(
+            f"{what} could not be fetched from Debian's archive",
+            evidence=error.evidence,
+            todo=["check that `apt-get update` works", "if the archive has replaced it: see images/pinned.toml"],
+        ) from error
 
 
 def programs(say: Callable[[str], None]) -> Path:
-    """Return a folder with a folder for each of PROGRAMS. Fetch the packages if the cache lacks them.
+    """Return a directory with a link to the `binaries` of each part."""
 
-    Raises:
-        BuildFailed: apt could not fetch or verify a package.
-    """
-    target = paths.cache() / "packages" / f"debian-{RELEASE}-{key()}"
-    begins = f"fetching containerd, etcd and the CNI plugins from Debian's {RELEASE}"
-    try:
-        return cache.ensure(target, lambda folder: _fetch(folder, say), cache.timed(say, begins, "fetched them"))
-    except CommandFailed as error:
-        raise BuildFailed(
-            f"the packages could not be fetched from Debian's {RELEASE}",
-            evidence=error.evidence,
-            todo=["check that `apt-get update` works, then run the command again"],
-        ) from error
+    def link(folder: Path) -> None:
+        folder.mkdir()
+        for part in PROGRAMS:
+            (folder / part).symlink_to(binaries(part, say))
+
+    return cache.ensure(paths.cache() / "packages" / f"debian-{key()}", link)
 
 
 def etcd_version(folder: Path) -> str:
     """Return the version of the etcd that `programs` fetched, such as '3.5.30'."""
-    return (folder / _ETCD_VERSION).read_text()
+    return pinned.of(parts.DEBIAN)[parts.ETCD].version
 
 
-def _fetch(target: Path, say: Callable[[str], None]) -> None:
-    """Let apt fetch and verify the packages, here or in a container."""
-    text, workplace = sources(), target.parent
-    source = f"etc/sources.list.d/next.{'sources' if 'Suites:' in text else 'list'}"
-    script = paths.repository() / "images" / "next-release.sh"
-    if text and workshop.has("apt-get", "dpkg-deb"):
-        (workplace / source).parent.mkdir(parents=True)
-        (workplace / source).write_text(text)
-        shell.run(["sh", str(script), str(workplace), RELEASE, *PACKAGES])
+def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None]) -> None:
+    """Let apt fetch and verify the packages: here if this is Debian, else in a container."""
+    if not pin.files:
+        raise BuildFailed(f"images/pinned.toml has no {part} for {processor.of_nodes()}")
+    files = target.parent / "files"
+    script = paths.repository() / "images" / "debian-packages.sh"
+    packages = [word for package in pin.files.items() for word in package]
+    archive = re.search(r"^(?:URIs:|deb(?: +\[.*?\])?) +(\S+)", sources(), flags=re.MULTILINE)
+    if archive and workshop.has("apt-get", "dpkg-deb"):
+        shell.run(["sh", str(script), str(files), archive[1], *packages])
     else:
-        files = {"/next/script.sh": script.read_bytes(), **({f"/next/{source}": text.encode()} if text else {})}
-        unpack(
-            workshop.run(["sh", "/next/script.sh", "/next", RELEASE, *PACKAGES], files, say, fetch="/next/files"),
-            workplace / "files",
-        )
-    versions = dict(line.split() for line in (workplace / "files/versions").read_text().splitlines())
+        argv = ["sh", "/script.sh", "/files", "", *packages]
+        unpack(workshop.run(argv, {"/script.sh": script.read_bytes()}, say, fetch="/files"), files)
     target.mkdir()
-    (target / _ETCD_VERSION).write_text(versions["etcd-server"].partition("-")[0])
-    for name, files_of_part in PROGRAMS.items():
-        (target / name).mkdir()
-        for file in files_of_part:
-            (workplace / "files" / file).rename(target / name / Path(file).name)
+    for file in PROGRAMS[part]:
+        (files / file).rename(target / Path(file).name)

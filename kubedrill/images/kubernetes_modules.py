@@ -41,7 +41,7 @@ def folder(kubernetes: str) -> Path:
     """
     if kubernetes in versions.kubernetes_minors():
         return versions.components_dir() / f"{versions.PREFIX}{kubernetes}"
-    return paths.cache() / "modules" / f"{versions.PREFIX}{kubernetes}-{_key(kubernetes)}"
+    return paths.cache() / "modules" / f"{versions.PREFIX}{kubernetes}-{key(kubernetes)}"
 
 
 def ensure(kubernetes: str) -> Path:
@@ -64,7 +64,10 @@ def _template() -> Path:
     return versions.components_dir() / f"{versions.PREFIX}{versions.newest_minor()}"
 
 
-def _key(kubernetes: str) -> str:
+def key(kubernetes: str) -> str:
+    """Return the content address of the sources of a Kubernetes version. Needs no Go."""
+    if kubernetes in versions.kubernetes_minors():
+        return digest.of_tree(folder(kubernetes))
     template = _template()
     return digest.content_address(kubernetes, (template / "build.toml").read_bytes(), digest.of_tree(template / "cmd"))
 

@@ -7,8 +7,8 @@ import tarfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from kubedrill import paths
-from kubedrill.images import components, digest, rootfs
+from kubedrill import parts, paths, versions
+from kubedrill.images import digest, rootfs
 from kubedrill.providers.docker.engine import Engine
 
 # Components whose programs go to /usr/local/bin (RUNTIME) and /opt/cni/bin (CNI) in every node.
@@ -18,6 +18,10 @@ CNI = "cni-plugins"
 ENTRANCE = "entrance"
 # Components whose programs go to /usr/local/bin in a container.
 PROGRAMS = (*RUNTIME, ENTRANCE)
+# Parts with binaries for /usr/local.
+BINARIES = (*PROGRAMS, parts.RUNC)
+# Files that do not go to /usr/local/bin.
+_PLACES = {"runc": "files/usr/local/sbin", "libseccomp.so.2": "files/usr/local/lib"}
 
 
 def rootfs_image(suite: rootfs.Suite) -> str:
@@ -34,8 +38,15 @@ def ensure_rootfs(engine: Engine, suite: rootfs.Suite, say: Callable[[str], None
 
 
 def name(suite: rootfs.Suite, compiler: str) -> str:
-    """Return the name of the node image for these inputs."""
-    return name_with(suite, [components.key(components.load(part), compiler) for part in (*PROGRAMS, CNI)])
+    """Return the name of the node image of the source 'modules'."""
+    from kubedrill.images import sources
+
+    return name_of(suite, sources.usual(sources.MODULES, versions.newest_minor(), suite))
+
+
+def name_of(suite: rootfs.Suite, listed: Sequence[parts.Part]) -> str:
+    """Return the name of the node image for a list of parts. One image serves all Kubernetes versions."""
+    return name_with(suite, [parts.to_json(part for part in listed if part.name in (*BINARIES, CNI))])
 
 
 def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
@@ -46,18 +57,10 @@ def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
 
 
 def ensure(engine: Engine, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
-    """Return the name of the node image. Build the image if it is missing.
+    """Return the name of the node image of the source 'modules'. Build the image if it is missing."""
+    from kubedrill.images.builder import OfSource
 
-    Raises:
-        BuildFailed: a build failed. The evidence is the end of its output.
-    """
-    tag = name(suite, compiler)
-    if engine.has_image(tag):
-        return tag
-    base = ensure_rootfs(engine, suite, say)
-    programs = [components.build(part, compiler, say) for part in PROGRAMS]
-    assemble(engine, tag, base, programs, components.build(CNI, compiler, say), say)
-    return tag
+    return OfSource(engine, versions.newest_minor(), suite, compiler, frozenset(), say).node_image()
 
 
 def assemble(
@@ -66,7 +69,8 @@ def assemble(
     """Build the node image from a rootfs and programs of any source.
 
     Args:
-        programs: folders with the programs for /usr/local/bin: containerd, its shim, ctr, crictl.
+        programs: folders with the programs for /usr/local/bin: containerd, its shim, ctr, crictl. runc goes to
+            /usr/local/sbin.
         plugins: the folder with the plugins for /opt/cni/bin.
 
     Raises:
@@ -83,7 +87,9 @@ def _context(programs: Sequence[Path], plugins: Path) -> bytes:
         tar.add(images / "Dockerfile", "Dockerfile", filter=_owned_by_root)
         tar.add(images / "files", "files", filter=_owned_by_root)
         for folder in programs:
-            tar.add(folder, "bin", filter=_owned_by_root)
+            tar.add(folder, "bin", recursive=False, filter=_owned_by_root)
+            for file in sorted(folder.iterdir()):
+                tar.add(file, f"{_PLACES.get(file.name, 'bin')}/{file.name}", filter=_owned_by_root)
         tar.add(plugins, "cni", filter=_owned_by_root)
     return buffer.getvalue()
 

@@ -22,8 +22,9 @@ def of_packages(wanted: str) -> str | None:
 
 
 def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
-    """Return the version that conda-forge has. `ask` as for `ready_made`."""
-    return newest(wanted, ready_made(ask=ask))
+    """Return the version that conda-forge has. `ask` as for `ready_made`; a pinned version needs no request."""
+    wanted = versions.FIXED.get(wanted, wanted)
+    return wanted if wanted in conda_forge.pinned_releases() else newest(wanted, ready_made(ask=ask))
 
 
 def ready_made(*, ask: bool = True) -> list[str]:
@@ -31,11 +32,14 @@ def ready_made(*, ask: bool = True) -> list[str]:
 
     If the channel does not answer, what it had when it was last asked counts.
     """
-    return list((conda_forge.releases() if ask else {}) or conda_forge.known())
+    listed = (conda_forge.releases() if ask else {}) or conda_forge.known()
+    return sorted({*listed, *conda_forge.pinned_releases()}, key=number)
 
 
 def of_modules(wanted: str) -> str | None:
     """Return the version that can be compiled from Go modules. An exact version may turn out to be missing."""
+    if wanted == PREVIOUS:  # older than all that can be compiled, and an upgrade from the default is available
+        wanted = DEFAULT
     if known := versions.in_components(wanted):
         return known if number(known) >= number(kubernetes_modules.OLDEST) else None
     found = newest(wanted, kubernetes_modules.releases())
@@ -45,19 +49,13 @@ def of_modules(wanted: str) -> str | None:
 def has_next(kubernetes: str) -> bool:
     """Return whether a source is known to have the next minor version. Nothing outside this computer is asked."""
     following = versions.next_minor(versions.minor_of(f"{kubernetes}.0"))
-    return following in (*versions.kubernetes_minors(), *map(versions.minor_of, ready_made(ask=False)))
+    exact = (versions.FIXED[DEFAULT], *ready_made(ask=False))
+    return following in (*versions.kubernetes_minors(), *map(versions.minor_of, exact))
 
 
 def newest(wanted: str, releases: Collection[str]) -> str | None:
-    """Return the newest of some exact versions that is the wanted one.
-
-    PREVIOUS is of the minor version before the newest.
-    """
-    if wanted == DEFAULT:
-        return _last(releases)
-    if wanted == PREVIOUS:
-        newest_minor = versions.minor_of(_last(releases) or "0.0.0")
-        return _last(one for one in releases if versions.next_minor(versions.minor_of(one)) == newest_minor)
+    """Return the newest of some exact versions that is the wanted one."""
+    wanted = versions.FIXED.get(wanted, wanted)
     return _last(one for one in releases if versions.covers(wanted, one))
 
 

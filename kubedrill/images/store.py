@@ -15,11 +15,12 @@ from pathlib import Path
 
 from filelock import FileLock
 
+from kubedrill import parts as node_parts
 from kubedrill import paths, versions
 from kubedrill.errors import BuildFailed
 from kubedrill.host import processor
-from kubedrill.images import bootstrap_objects, components, digest, essentials, oci, rootfs, workshop
-from kubedrill.images import node_image as node
+from kubedrill.images import bootstrap_objects, components, digest, essentials, oci, rootfs, sources, workshop
+from kubedrill.parts import Part
 from kubedrill.providers.docker import engine_host, isolation
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.files import tar_of
@@ -61,6 +62,7 @@ class Store:
         kubernetes: the exact Kubernetes version, such as v1.37.2.
         etcd_tag: the tag of registry.k8s.io/etcd in the store. None: kubeadm's default.
         dns_tag: the tag of registry.k8s.io/coredns/coredns in the store. None: kubeadm's default.
+        parts: what the store and its node image are made of. Empty in stores of older releases.
     """
 
     volume: str
@@ -70,6 +72,7 @@ class Store:
     flannel_image: str
     sandbox_image: str
     images: tuple[str, ...]
+    parts: tuple[Part, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -97,12 +100,15 @@ class Programs:
 
 
 def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
-    """Return the name of the volume for these inputs. The name ends with their content address."""
-    folder = paths.repository() / "images"
-    keys = [components.key(components.load(part), compiler) for part in (*parts(kubernetes), *node.RUNTIME)]
-    scripts = [(folder / script).read_text() for script in ("store.sh", "collect.sh")]
+    """Return the name of the volume of the source 'modules'."""
+    return name_of(kubernetes, sources.usual(sources.MODULES, kubernetes, suite))
+
+
+def name_of(kubernetes: str, listed: Sequence[Part]) -> str:
+    """Return the name of the volume for a list of parts. The name ends with their content address."""
+    scripts = [(paths.repository() / "images" / script).read_text() for script in ("store.sh", "pull.sh", "collect.sh")]
     lists = json.dumps([FIREWALL, DIAGNOSIS, HELLO, FLANNEL, ADDON_MANAGER, bootstrap_objects.REQUEST])
-    inputs = digest.content_address(rootfs.key(suite), *keys, *scripts, lists)
+    inputs = digest.content_address(node_parts.to_json(listed), *scripts, lists)
     return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{inputs}"
 
 
@@ -123,7 +129,9 @@ def _recorded(engine: Engine, volume: str, text: str) -> Store | None:
     there = [found for found in engine.volumes(f"{LABEL}={saved['build']}") if found["Name"] == volume]
     if not there:
         return None
-    return Store(**{**saved["store"], "images": tuple(saved["store"]["images"])})
+    fields = saved["store"]
+    listed = node_parts.from_plain(fields.get("parts", ()))
+    return Store(**{**fields, "images": tuple(fields["images"]), "parts": listed})
 
 
 def is_finished(engine: Engine, volume: str, node_image: str) -> bool:
@@ -141,22 +149,10 @@ def ensure(
     missing: frozenset[str],
     say: Callable[[str], None],
 ) -> Store:
-    """Return the image store of a Kubernetes version. Build the store from Go modules if it is missing.
+    """Return the image store of the source 'modules'. Build the store if it is missing."""
+    from kubedrill.images.builder import OfSource
 
-    Args:
-        kubernetes: the minor version, such as '1.37'.
-
-    Raises:
-        BuildFailed: a build failed. The evidence is the end of its output.
-    """
-
-    def new(node_image: str) -> Store:
-        made = contents(engine, kubernetes, suite, compiler, say)
-        objects = bootstrap_objects.print_objects(components.build(_kubernetes_part(kubernetes), compiler, say))
-        return fill(engine, *made, node_image, missing, say, objects=objects)
-
-    volume = name(kubernetes, suite, compiler)
-    return find_or_fill(engine, volume, lambda: node.ensure(engine, suite, compiler, say), new)
+    return OfSource(engine, kubernetes, suite, compiler, missing, say).image_store()
 
 
 def find_or_fill(engine: Engine, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]) -> Store:
@@ -173,20 +169,10 @@ def find_or_fill(engine: Engine, volume: str, node_image: Callable[[], str], new
 def contents(
     engine: Engine, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
 ) -> tuple[Store, list[oci.Image], dict[str, Path]]:
-    """Build the contents of a store from Go modules: its images, and kubeadm, kubelet and kubectl.
+    """Build the contents of a store of the source 'modules': its images, and kubeadm, kubelet and kubectl."""
+    from kubedrill.images.builder import OfSource
 
-    Args:
-        kubernetes: the minor version, such as '1.37'.
-
-    Raises:
-        BuildFailed: a build failed. The evidence is the end of its output.
-    """
-    built = [components.build(part, compiler, say) for part in parts(kubernetes)]
-    programs = Programs(components.load("etcd").version.removeprefix("v"), *built)
-    bases = collect_bases(engine, node.ensure_rootfs(engine, suite, say))
-    version = versions.kubernetes_version(kubernetes)
-    store, images = plan(name(kubernetes, suite, compiler), version, programs, bases)
-    return store, images, programs.of_nodes()
+    return OfSource(engine, kubernetes, suite, compiler, frozenset(), say).contents()
 
 
 def fill(
@@ -292,13 +278,23 @@ def addon_manager(program: Path, kubectl: Path, base: bytes | None = None) -> oc
     return oci.Image(ADDON_MANAGER, files, ["addon-manager"], base)
 
 
-def _kubernetes_part(kubernetes: str) -> str:
-    return f"kubernetes-{kubernetes}"
+def own_images(own: Path, kubectl: Path, bases: Mapping[str, bytes], library: bytes | None = None) -> list[oci.Image]:
+    """Return the images of hello and of the add-on manager. `library` is a tar with the C library for kubectl."""
+    hello = {f"/usr/local/bin/{name}": own / name for name in ("hello", "probe")}
+    return [
+        oci.Image(HELLO, hello, ["hello"], bases["diagnosis"]),
+        addon_manager(own / "addon-manager", kubectl, library),
+    ]
+
+
+def flannel_image() -> str:
+    """Return the name of flannel's image."""
+    return f"{FLANNEL}:{components.load('flannel').version}"
 
 
 def parts(kubernetes: str) -> tuple[str, ...]:
-    """Return the components that a store is made of. The one that takes longest comes first."""
-    return (_kubernetes_part(kubernetes), "etcd", "coredns", "flannel", "kubedrill", *essentials.PARTS)
+    """Return the components that a store of the source 'modules' is made of."""
+    return (f"kubernetes-{kubernetes}", "etcd", "coredns", "flannel", "kubedrill", *essentials.PARTS)
 
 
 def _record(volume: str) -> Path:
@@ -316,7 +312,7 @@ def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, byte
     listed = workshop.output(kubeadm, "config", "images", "list", "--kubernetes-version", version)
     sandbox = next(line for line in listed.split() if "/pause:" in line)
     dns_tag = components.load("coredns").version
-    flannel = f"{FLANNEL}:{components.load('flannel').version}"
+    flannel = flannel_image()
     # The base of the firewall's programs has the C library, too.
     library = None if programs.is_static else firewall
 
@@ -330,8 +326,7 @@ def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, byte
         oci.Image(f"{registry}/coredns/coredns:{dns_tag}", {"/coredns": programs.coredns / "coredns"}, ["/coredns"]),
         oci.Image(flannel, {"/opt/bin/flanneld": programs.flannel / "flanneld"}, ["/opt/bin/flanneld"], firewall),
         oci.Image(sandbox, {"/pause": programs.own / "pause"}, ["/pause"]),
-        program(HELLO, programs.own, "hello", "probe", base=bases["diagnosis"]),
-        addon_manager(programs.own / "addon-manager", programs.kubernetes / "kubectl", library),
+        *own_images(programs.own, programs.kubernetes / "kubectl", bases, library),
         *essentials.images(programs.volumes, programs.policies, firewall),
     ]
     names = tuple(image.name for image in images)

@@ -21,8 +21,11 @@ class Channel:
     def __init__(self) -> None:
         self.has: Sequence[object] = LISTED
         self.asked: list[list[str]] = []
+        self.release = "go1.26.3"
 
-    def run(self, argv: Sequence[str], *, timeout: float) -> Result:
+    def run(self, argv: Sequence[str], **_: object) -> Result:
+        if argv[1] == "version":
+            return Result(0, f"go version {self.release} darwin/arm64", "")
         self.asked.append(list(argv[3:]))
         if argv[3] == "list":
             return Result(0, json.dumps(self.has), "")
@@ -56,6 +59,11 @@ def test_the_newest_is_fetched_once_and_fetches_the_required_release(channel: Ch
     assert go_toolchain.go_command() == (argv, environment)
     assert len(channel.asked) == 2
     assert Path(argv[0]).parents[1].name in go_release.names(), "so `invoke prune` keeps it"
+
+
+def test_a_release_that_is_new_enough_fetches_no_older_one(channel: Channel) -> None:
+    channel.release = "go1.99.0"
+    assert go_toolchain.go_command()[1] == {"GOTOOLCHAIN": "local"}
 
 
 def test_a_channel_without_it(channel: Channel) -> None:

@@ -90,8 +90,14 @@ def test_the_go_command() -> None:
         go_toolchain.command_for(Choice("nothing", go(12)), NEED)
 
 
-def test_a_go_that_is_older_than_toolchains_fetches_one_as_a_module(tmp_path: Path) -> None:
-    program, modules = tmp_path / "go", tmp_path / "toolchain@v0.0.1-go1.26.6.linux-amd64"
+@pytest.mark.parametrize(("system", "architecture"), [("Linux", "amd64"), ("Darwin", "arm64")])
+def test_a_go_that_is_older_than_toolchains_fetches_one_as_a_module(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, system: str, architecture: str
+) -> None:
+    monkeypatch.setattr(go_toolchain.platform, "system", lambda: system)
+    monkeypatch.setattr(go_toolchain.facts, "architecture", lambda: architecture)
+    name = f"toolchain@v0.0.1-go1.26.6.{system.lower()}-{architecture}"
+    program, modules = tmp_path / "go", tmp_path / name
     tools = modules / "pkg" / "tool" / "linux_amd64"
     tools.mkdir(parents=True)
     (modules / "bin").mkdir()
@@ -99,7 +105,7 @@ def test_a_go_that_is_older_than_toolchains_fetches_one_as_a_module(tmp_path: Pa
         file.write_text("")
         file.chmod(0o444)
     program.write_text(f"""#!/bin/sh
-[ "$*" = "mod download -json golang.org/toolchain@v0.0.1-go1.26.6.linux-amd64" ] && echo '{{"Dir": "{modules}"}}'
+[ "$*" = "mod download -json golang.org/{name}" ] && echo '{{"Dir": "{modules}"}}'
 """)
     program.chmod(0o755)
     chosen = Choice("fetches", go(19, str(program)))

@@ -2,100 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
+from build_world import GO, Machine, record
 
 from kubedrill import paths, versions
 from kubedrill.cli.commands import host
 from kubedrill.console import Console
-from kubedrill.errors import BuildFailed, CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite
-from kubedrill.images import (
-    build,
-    components,
-    conda_forge,
-    debian_programs,
-    node_image,
-    official_packages,
-    rootfs,
-    store,
-)
-from kubedrill.images.bundle import Bundle
-from kubedrill.images.ready_made import ReadyMade
+from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, MissingPrerequisite
+from kubedrill.host import go_toolchain
+from kubedrill.images import build, components, rootfs
 from kubedrill.scenario import discovery
-
-SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")
-GO = "go version go1.26.8 linux/amd64"
-
-
-class FakeEngine:
-    """Knows which images are there."""
-
-    def __init__(self, images: Collection[str] = (), stores: Collection[str] = ()) -> None:
-        self.images, self.stores = images, stores
-
-    def has_image(self, tag: str) -> bool:
-        return tag in self.images
-
-    def volumes(self, label: str) -> list[dict[str, str]]:
-        assert label == store.LABEL
-        return [{"Name": name} for name in self.stores]
-
-
-def record(volume: str) -> store.Store:
-    return store.Store(volume, "v1.37.2", None, None, "flannel", "pause", ("pause",))
-
-
-@pytest.fixture(autouse=True)
-def without_mirror(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv(official_packages.MIRROR, raising=False)
+from kubedrill.versions import DEFAULT, PREVIOUS
 
 
 @pytest.fixture
-def machine(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
-    """A machine with Go and nothing built. It records what is 'made', and 'parts'.
-
-    'volumes' has the finished stores, 'others' those that another user has finished, 'conda-forge' the releases there.
-    """
-    state: dict[str, Any] = {"volumes": set(), "others": set(), "made": [], "parts": [], "conda-forge": {}}
-    monkeypatch.setattr(rootfs, "choose", lambda: SUITE)
-    monkeypatch.setattr(components, "go_version", lambda: GO)
-    monkeypatch.setattr(store, "find", lambda engine, volume: record(volume) if volume in state["volumes"] else None)
-
-    monkeypatch.setattr(conda_forge, "releases", lambda: state["conda-forge"])
-    monkeypatch.setattr(conda_forge, "known", lambda: state["conda-forge"])
-    monkeypatch.setattr(debian_programs, "sources", lambda: "deb of a test")
-    monkeypatch.setattr(store, "adopt", lambda _, volume, __: record(volume) if volume in state["others"] else None)
-
-    def made(name: str, result: object) -> Callable[..., object]:
-        def make(*_: object) -> object:
-            state["made"].append(name)
-            return result
-
-        return make
-
-    monkeypatch.setattr(node_image, "ensure_rootfs", lambda *_: state["parts"].append("rootfs"))
-    monkeypatch.setattr(components, "build", lambda part, *_: state["parts"].append(part))
-    monkeypatch.setattr(node_image, "ensure", made("modules node", "node-of-modules"))
-    monkeypatch.setattr(store, "ensure", made("modules store", record("store-of-modules")))
-    monkeypatch.setattr(official_packages.Packages, "node_image", made("packages node", "node-of-packages"))
-    monkeypatch.setattr(official_packages.Packages, "image_store", made("packages store", record("store-of-packages")))
-    monkeypatch.setattr(ReadyMade, "node_image", made("conda-forge node", "node-of-conda-forge"))
-    monkeypatch.setattr(ReadyMade, "image_store", made("conda-forge store", record("store-of-conda-forge")))
-    return state
-
-
-def without_go(monkeypatch: pytest.MonkeyPatch, error: KubedrillError | None = None) -> None:
-    def refuse() -> str:
-        raise error or MissingPrerequisite("Go 1.26 or newer is needed")
-
-    monkeypatch.setattr(components, "go_version", refuse)
-
-
-def never() -> bool:
-    raise AssertionError("nobody needs to know whether the sites answer")
+def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
+    return Machine(monkeypatch)
 
 
 CHOICES = [
@@ -108,7 +33,7 @@ CHOICES = [
     ("auto", True, ("modules",), "modules", "built already"),
     ("auto", False, ("modules",), "modules", "built already"),
     ("auto", False, ("packages",), "packages", "built already"),
-    ("auto", True, ("packages", "modules"), "modules", "built already"),
+    ("auto", True, ("packages", "modules"), "packages", "built already"),
 ]
 
 
@@ -125,210 +50,156 @@ def test_unknown_source_names_the_known_ones(source: str) -> None:
     assert "auto, packages, conda-forge, modules" in str(caught.value)
 
 
-def test_unknown_source_is_an_error_before_anything_is_looked_at(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_source_is_an_error_before_anything_is_looked_at(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(rootfs, "choose", lambda: pytest.fail("looked for a distribution"))
-    monkeypatch.setattr(components, "go_version", lambda: pytest.fail("looked for Go"))
     with pytest.raises(KubedrillError, match="no source 'hub'"):
-        build.ensure(FakeEngine(), "1.37", frozenset(), lambda _: None, "hub", reachable=never)  # type: ignore[arg-type]
+        machine.ensure("1.37", "hub")
 
 
-ENSURES = [
-    ("auto", True, ["packages node", "packages store"]),
-    ("auto", False, ["modules node", "modules store"]),
-    ("modules", None, ["modules node", "modules store"]),
-    ("packages", None, ["packages node", "packages store"]),
-]
-
-
-@pytest.mark.parametrize(("source", "answers", "made"), ENSURES)
-def test_ensure_makes_what_was_chosen_and_says_why(
-    machine: dict[str, Any], source: str, answers: bool | None, made: list[str]
+@pytest.mark.parametrize(
+    ("wanted", "source", "sites", "chosen", "version"),
+    [
+        (DEFAULT, "auto", True, "packages", "v1.34.3"),
+        (DEFAULT, "auto", False, "conda-forge", "v1.34.3"),
+        (DEFAULT, "modules", None, "modules", "v1.34.3"),
+        (PREVIOUS, "auto", True, "packages", "v1.33.4"),
+        (PREVIOUS, "auto", False, "conda-forge", "v1.33.4"),
+        (PREVIOUS, "modules", None, "modules", "v1.34.3"),
+        ("1.34", "auto", False, "conda-forge", "v1.34.9"),
+        ("1.34.0", "auto", False, "conda-forge", "v1.34.0"),
+        ("~1.33.9", "auto", False, "conda-forge", "v1.33.4"),
+        ("1.37", "auto", False, "modules", versions.kubernetes_version("1.37")),
+        ("1.37", "packages", None, "packages", versions.kubernetes_version("1.37")),
+    ],
+)
+def test_the_quickest_source_that_has_the_version_is_taken(
+    machine: Machine, wanted: str, source: str, sites: bool | None, chosen: str, version: str
 ) -> None:
-    said: list[str] = []
-    reachable = never if answers is None else lambda: bool(answers)
-    built = build.ensure(FakeEngine(), "1.37", frozenset(), said.append, source, reachable=reachable)  # type: ignore[arg-type]
-    chosen = made[0].split()[0]
-    assert machine["made"] == made
-    assert built == build.Built(f"node-of-{chosen}", record(f"store-of-{chosen}"), chosen)
-    assert said == [f"nodes are made from {chosen}: {build.choose(source, bool(answers), ()).why}"]
+    machine.conda = ["1.34.0", "1.34.9", "1.35.1"]
+    built = machine.ensure(wanted, source, sites=sites)
+    assert (built.source, built.store.kubernetes) == (chosen, version)
 
 
-NOT_FETCHED = BuildFailed("Kubernetes v1.37.2 could not be fetched", evidence=["curl: (22)", "could not fetch it"])
+def test_a_version_that_nobody_has_is_refused(machine: Machine) -> None:
+    with pytest.raises(InvalidSpec, match=r"Kubernetes 1\.32 cannot be had here(.|\n)*invoke build --list"):
+        machine.ensure("1.32", sites=False)
 
 
-def fails(monkeypatch: pytest.MonkeyPatch, part: str) -> None:
-    """Let a part of packages fail."""
-
-    def fail(_: object) -> None:
-        raise NOT_FETCHED
-
-    monkeypatch.setattr(official_packages.Packages, part, fail)
-
-
-@pytest.mark.parametrize("part", ["node_image", "image_store"])
-def test_auto_makes_modules_when_packages_fail_and_says_why(
-    machine: dict[str, Any], monkeypatch: pytest.MonkeyPatch, part: str
-) -> None:
-    fails(monkeypatch, part)
-    said: list[str] = []
-    built = build.ensure(FakeEngine(), "1.37", frozenset(), said.append, reachable=lambda: True)  # type: ignore[arg-type]
-    assert built == build.Built("node-of-modules", record("store-of-modules"), "modules")
-    assert machine["made"][-2:] == ["modules node", "modules store"]
-    assert said[1:] == [
-        "nodes are made from modules instead: Kubernetes v1.37.2 could not be fetched: could not fetch it"
+def test_the_default_is_named_and_stays_whatever_is_built(machine: Machine) -> None:
+    machine.ensure("1.37", "modules")
+    assert machine.ensure(DEFAULT, sites=False).store.kubernetes == "v1.34.3"
+    assert machine.said == [
+        "Kubernetes 1.34.3 is the default; for the newest, 1.37: invoke up --kubernetes latest",
+        "nodes are made from conda-forge: no answer from the official sites",
     ]
 
 
-def test_an_upgrade_gets_modules_when_packages_fail(machine: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("node_image", "image_store"):
-        monkeypatch.setattr(official_packages.Packages, name, lambda _: record("it"))
-    fails(monkeypatch, "cargo")
-    monkeypatch.setattr(build.Modules, "cargo", lambda _: Bundle("v1.37.2", {}, {}))
-    made, cargo = build.cargo(FakeEngine(), "1.37", frozenset(), lambda _: None, reachable=lambda: True)  # type: ignore[arg-type]
-    assert (made.source, cargo) == ("modules", Bundle("v1.37.2", {}, {}))
-    assert machine["made"] == ["modules node", "modules store"]
+def test_arm64_without_the_official_sites_compiles_and_says_so(machine: Machine) -> None:
+    machine.architecture = "arm64"
+    assert machine.ensure(DEFAULT, sites=False).source == "modules"
+    assert machine.said[-1].startswith("the first time, compiling Kubernetes 1.34.3 takes about")
 
 
-@pytest.mark.parametrize(("source", "go"), [("packages", True), ("auto", False)])
-def test_packages_fail_where_nothing_else_can_be_made(
-    machine: dict[str, Any], monkeypatch: pytest.MonkeyPatch, source: str, go: bool
-) -> None:
-    fails(monkeypatch, "image_store")
-    if not go:
-        without_go(monkeypatch)
-    with pytest.raises(BuildFailed, match=NOT_FETCHED.what):
-        build.ensure(FakeEngine(), "1.37", frozenset(), lambda _: None, source, reachable=lambda: True)  # type: ignore[arg-type]
-    assert machine["made"] == ["packages node"]
+@pytest.mark.parametrize("wanted", [DEFAULT, "1.34", "1.34.3"])
+@pytest.mark.parametrize("source", ["packages", "conda-forge", "modules"])
+def test_what_is_built_is_found_without_go_or_a_request(machine: Machine, wanted: str, source: str) -> None:
+    assert not build.is_built(machine.engine, wanted)
+    before = machine.ensure("1.34.3", source)
+    machine.go, machine.conda = False, None
+    assert build.is_built(machine.engine, wanted)
+    assert build.is_built(machine.engine, wanted, "modules") == (source == "modules")
+    assert machine.ensure(wanted) == before
+    assert (machine.got, machine.said[-1]) == ([], f"nodes are made from {source}: built already")
+    assert before.store.volume in build.wanted(machine.engine, None), "so `invoke prune` keeps it"
 
 
-def test_modules_that_fail_are_not_built_twice(machine: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(*_: object) -> None:
-        machine["made"].append("tried")
-        raise NOT_FETCHED
-
-    monkeypatch.setattr(store, "ensure", fail)
-    with pytest.raises(BuildFailed):
-        build.ensure(FakeEngine(), "1.37", frozenset(), lambda _: None, reachable=lambda: False)  # type: ignore[arg-type]
-    assert machine["made"] == ["modules node", "tried"]
+def test_a_store_without_its_node_image_is_not_built(machine: Machine) -> None:
+    machine.ensure(DEFAULT, "conda-forge")
+    machine.images.clear()
+    assert not build.is_built(machine.engine, DEFAULT)
 
 
-def test_auto_stays_with_modules_that_are_built_and_asks_no_site(machine: dict[str, Any]) -> None:
-    machine["volumes"] = {store.name("1.37", SUITE, GO)}
-    engine = FakeEngine({node_image.name(SUITE, GO)})
-    said: list[str] = []
-    assert build.is_built(engine, "1.37")  # type: ignore[arg-type]
-    build.ensure(engine, "1.37", frozenset(), said.append, reachable=never)  # type: ignore[arg-type]
-    assert machine["made"] == ["modules node", "modules store"]
-    assert machine["parts"] == []
-    assert said == ["nodes are made from modules: built already"]
+def test_an_existing_cluster_keeps_its_source(machine: Machine) -> None:
+    machine.ensure(DEFAULT, "packages")
+    assert machine.ensure("1.34.3", prefer="conda-forge").source == "conda-forge"
+    assert machine.ensure("1.37", prefer="conda-forge", sites=True).source == "packages", "conda-forge lacks it"
 
 
-def test_the_rootfs_is_made_beside_the_compiler_which_begins_with_kubernetes(machine: dict[str, Any]) -> None:
-    build.ensure(FakeEngine(), "1.37", frozenset(), lambda _: None, "modules", reachable=never)  # type: ignore[arg-type]
-    compiled = [part for part in machine["parts"] if part != "rootfs"]
-    assert compiled[0] == "kubernetes-1.37"
-    small = {"coredns", "flannel", "kubedrill", "local-path-provisioner", "network-policies"}
-    assert set(compiled[1:]) == {"etcd", "containerd", "cri-tools", "cni-plugins", "entrance"} | small
-    assert machine["parts"].count("rootfs") == 1
+def test_the_base_comes_first_and_the_compiler_begins_with_kubernetes(machine: Machine) -> None:
+    machine.ensure("1.37", "modules")
+    assert [one for one in machine.got if one != "conda-forge runc"][:2] == ["base", "compiled kubernetes-1.37"]
 
 
-@pytest.mark.parametrize("part", ["node", "store", "another minor's store"])
-def test_half_of_modules_is_not_built(machine: dict[str, Any], part: str) -> None:
-    minor = "1.36" if part.startswith("another") else "1.37"
-    machine["volumes"] = set() if part == "node" else {store.name(minor, SUITE, GO)}
-    engine = FakeEngine(set() if part == "store" else {node_image.name(SUITE, GO)})
-    assert not build.is_built(engine, "1.37")  # type: ignore[arg-type]
-    build.ensure(engine, "1.37", frozenset(), lambda _: None, reachable=lambda: True)  # type: ignore[arg-type]
-    assert machine["made"] == ["packages node", "packages store"]
+def test_a_failed_base_ends_the_build_at_once(machine: Machine) -> None:
+    machine.fails = {"base"}
+    with pytest.raises(BuildFailed, match="base failed"):
+        machine.ensure(DEFAULT, sites=True)
+    assert machine.got == ["base"]
 
 
-def test_what_another_user_has_built_is_not_built_again(machine: dict[str, Any]) -> None:
-    machine["others"] = {store.name("1.37", SUITE, GO)}
-    engine = FakeEngine({node_image.name(SUITE, GO)})
-    build.ensure(engine, "1.37", frozenset(), lambda _: None, reachable=never)  # type: ignore[arg-type]
-    assert machine["made"] == ["modules node", "modules store"]
-    assert machine["parts"] == []
+@pytest.mark.parametrize("failing", ["official containerd", "store of official"])
+def test_auto_takes_the_next_source_and_says_why(machine: Machine, failing: str) -> None:
+    machine.fails = {failing}
+    assert machine.ensure(DEFAULT, sites=True).source == "conda-forge"
+    assert machine.said[2:] == [f"nodes are made from conda-forge instead: {failing} failed: 404"]
+    with pytest.raises(BuildFailed, match=f"{failing} failed"):
+        machine.ensure("1.37", "packages")
 
 
-def test_packages_that_are_there_are_used_offline(machine: dict[str, Any]) -> None:
-    there = official_packages.Packages(FakeEngine(), "1.37", SUITE, GO, frozenset(), print)  # type: ignore[arg-type]
-    machine["volumes"] = {there.store_name}
-    engine = FakeEngine({there.node_name})
-    assert build.is_built(engine, "1.37")  # type: ignore[arg-type]
-    assert build.is_built(engine, "1.37", "packages")  # type: ignore[arg-type]
-    assert not build.is_built(engine, "1.37", "modules")  # type: ignore[arg-type]
-    build.ensure(engine, "1.37", frozenset(), lambda _: None, reachable=never)  # type: ignore[arg-type]
-    assert machine["made"] == ["packages node", "packages store"]
+def test_an_upgrade_takes_the_next_source_too(machine: Machine) -> None:
+    machine.fails = {"official kubernetes"}
+    made, _ = build.cargo(machine.engine, "1.37", frozenset(), lambda _: None, reachable=lambda: True)
+    assert made.source == "modules"
 
 
-@pytest.mark.parametrize("error", [None, CommandFailed("go version", 1, "no proxy", "this machine")])
-def test_packages_needs_no_go(
-    machine: dict[str, Any], monkeypatch: pytest.MonkeyPatch, error: KubedrillError | None
-) -> None:
-    without_go(monkeypatch, error)
-    assert not build.is_built(FakeEngine(), "1.37")  # type: ignore[arg-type]
-    build.ensure(FakeEngine(), "1.37", frozenset(), lambda _: None, reachable=lambda: True)  # type: ignore[arg-type]
-    assert machine["made"] == ["packages node", "packages store"]
+def test_a_part_that_all_sources_share_fails_once(machine: Machine) -> None:
+    machine.fails = {"compiled coredns"}
+    with pytest.raises(BuildFailed, match="coredns failed"):
+        machine.ensure(DEFAULT, sites=False)
+    assert [one for one in machine.got if one.startswith("compiled")] == ["compiled coredns"]
 
 
-@pytest.mark.parametrize("source", ["auto", "modules"])
-def test_modules_without_go_says_so(machine: dict[str, Any], monkeypatch: pytest.MonkeyPatch, source: str) -> None:
-    without_go(monkeypatch)
-    with pytest.raises(MissingPrerequisite, match="is needed"):
-        build.ensure(FakeEngine(), "1.37", frozenset(), lambda _: None, source, reachable=lambda: False)  # type: ignore[arg-type]
-    assert machine["made"] == []
+def test_a_package_that_debian_has_removed_is_compiled(machine: Machine) -> None:
+    machine.fails = {"debian containerd"}
+    built = machine.ensure(PREVIOUS, "conda-forge")
+    origins = {part.name: part.origin for part in built.store.parts}
+    assert (origins["containerd"], origins["etcd"]) == ("compiled", "debian")
+    assert machine.said[1].startswith("nodes are made from conda-forge with containerd 2.")
+    assert machine.said[1].endswith("(compiled) instead: debian containerd failed: 404")
+    assert machine.ensure(PREVIOUS) == built
+    assert machine.got == []
 
 
-READY = {"1.33.4": (), "1.34.0": (), "1.34.3": ()}
+def test_modules_need_no_conda_forge_and_say_what_that_costs(machine: Machine) -> None:
+    machine.fails = {"conda-forge runc"}
+    machine.ensure("1.37", "modules")
+    assert machine.said[-1] == "nodes have the runc of their distribution: pods with `hostUsers: false` may not start"
 
 
-class TestVersions:
-    """Which version is made, and from where, if conda-forge has some and the official sites do not answer."""
+class TestWithoutGo:
+    def test_packages_say_why_and_what_is_missing_each_time(self, machine: Machine) -> None:
+        machine.go = False
+        built = machine.ensure("1.37", sites=True)
+        assert machine.said[1] == "nodes are made from packages without the compiled parts instead: no Go: refused"
+        assert "compiled" not in {part.origin for part in built.store.parts}
+        assert machine.ensure("1.37") == built
+        assert "nodes lack kubedrill: drills and add-ons do not run" in machine.said
+        machine.go = True
+        assert machine.ensure("1.37", sites=True) != built
 
-    def make(self, machine: dict[str, Any], wanted: str, source: str = "auto") -> list[str]:
-        machine["conda-forge"] = READY
-        said: list[str] = []
-        build.ensure(FakeEngine(), wanted, frozenset(), said.append, source, reachable=lambda: False)  # type: ignore[arg-type]
-        return said
+    def test_so_they_do_if_go_gets_no_modules(self, machine: Machine) -> None:
+        machine.fails = {"compiled network-policies"}
+        assert machine.ensure("1.37", sites=True).source == "packages"
+        assert "nodes lack network-policies: NetworkPolicies have no effect" in machine.said
 
-    @pytest.mark.parametrize(
-        ("wanted", "source"),
-        [
-            (versions.DEFAULT, "conda-forge"),
-            (versions.PREVIOUS, "conda-forge"),
-            ("1.34", "conda-forge"),
-            ("1.34.0", "conda-forge"),
-            ("~1.33.9", "conda-forge"),
-            ("1.37", "modules"),
-            ("1.36", "modules"),
-        ],
-    )
-    def test_the_quickest_source_that_has_it_is_taken(self, machine: dict[str, Any], wanted: str, source: str) -> None:
-        self.make(machine, wanted)
-        assert machine["made"] == [f"{source} node", f"{source} store"]
-
-    def test_without_a_version_the_way_to_the_newest_is_said(self, machine: dict[str, Any]) -> None:
-        said = self.make(machine, versions.DEFAULT)
-        assert said[0].startswith("nodes are made from conda-forge: no answer from")
-        assert said[1].startswith("Kubernetes 1.34.3 is the newest that can be had in minutes; for 1.37: invoke up")
-
-    def test_one_that_nobody_has_is_refused(self, machine: dict[str, Any]) -> None:
-        with pytest.raises(InvalidSpec, match=r"Kubernetes 1\.32 cannot be had here(.|\n)*invoke build --list"):
-            self.make(machine, "1.32")
-
-    @pytest.mark.parametrize("wanted", [versions.DEFAULT, "1.34", "1.34.3"])
-    def test_what_is_built_is_found_without_asking(self, machine: dict[str, Any], wanted: str) -> None:
-        machine["conda-forge"] = READY
-        there = ReadyMade(FakeEngine(), "1.34.3", SUITE, GO, frozenset(), print)  # type: ignore[arg-type]
-        machine["volumes"] = {there.store_name}
-        engine = FakeEngine({there.node_name}, {there.store_name})
-        said: list[str] = []
-        build.ensure(engine, wanted, frozenset(), said.append, reachable=never)  # type: ignore[arg-type]
-        assert said[0] == "nodes are made from conda-forge: built already"
-
-    def test_what_is_built_stays_after_a_prune(self, machine: dict[str, Any]) -> None:
-        there = ReadyMade(FakeEngine(), "1.34.3", SUITE, GO, frozenset(), print)  # type: ignore[arg-type]
-        assert there.store_name in build.wanted(FakeEngine((), {there.store_name}), GO)  # type: ignore[arg-type]
+    @pytest.mark.parametrize("source", ["auto", "conda-forge", "modules"])
+    def test_the_other_sources_fail_with_the_reason(self, machine: Machine, source: str) -> None:
+        machine.go = False
+        with pytest.raises(MissingPrerequisite, match="no Go"):
+            machine.ensure(DEFAULT, source, sites=False)
+        assert sum(line.startswith("nodes are made from") for line in machine.said) == 1
 
 
 class TestTask:
@@ -353,6 +224,6 @@ class TestTask:
         assert {name for drill in drills for name in drill.builds} <= {*built}
 
     def test_without_go_there_is_what_packages_give(self, built: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-        without_go(monkeypatch)
+        monkeypatch.setattr(go_toolchain, "is_at_hand", lambda: False)
         host.build(Console(), None, "packages", box=False)
         assert built == []

@@ -24,7 +24,18 @@ CONTAINERD = "github.com/containerd/containerd/releases/download/v2.4.2/containe
 CRICTL = "github.com/kubernetes-sigs/cri-tools/releases/download/v1.37.0/crictl-v1.37.0-linux-amd64.tar.gz"
 CNI = "github.com/containernetworking/plugins/releases/download/v1.9.1/cni-plugins-linux-amd64-v1.9.1.tgz"
 ETCD = "github.com/etcd-io/etcd/releases/download/v3.7.0"
-RUNTIME = ("runtime", "v2.4.2", "v1.37.0", "v1.9.1")
+RUNC = "github.com/opencontainers/runc/releases/download/v1.4.1"
+RUNTIME = (("containerd", "v2.4.2"), ("cri-tools", "v1.37.0"), ("cni-plugins", "v1.9.1"), ("runc", "v1.4.1"))
+# runc's checksums are signed in the clear.
+SIGNED = """-----BEGIN PGP SIGNED MESSAGE-----
+Hash: SHA256
+
+{lines}-----BEGIN PGP SIGNATURE-----
+
+iHUEARYKAB0WIQS2TklVsp
+=Zx0a
+-----END PGP SIGNATURE-----
+"""
 PROGRAMS = ("kubernetes", "v1.37.2")
 KUBEADM = """#!/bin/sh
 [ "$*" = "config images list --kubernetes-version v1.37.2" ] || exit 64
@@ -61,6 +72,8 @@ shift 6
 echo "$*" >>"$LOG/ctr"
 case "$*" in
     *missing*) echo "ctr: failed to resolve reference: not found" >&2; exit 1 ;;
+    "content fetch "*together*)
+        timeout 20 sh -c 'until [ "$(grep -c "^content.*together" "$LOG/ctr")" = 2 ]; do :; done' ;;
     "content fetch "*cut*) [ "$(grep -c "^content fetch .*cut" "$LOG/ctr")" = 3 ] || exit 1 ;;
     "content fetch --hosts-dir $(dirname "$LOG")/store/certs.d --skip-metadata --platform linux/amd64 "*) ;;
     "images export --local --platform linux/amd64 "*) echo "$7" >"$6" ;;
@@ -86,6 +99,7 @@ def web(base: str = "https://") -> dict[str, bytes]:
     files = {
         CONTAINERD: archive("bin/containerd", "bin/containerd-shim-runc-v2", "bin/containerd-stress", "bin/ctr"),
         CRICTL: archive("crictl"),
+        f"{RUNC}/runc.amd64": b"runc",
         CNI: archive("./bridge", "./portmap", plain=("./LICENSE",)),
         f"{ETCD}/etcd-v3.7.0-linux-amd64.tar.gz": archive(
             "etcd-v3.7.0-linux-amd64/etcd", "etcd-v3.7.0-linux-amd64/etcdutl"
@@ -100,6 +114,7 @@ def web(base: str = "https://") -> dict[str, bytes]:
         f"{CONTAINERD}.sha256sum": lines[CONTAINERD],
         f"{CRICTL}.sha256": sums[CRICTL],
         f"{CNI}.sha256": lines[CNI],
+        f"{RUNC}/runc.sha256sum": SIGNED.format(lines=lines[f"{RUNC}/runc.amd64"] + f"{'0' * 64}  runc.arm64\n"),
         f"{ETCD}/SHA256SUMS": f"{'0' * 64}  etcd-v3.7.0-linux-arm64.tar.gz\n"
         + lines[f"{ETCD}/etcd-v3.7.0-linux-amd64.tar.gz"],
         **{f"{address}.sha256": sums[address] for address in files if address.startswith(KUBERNETES)},
@@ -153,16 +168,17 @@ def machine(tmp_path: Path) -> Machine:
     return Machine(tmp_path)
 
 
-@pytest.mark.parametrize("script", ["fetch.sh", "pull.sh", "store.sh", "collect.sh"])
+@pytest.mark.parametrize("script", ["fetch.sh", "pull.sh", "store.sh", "collect.sh", "debian-packages.sh"])
 def test_syntax(script: str) -> None:
     shell.run(["sh", "-n", str(IMAGES / script)])
 
 
 def test_runtime(machine: Machine) -> None:
-    result = machine.fetch(*RUNTIME)
-    assert result.status == 0, result.output
-    programs = ["bin/containerd", "bin/containerd-shim-runc-v2", "bin/crictl", "bin/ctr"]
-    assert machine.made() == [*programs, "cni/bridge", "cni/portmap"]
+    for arguments in RUNTIME:
+        result = machine.fetch(*arguments)
+        assert result.status == 0, result.output
+    names = ["bridge", "containerd", "containerd-shim-runc-v2", "crictl", "ctr", "portmap", "runc"]
+    assert machine.made() == [f"bin/{name}" for name in names]
     assert all(path.stat().st_mode & 0o111 for path in machine.target.rglob("*"))
 
 
@@ -177,15 +193,16 @@ def test_kubernetes(machine: Machine) -> None:
 
 @pytest.mark.parametrize("mirror", ["http://mirror:8080", "https://mirror/sites"])
 def test_a_mirror_is_asked_for_everything(machine: Machine, mirror: str) -> None:
-    for arguments in (RUNTIME, PROGRAMS):
+    for arguments in (*RUNTIME, PROGRAMS):
         result = machine.fetch(*arguments, mirror=mirror, serves=web(f"{mirror}/"))
         assert result.status == 0, result.output
 
 
 ARTIFACTS = [
-    (RUNTIME, CONTAINERD, f"{CONTAINERD}.sha256sum"),
-    (RUNTIME, CRICTL, f"{CRICTL}.sha256"),
-    (RUNTIME, CNI, f"{CNI}.sha256"),
+    (RUNTIME[0], CONTAINERD, f"{CONTAINERD}.sha256sum"),
+    (RUNTIME[1], CRICTL, f"{CRICTL}.sha256"),
+    (RUNTIME[2], CNI, f"{CNI}.sha256"),
+    (RUNTIME[3], f"{RUNC}/runc.amd64", f"{RUNC}/runc.sha256sum"),
     (PROGRAMS, f"{KUBERNETES}/kubelet", f"{KUBERNETES}/kubelet.sha256"),
     (PROGRAMS, f"{ETCD}/etcd-v3.7.0-linux-amd64.tar.gz", f"{ETCD}/SHA256SUMS"),
 ]
@@ -244,10 +261,10 @@ def test_pull(machine: Machine, pull: Callable[..., shell.Result]) -> None:
     assert result.status == 0, result.output
     asked = machine.log("ctr").splitlines()
     fetch = f"content fetch --hosts-dir {machine.folder}/store/certs.d --skip-metadata --platform linux/amd64"
-    assert asked == [
+    assert sorted(asked) == [
+        f"{fetch} ghcr.io/flannel-io/flannel:v0.28.10",
         f"{fetch} {PAUSE}",
         f"images export --local --platform linux/amd64 {machine.folder}/build/pull-1.tar {PAUSE}",
-        f"{fetch} ghcr.io/flannel-io/flannel:v0.28.10",
         f"images export --local --platform linux/amd64 {machine.folder}/build/pull-2.tar "
         "ghcr.io/flannel-io/flannel:v0.28.10",
     ]
@@ -266,6 +283,12 @@ def test_pull_from_a_mirror_that_the_store_remembers(machine: Machine, pull: Cal
         registry: {"server": f"{at}/{registry}/v2", "override_path": True}
         for registry in ("registry.k8s.io", "ghcr.io")
     }
+
+
+def test_pulls_overlap(machine: Machine, pull: Callable[..., shell.Result]) -> None:
+    """The fake ends the first of these pulls only when the second has begun."""
+    assert pull("registry.k8s.io/together:1", "registry.k8s.io/together:2").status == 0
+    assert machine.log("ctr").count("content fetch") == 2
 
 
 def test_each_image_is_tried_three_times(machine: Machine, pull: Callable[..., shell.Result]) -> None:

@@ -6,12 +6,13 @@ import io
 import shutil
 import tarfile
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, cast
 
 import pytest
 
-from kubedrill import paths, versions
+from kubedrill import parts, paths, versions
 from kubedrill.errors import BuildFailed
 from kubedrill.images import components, node_image, official_packages, rootfs, store
 from kubedrill.images.essentials import policies_image, volumes_image
@@ -124,7 +125,10 @@ class FakeEngine:
 def fetched(what: str) -> bytes:
     """The folder that fetch.sh makes, as the engine sends it."""
     programs = {
-        "runtime": ("bin/containerd", "bin/containerd-shim-runc-v2", "bin/ctr", "bin/crictl", "cni/bridge"),
+        "containerd": ("bin/containerd", "bin/containerd-shim-runc-v2", "bin/ctr"),
+        "runc": ("bin/runc",),
+        "cri-tools": ("bin/crictl",),
+        "cni-plugins": ("bin/bridge",),
         "kubernetes": ("bin/kubeadm", "bin/kubelet", "bin/kubectl", "bin/etcdutl"),
     }[what]
     files = {f"fetched/{name}": (name.encode(), 0o755) for name in programs}
@@ -155,17 +159,12 @@ def source(
 
 def test_node_image() -> None:
     engine = FakeEngine()
-    releases = [
-        versions.component_version(component, module)
-        for component, module in (
-            ("containerd", "github.com/containerd/containerd/v2"),
-            ("cri-tools", "sigs.k8s.io/cri-tools"),
-            ("cni-plugins", "github.com/containernetworking/plugins"),
-        )
-    ]
     tag = source(engine).node_image()
-    argv = ["/bin/sh", "/fetch.sh", "/fetched", "", "runtime", *releases]
-    assert engine.runs == [(node_image.rootfs_image(SUITE), argv)]
+    releases = {name: components.load(name).version for name in ("containerd", "cri-tools", "cni-plugins")}
+    assert sorted(engine.runs) == sorted(
+        (node_image.rootfs_image(SUITE), ["/bin/sh", "/fetch.sh", "/fetched", "", *release])
+        for release in {**releases, "runc": "v1.4.1", "kubernetes": version()}.items()
+    )
     assert engine.has_image(tag)
     programs = {name for name in engine.context if name.startswith(("bin/", "cni/"))}
     assert programs == {
@@ -176,13 +175,14 @@ def test_node_image() -> None:
         "bin/entrance",
         "cni/bridge",
     }
-    assert {"Dockerfile", "files/etc/crictl.yaml"} <= set(engine.context)
+    assert {"Dockerfile", "files/etc/crictl.yaml", "files/usr/local/sbin/runc"} <= set(engine.context)
 
 
 def test_store() -> None:
     engine = FakeEngine()
     made = source(engine).image_store()
-    assert made == store.Store(
+    assert parts.find(made.parts, "etcd") == parts.Part("etcd", "3.7.0-0", "official"), "as kubeadm chose it"
+    assert replace(made, parts=()) == store.Store(
         volume=source(engine).store_name,
         kubernetes=version(),
         etcd_tag=None,
@@ -201,13 +201,12 @@ def test_store() -> None:
     assert store.find(engine, made.volume) == made  # type: ignore[arg-type]
 
 
-def test_without_go_hello_is_left_out_and_it_says_so() -> None:
-    engine, said = FakeEngine(), list[str]()
-    made = source(engine, compiler=None, say=said.append).image_store()
+def test_without_go_the_list_lacks_what_is_compiled() -> None:
+    engine = FakeEngine()
+    made = source(engine, compiler=None).image_store()
     assert made.images == (*LISTED, flannel())
     assert not [name for name in engine.loaded if name.endswith(".tar")]
-    left_out = ("volumes", "network policies", store.HELLO, store.ADDON_MANAGER, "Go is missing")
-    assert any(all(part in line for part in left_out) for line in said)
+    assert {part.origin for part in made.parts} == {"official", "distribution"}
 
 
 def test_a_store_that_another_user_of_the_engine_has_filled_is_taken(
@@ -263,7 +262,7 @@ def test_the_volume_names_the_exact_version_and_is_not_that_of_modules() -> None
 def test_a_failed_fetch_leaves_nothing_behind(cache: Path, compiler: str | None) -> None:
     engine = FakeEngine()
     engine.fetch = Result(22, "", "curl: (22) The requested URL returned error: 404\n")
-    with pytest.raises(BuildFailed, match=r"containerd v\S+ could not be fetched") as caught:
+    with pytest.raises(BuildFailed, match=r"kubernetes \S+ could not be fetched") as caught:
         source(engine, compiler=compiler).image_store()
     assert "404" in str(caught.value)
     assert [path.name for path in (cache / "packages").iterdir() if path.is_dir()] == []
@@ -324,14 +323,13 @@ def test_content_addresses_follow_their_inputs(
         for module in modules:
             text = text.replace(module, f"{module}9")
     file.write_text(text + ("\nanother-package\n" if changed == "packages.txt" else "\n"))
+    it = source(FakeEngine())
     assert (it.node_name != before[0], it.store_name != before[1]) == (of_node, of_store)
 
 
-@pytest.mark.parametrize("other", [None, "go version go1.27.0 linux/amd64"])
-def test_the_store_follows_the_compiler_of_hello(other: str | None) -> None:
-    it, with_other = source(FakeEngine()), source(FakeEngine(), compiler=other)
-    assert it.store_name != with_other.store_name
-    assert it.node_name != with_other.node_name, "it has the entrance"
+def test_names_do_not_depend_on_the_release_of_go() -> None:
+    it, with_other = source(FakeEngine()), source(FakeEngine(), compiler="go version go1.27.0 linux/amd64")
+    assert (it.node_name, it.store_name) == (with_other.node_name, with_other.store_name)
 
 
 def test_unpack_takes_files_alone_and_keeps_them_inside(tmp_path: Path) -> None:

@@ -29,7 +29,7 @@ PYTHON = Path(sys.executable).name
 @pytest.mark.parametrize(
     ("wanted", "found"),
     [
-        (DEFAULT, "1.34.10"),
+        (DEFAULT, "1.34.3"),
         (PREVIOUS, "1.33.4"),
         ("1.34", "1.34.10"),
         ("1.34.3", "1.34.3"),
@@ -55,6 +55,7 @@ class TestChannel:
     def answers(self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
         """The channel has a release with two builds, one without all packages, and one that is too old."""
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+        monkeypatch.setattr(conda_forge.processor, "of_nodes", lambda: "amd64")
         listed = [package(name, "1.34.3", build) for build in (0, 1) for name in conda_forge.PACKAGES]
         listed += [package(name, "1.33.2") for name in conda_forge.PACKAGES[1:]]
         listed += [package(name, "1.31.4") for name in conda_forge.PACKAGES]
@@ -74,8 +75,14 @@ class TestChannel:
         assert conda_forge.releases() == {}
         assert conda_forge.known() == before
         assert releases.of_conda_forge("1.34") == "1.34.3"
-        with pytest.raises(BuildFailed, match=r"has no Kubernetes 1\.33\.4, or does not answer"):
-            conda_forge.programs("1.33.4", print)
+        with pytest.raises(BuildFailed, match=r"has no Kubernetes 1\.33\.2, or does not answer"):
+            conda_forge.programs("1.33.2", print)
+
+    def test_arm64_has_no_kubernetes_and_the_channel_is_not_asked(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(conda_forge.processor, "of_nodes", lambda: "arm64")
+        monkeypatch.setattr(conda_forge, "_client", lambda *_, **__: pytest.fail("asked the channel"))
+        assert releases.ready_made() == []
+        assert releases.of_conda_forge(DEFAULT) is None
 
 
 @pytest.fixture

@@ -1,0 +1,216 @@
+"""Make the node image, the image store and the bundle of an upgrade from one list of parts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+
+from kubedrill import parts, versions
+from kubedrill.errors import BuildFailed, CommandFailed, KubedrillError, MissingPrerequisite
+from kubedrill.host import go_toolchain
+from kubedrill.images import (
+    bootstrap_objects,
+    components,
+    conda_forge,
+    debian_programs,
+    essentials,
+    oci,
+    official_downloads,
+    rootfs,
+    sources,
+    store,
+)
+from kubedrill.images import node_image as node
+from kubedrill.images.bundle import Bundle
+from kubedrill.parts import COMPILED, DEBIAN, OFFICIAL, Part, Parts
+from kubedrill.providers.docker.engine import Engine
+
+# Errors with which a part turns out not to be available.
+FAILURES = (BuildFailed, CommandFailed, MissingPrerequisite)
+# Binary in a store of official parts, because official images of etcd before 3.6.5 lack it.
+_ETCDUTL = "etcdutl"
+
+
+class Builder:
+    """Builder of one list of parts. It makes only what Docker and the cache lack.
+
+    Args:
+        kubernetes: '1.37' or '1.34.3'.
+        missing: Linux capabilities that Docker lacks.
+        compiler: the result of components.go_version. None: Go is found or fetched when a part must be compiled.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        kubernetes: str,
+        suite: rootfs.Suite,
+        listed: Parts,
+        missing: frozenset[str],
+        say: Callable[[str], None],
+        compiler: str | None = None,
+    ) -> None:
+        self.engine, self.kubernetes, self.suite, self.parts = engine, kubernetes, suite, listed
+        self.missing, self.say, self.compiler = missing, say, compiler
+        # The parts that were not available, after a method has raised one of FAILURES.
+        self.failed: dict[Part, KubedrillError] = {}
+        self._folders: dict[str, Path] = {}
+
+    @property
+    def node_name(self) -> str:
+        """Name of the node image. It ends with the content address of the image's parts."""
+        return node.name_of(self.suite, self.parts)
+
+    @property
+    def store_name(self) -> str:
+        """Name of the store's volume. It ends with the content address of all parts."""
+        return store.name_of(self.kubernetes, self.parts)
+
+    def ready(self) -> bool:
+        """Return whether the node image and a finished store exist. This check is cheap."""
+        return store.is_finished(self.engine, self.store_name, self.node_name)
+
+    def names(self) -> Sequence[str]:
+        """Return the names of the node image and the store, and the content addresses of their parts."""
+        return [self.node_name, self.store_name, *filter(None, map(_cached_as, self.parts))]
+
+    def node_image(self) -> str:
+        """Return the name of the node image. Build the image if it is missing."""
+        tag = self.node_name
+        if not self.engine.has_image(tag):
+            base, folders = self._gather()
+            programs = [folders[name] for name in node.BINARIES if name in folders]
+            node.assemble(self.engine, tag, base, programs, folders[parts.CNI], self.say)
+        return tag
+
+    def image_store(self) -> store.Store:
+        """Return the image store. Fill the store if it is missing."""
+        return store.find_or_fill(self.engine, self.store_name, self.node_image, self._fill)
+
+    def cargo(self) -> Bundle:
+        """Return the binaries and images for running nodes. Nodes pull the official images themselves."""
+        made, images, binaries = self.contents()
+        own = {image.name: image for image in images}
+        pulled = tuple(name for name in made.images if name not in own)
+        return Bundle(made.kubernetes, {name: binaries[name] for name in store.NODE_BINARIES}, own, pulled)
+
+    def contents(self) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
+        """Return the store's record, the images that are made here, and the binaries of nodes."""
+        base, folders = self._gather()
+        version, bases = versions.kubernetes_version(self.kubernetes), store.collect_bases(self.engine, base)
+        kubernetes, etcd = parts.origin(self.parts, parts.KUBERNETES), parts.find(self.parts, parts.ETCD)
+        if kubernetes == OFFICIAL:
+            return self._official_contents(version, folders, bases)
+        assert etcd is not None
+        order = (parts.KUBERNETES, parts.ETCD, parts.COREDNS, parts.FLANNEL, parts.OWN, *essentials.PARTS)
+        static = kubernetes == etcd.origin == COMPILED
+        programs = store.Programs(etcd.version, *(folders[name] for name in order), is_static=static)
+        made, images = store.plan(self.store_name, version, programs, bases)
+        return replace(made, parts=self.parts), images, programs.of_nodes()
+
+    def _official_contents(
+        self, version: str, folders: Mapping[str, Path], bases: Mapping[str, bytes]
+    ) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
+        kube = folders[parts.KUBERNETES]
+        of_kubeadm = (kube.parent / "images").read_text().split()
+        flannel = store.flannel_image()
+        images: list[oci.Image] = []
+        if parts.OWN in folders:
+            images += store.own_images(folders[parts.OWN], kube / "kubectl", bases)
+            images += essentials.images(folders[parts.VOLUMES], folders[parts.POLICIES], bases["firewall"])
+        tags = dict(image.rpartition("/")[2].split(":") for image in of_kubeadm)
+        listed = tuple(replace(one, version=one.version or tags.get(one.name, "").lstrip("v")) for one in self.parts)
+        sandbox = next(image for image in of_kubeadm if "/pause:" in image)
+        names = (*of_kubeadm, flannel, *(image.name for image in images))
+        # No tags of etcd and CoreDNS: the pulled images are those that kubeadm uses by default.
+        made = store.Store(self.store_name, version, None, None, flannel, sandbox, names, listed)
+        return made, images, {name: kube / name for name in (*store.NODE_BINARIES, _ETCDUTL)}
+
+    def _fill(self, node_image: str) -> store.Store:
+        made, images, binaries = self.contents()
+        pull = official_downloads.pull_lines([one for one in made.images if one not in {own.name for own in images}])
+        compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
+        objects = bootstrap_objects.print_objects(self._folders[parts.KUBERNETES]) if compiled else ""
+        return store.fill(self.engine, made, images, binaries, node_image, self.missing, self.say, pull, objects)
+
+    def _gather(self) -> tuple[str, Mapping[str, Path]]:
+        """Return the base image, and a directory with the binaries of each part that has any.
+
+        The base comes first, because every source needs it. Then all downloads run beside the compiler.
+        """
+        try:
+            base = node.ensure_rootfs(self.engine, self.suite, self.say)
+        except FAILURES as error:
+            self.failed = dict.fromkeys(self.parts, error)
+            raise
+        todo = [part for part in self.parts if part.name not in self._folders]
+        with ThreadPoolExecutor(max_workers=len(self.parts)) as pool:
+            fetches = [pool.submit(self._get, part, base) for part in todo if part.origin != COMPILED]
+            for part in todo:
+                # After a failure, the next list may not need what is still to be compiled.
+                if part.origin == COMPILED and not self.failed:
+                    self._get(part, base)
+            for fetch in fetches:
+                fetch.result()
+        if self.failed:
+            raise next(self.failed[part] for part in self.parts if part in self.failed)
+        return base, self._folders
+
+    def _get(self, part: Part, base: str) -> None:
+        try:
+            if folder := self._binaries(part, base):
+                self._folders[part.name] = folder
+        except FAILURES as error:
+            self.failed[part] = error
+
+    def _binaries(self, part: Part, base: str) -> Path | None:
+        """Return the directory with the binaries of a part. None if the part is an image, or is in the base."""
+        if part.origin == COMPILED:
+            return components.build(sources.component(part), self._go(), self.say)
+        if part.origin == parts.CONDA_FORGE:
+            return conda_forge.binaries(part.name, part.version, self.say)
+        if part.origin == DEBIAN:
+            return debian_programs.binaries(part.name, self.say)
+        if part.origin == OFFICIAL and part.name in official_downloads.BINARIES:
+            return official_downloads.binaries(self.engine, base, part, self.say)
+        return None
+
+    def _go(self) -> str:
+        """Return the result of components.go_version. Fetch Go if it is missing."""
+        if self.compiler is None:
+            try:
+                go_toolchain.go_command(self.say)
+                self.compiler = components.go_version()
+            except FAILURES as error:
+                self.failed |= {part: error for part in self.parts if part.origin == COMPILED}
+                raise
+        return self.compiler
+
+
+def _cached_as(part: Part) -> str:
+    """Return the content address under which the cache keeps a downloaded part, or the base."""
+    if part.origin == parts.CONDA_FORGE:
+        return conda_forge.key(part.version, part.name)
+    return debian_programs.key(part.name) if part.origin == DEBIAN else part.digest
+
+
+class OfSource(Builder):
+    """Builder of the usual list of a source. Released versions had a class with these arguments for each source."""
+
+    SOURCE = sources.MODULES
+
+    def __init__(
+        self,
+        engine: Engine,
+        kubernetes: str,
+        suite: rootfs.Suite,
+        compiler: str | None,
+        missing: frozenset[str],
+        say: Callable[[str], None],
+    ) -> None:
+        """Choose the list. Without a compiler, the source 'packages' leaves out all that is compiled."""
+        best, *others = sources.lists(self.SOURCE, kubernetes, suite)
+        listed = others[-1] if compiler is None and self.SOURCE == sources.PACKAGES else best
+        super().__init__(engine, kubernetes, suite, listed, missing, say, compiler)

@@ -1,0 +1,33 @@
+"""Read images/pinned.toml: versions and checksums of prebuilt packages."""
+
+from __future__ import annotations
+
+import hashlib
+import tomllib
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from kubedrill import paths
+from kubedrill.host import processor
+
+
+@dataclass(frozen=True)
+class Pin:
+    """Version of a part, and its packages for the nodes' architecture: {path at the origin: SHA-256}."""
+
+    version: str
+    files: Mapping[str, str]
+
+    def digest(self) -> str:
+        """Return the checksum of the only package, or that of all checksums. Empty without packages."""
+        sums = sorted(self.files.values())
+        if len(sums) > 1:
+            sums = [hashlib.sha256(" ".join(sums).encode()).hexdigest()]
+        return f"sha256:{sums[0]}" if sums else ""
+
+
+def of(origin: str) -> dict[str, Pin]:
+    """Return the pins of an origin, by name."""
+    table: dict[str, Any] = tomllib.loads((paths.repository() / "images" / "pinned.toml").read_text())[origin]
+    return {name: Pin(one["version"], one.get(processor.of_nodes(), {})) for name, one in table.items()}

@@ -1,0 +1,122 @@
+"""The sources of nodes. A source is a table from each part to its origins."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator, Mapping
+
+from kubedrill import parts, versions
+from kubedrill.host import processor
+from kubedrill.images import components, conda_forge, digest, kubernetes_modules, official_downloads, pinned, rootfs
+from kubedrill.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, Part, Parts
+
+PACKAGES, CONDA_FORGE, MODULES = "packages", "conda-forge", "modules"
+_CONDA = parts.CONDA_FORGE
+# The order in which `auto` tries the sources, and that of the columns below.
+NAMES = (PACKAGES, CONDA_FORGE, MODULES)
+# If a part is not available from its first origin, the second one replaces it. Parts are compiled in this order.
+_TABLE: Mapping[str, tuple[tuple[str, ...], ...]] = {
+    parts.BASE: ((DISTRIBUTION,), (DISTRIBUTION,), (DISTRIBUTION,)),
+    parts.KUBERNETES: ((OFFICIAL,), (_CONDA,), (COMPILED,)),
+    parts.ETCD: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
+    parts.COREDNS: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
+    parts.FLANNEL: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
+    parts.VOLUMES: ((COMPILED,), (COMPILED,), (COMPILED,)),
+    parts.POLICIES: ((COMPILED,), (COMPILED,), (COMPILED,)),
+    parts.OWN: ((COMPILED,), (COMPILED,), (COMPILED,)),
+    parts.CONTAINERD: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
+    # Compiling runc would need a C compiler and libseccomp's headers for the nodes' architecture.
+    parts.RUNC: ((OFFICIAL,), (_CONDA, DISTRIBUTION), (_CONDA, DISTRIBUTION)),
+    parts.CRI_TOOLS: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
+    parts.CNI: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
+    parts.PROXY: ((COMPILED,), (COMPILED,), (COMPILED,)),
+}
+# What users lose if a part is missing, or is that of the distribution.
+_LOSSES = {
+    parts.VOLUMES: "PersistentVolumeClaims get no volume",
+    parts.POLICIES: "NetworkPolicies have no effect",
+    parts.OWN: "drills and add-ons do not run",
+    parts.PROXY: "Docker must run on your machine, not in a VM",
+    parts.RUNC: "pods with `hostUsers: false` may not start",
+}
+
+
+def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
+    """Yield the lists of parts that a source can give, the best first. Needs neither Go nor the network.
+
+    The official sites alone give a cluster, too: their last list lacks all that is compiled.
+
+    Args:
+        kubernetes: '1.37' or '1.34.3'.
+    """
+    version = versions.kubernetes_version(kubernetes).removeprefix("v")
+    column = NAMES.index(source)
+    options = [[_part(name, origin, version, suite) for origin in row[column]] for name, row in _TABLE.items()]
+    for listed in itertools.product(*options):
+        etcd = parts.find(listed, parts.ETCD)
+        if etcd and (not etcd.version or versions.etcd_serves(etcd.version, version)):
+            yield listed
+    if source == PACKAGES:
+        yield tuple(first for first, *_ in options if first.origin != COMPILED)
+
+
+def usual(source: str, kubernetes: str, suite: rootfs.Suite) -> Parts:
+    """Return the list that a source gives if all its origins respond."""
+    return next(lists(source, kubernetes, suite))
+
+
+def is_complete(listed: Parts) -> bool:
+    """Return whether a list has all parts."""
+    return len(listed) == len(_TABLE)
+
+
+def losses(listed: Parts) -> list[str]:
+    """Return a line for each thing that a cluster of these parts cannot do."""
+    return [
+        f"nodes lack {name}: {loss}" if not origin else f"nodes have the {name} of their distribution: {loss}"
+        for name, loss in _LOSSES.items()
+        if (origin := parts.origin(listed, name)) in ("", DISTRIBUTION)
+    ]
+
+
+def component(part: Part) -> str:
+    """Return the name by which `components` compiles a part."""
+    return f"{versions.PREFIX}{versions.parse(part.version)}" if part.name == parts.KUBERNETES else part.name
+
+
+def _part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -> Part:
+    if name == parts.BASE:
+        return Part(name, f"{suite.distribution}-{suite.codename}", origin, rootfs.key(suite))
+    if origin == DISTRIBUTION:
+        return Part(name, "", origin)
+    if origin == COMPILED:
+        return _compiled(name, kubernetes)
+    if origin == OFFICIAL:
+        return _official(name, kubernetes)
+    if name == parts.KUBERNETES:
+        return Part(name, kubernetes, origin, conda_forge.pin(name, kubernetes).digest())
+    pin = pinned.of(origin)[name]
+    return Part(name, pin.version, origin, pin.digest())
+
+
+def _compiled(name: str, kubernetes: str) -> Part:
+    """Return a compiled part. Its digest covers the sources and not Go's release, so a build is found without Go."""
+    if name == parts.KUBERNETES:
+        inputs = kubernetes_modules.key(versions.parse(kubernetes))
+        return Part(name, kubernetes, COMPILED, digest.content_address(inputs, *processor.mark()))
+    found = components.load(name)
+    address = digest.content_address(digest.of_tree(found.folder), *processor.mark())
+    return Part(name, found.version.removeprefix("v"), COMPILED, address, tuple(sorted(found.changed)))
+
+
+def _official(name: str, kubernetes: str) -> Part:
+    """Return an official part, in the version that the other sources pin."""
+    if name in (parts.ETCD, parts.COREDNS):  # kubeadm chooses them: the builder adds their versions
+        return Part(name, "", OFFICIAL)
+    if name == parts.KUBERNETES:
+        version = kubernetes
+    elif name == parts.RUNC:
+        version = pinned.of(_CONDA)[name].version
+    else:
+        version = components.load(name).version.removeprefix("v")
+    return Part(name, version, OFFICIAL, official_downloads.key(name, version))

@@ -1,0 +1,87 @@
+"""The parts that nodes are made of, as image stores, clusters and runs record them."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from typing import Any
+
+# Origins of a part: upstream's own release, a package of conda-forge or of Debian, compiled from Go modules, or
+# installed from the archive of the nodes' distribution.
+OFFICIAL, CONDA_FORGE, DEBIAN, COMPILED, DISTRIBUTION = "official", "conda-forge", "debian", "compiled", "distribution"
+
+# Names of parts. Except for BASE, RUNC and KUBERNETES, each is a directory in images/components.
+BASE, RUNC, KUBERNETES = "base", "runc", "kubernetes"
+CONTAINERD, CRI_TOOLS, CNI, PROXY = "containerd", "cri-tools", "cni-plugins", "entrance"
+ETCD, COREDNS, FLANNEL = "etcd", "coredns", "flannel"
+# OWN has hello, the probe and the add-on manager.
+OWN, VOLUMES, POLICIES = "kubedrill", "local-path-provisioner", "network-policies"
+
+
+@dataclass(frozen=True)
+class Part:
+    """One part of a node.
+
+    Args:
+        version: upstream's version without 'v'. Empty for kubedrill's own code, and if it is not known.
+        digest: 'sha256:...' of a pinned package, or the content address of the part's inputs. Empty if the version
+            alone names the part.
+        changed: Go modules of which kubedrill leaves out or replaces files when it compiles the part.
+    """
+
+    name: str
+    version: str
+    origin: str
+    digest: str = ""
+    changed: tuple[str, ...] = ()
+
+    def words(self) -> str:
+        """Describe the part: 'coredns 1.14.2 (compiled with changes)'."""
+        return f"{f'{self.name} {self.version}'.strip()} ({self.how()})"
+
+    def how(self) -> str:
+        """Return the origin, and whether the part differs from upstream's."""
+        return f"{self.origin} with changes" if self.changed else self.origin
+
+
+Parts = tuple[Part, ...]
+
+
+def find(parts: Iterable[Part], name: str) -> Part | None:
+    """Return the part of a name; None if the list lacks it."""
+    return next((part for part in parts if part.name == name), None)
+
+
+def origin(parts: Iterable[Part], name: str) -> str:
+    """Return the origin of a part; '' if the list lacks it."""
+    part = find(parts, name)
+    return part.origin if part else ""
+
+
+def fingerprint(parts: Iterable[Part]) -> str:
+    """Return eight hexadecimal digits that tell lists apart by versions and origins; '' for an empty list.
+
+    Digests do not count, so that an edit of kubedrill's own Go code does not start a new trend.
+    """
+    words = sorted(part.words() for part in parts)
+    return hashlib.sha256("\n".join(words).encode()).hexdigest()[:8] if words else ""
+
+
+def to_json(parts: Iterable[Part]) -> str:
+    """Return a list as one line that `from_json` can read."""
+    return json.dumps([asdict(part) for part in parts], separators=(",", ":"))
+
+
+def from_json(text: str) -> Parts:
+    """Return the list that `to_json` wrote. An empty text gives an empty list."""
+    return from_plain(json.loads(text or "[]"))
+
+
+def from_plain(listed: Sequence[Mapping[str, Any]]) -> Parts:
+    """Return the parts in parsed JSON. Keys that a later release may add are ignored."""
+    return tuple(
+        Part(one["name"], one["version"], one["origin"], one.get("digest", ""), tuple(one.get("changed", ())))
+        for one in listed
+    )

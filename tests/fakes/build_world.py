@@ -1,0 +1,112 @@
+"""A machine on which `build.ensure` runs for real, but fetches, compiles and unpacks nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+
+from kubedrill import parts, versions
+from kubedrill.errors import BuildFailed, MissingPrerequisite
+from kubedrill.host import go_toolchain, processor
+from kubedrill.images import (
+    build,
+    components,
+    conda_forge,
+    debian_programs,
+    kubernetes_modules,
+    node_image,
+    official_downloads,
+    rootfs,
+    store,
+)
+from kubedrill.images.builder import Builder
+from kubedrill.images.bundle import Bundle
+from kubedrill.providers.docker.engine import Engine
+
+SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")
+GO = "go version go1.26.8 linux/amd64"
+
+
+def record(volume: str) -> store.Store:
+    return store.Store(volume, "v1.37.2", None, None, "flannel", "pause", ("pause",))
+
+
+class Machine:
+    """Has Go and nothing built. `got` lists what the last `ensure` asked for, and what is in `fails` fails."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.engine = cast("Engine", self)
+        self.go, self.architecture = True, "amd64"
+        # Releases in conda-forge's index. None: nobody may ask.
+        self.conda: list[str] | None = []
+        self.fails: set[str] = set()
+        self.got: list[str] = []
+        self.said: list[str] = []
+        self.images: set[str] = set()
+        self.stores: dict[str, store.Store] = {}
+        monkeypatch.delenv(official_downloads.MIRROR, raising=False)
+        fakes: list[tuple[object, str, Callable[..., Any]]] = [
+            (rootfs, "choose", lambda: SUITE),
+            (processor, "of_nodes", lambda: self.architecture),
+            (go_toolchain, "is_at_hand", lambda: self.go),
+            (go_toolchain, "go_command", self._go),
+            (components, "go_version", self._go),
+            (kubernetes_modules, "releases", tuple),
+            (conda_forge, "releases", self._releases),
+            (conda_forge, "known", dict),
+            (node_image, "ensure_rootfs", lambda *_: self._get("base")),
+            (components, "build", lambda name, *_: self._get(f"compiled {name}")),
+            (conda_forge, "binaries", lambda name, *_: self._get(f"conda-forge {name}")),
+            (debian_programs, "binaries", lambda name, *_: self._get(f"debian {name}")),
+            (official_downloads, "binaries", lambda _, __, part, ___: self._get(f"official {part.name}")),
+            (node_image, "assemble", lambda _, tag, *__: self.images.add(tag)),
+            (store, "find", lambda _, volume: self.stores.get(volume)),
+            (store, "adopt", lambda *_: None),
+            (Builder, "_fill", lambda builder, _: self._fill(builder)),
+            (Builder, "cargo", lambda builder: Bundle(builder.image_store().kubernetes, {}, {})),
+        ]
+        for owner, name, fake in fakes:
+            monkeypatch.setattr(owner, name, fake)
+
+    def ensure(self, wanted: str, source: str = "auto", *, sites: bool | None = None, prefer: str = "") -> build.Built:
+        """Build. `sites` says whether the official sites respond; with None, nobody may ask."""
+
+        def reachable() -> bool:
+            assert sites is not None, "asked the official sites"
+            return sites
+
+        self.got, self.said = [], []
+        say = self.said.append
+        return build.ensure(self.engine, wanted, frozenset(), say, source, reachable=reachable, prefer=prefer)
+
+    def has_image(self, tag: str) -> bool:
+        return tag in self.images
+
+    def volumes(self, label: str) -> list[dict[str, str]]:
+        return [{"Name": name} for name in self.stores]
+
+    def _go(self, *_: object) -> str:
+        if not self.go:
+            raise MissingPrerequisite("no Go", evidence=["refused"])
+        return GO
+
+    def _releases(self) -> dict[str, object]:
+        assert self.conda is not None, "asked conda-forge"
+        return dict.fromkeys(self.conda)
+
+    def _get(self, what: str) -> Path:
+        self.got.append(what)
+        if what in self.fails:
+            raise BuildFailed(f"{what} failed", evidence=["404"])
+        return Path(what)
+
+    def _fill(self, builder: Builder) -> store.Store:
+        builder._gather()
+        self._get(f"store of {parts.origin(builder.parts, parts.KUBERNETES)}")
+        version = versions.kubernetes_version(builder.kubernetes)
+        made = replace(record(builder.store_name), kubernetes=version, parts=builder.parts)
+        return self.stores.setdefault(made.volume, made)

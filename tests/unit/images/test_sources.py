@@ -1,0 +1,70 @@
+"""The parts of each source: versions, origins, and which lists an etcd allows."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+import pytest
+from build_world import SUITE
+
+from kubedrill import parts, paths, versions
+from kubedrill.host import processor
+from kubedrill.images import conda_forge, sources, store
+
+DEFAULT = versions.FIXED[versions.DEFAULT]
+
+
+@pytest.fixture(autouse=True)
+def amd64(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(processor, "of_nodes", lambda: "amd64")
+
+
+def test_the_parts_of_each_source() -> None:
+    """If you change a part on purpose, change the golden file, too: trends begin anew then."""
+    lines = [f"{name}: {part.words()}" for name in sources.NAMES for part in sources.usual(name, DEFAULT, SUITE)]
+    assert lines == (paths.repository() / "tests/data/golden/parts.txt").read_text().splitlines()
+
+
+@pytest.mark.parametrize("version", versions.FIXED.values())
+def test_the_prebuilt_parts_of_the_fixed_versions_are_pinned(version: str) -> None:
+    assert version in conda_forge.pinned_releases()
+    prebuilt = [one for one in sources.usual("conda-forge", version, SUITE) if one.origin in ("debian", "conda-forge")]
+    assert len(prebuilt) == 5
+    assert all(re.fullmatch("sha256:[0-9a-f]{64}", one.digest) for one in prebuilt)
+
+
+def test_previous_is_the_minor_version_before_the_default() -> None:
+    assert versions.next_minor(versions.minor_of(versions.FIXED[versions.PREVIOUS])) == versions.minor_of(DEFAULT)
+
+
+@pytest.mark.parametrize("source", sources.NAMES)
+def test_runc_knows_user_namespaces(source: str) -> None:
+    runc = parts.find(sources.usual(source, DEFAULT, SUITE), parts.RUNC)
+    assert runc is not None
+    assert versions.number(runc.version) >= (1, 2)
+
+
+@pytest.mark.parametrize(
+    ("kubernetes", "origins"), [("1.33.4", {"debian"}), ("1.35.1", {"debian", "compiled"}), ("1.36.0", {"compiled"})]
+)
+def test_no_list_has_an_etcd_that_kubeadm_cannot_start(kubernetes: str, origins: set[str]) -> None:
+    assert {parts.origin(one, parts.ETCD) for one in sources.lists("conda-forge", kubernetes, SUITE)} == origins
+
+
+def test_the_name_of_a_store_follows_every_part() -> None:
+    listed = sources.usual("conda-forge", DEFAULT, SUITE)
+    others = [[replace(one, digest="other") if one == part else one for one in listed] for part in listed]
+    assert len({store.name_of(DEFAULT, one) for one in (listed, *others)}) == len(listed) + 1
+
+
+def test_a_list_is_read_as_it_was_written() -> None:
+    listed = sources.usual("conda-forge", DEFAULT, SUITE)
+    assert parts.from_json(parts.to_json(listed)) == listed
+    assert parts.from_json('[{"name": "a", "version": "1", "origin": "b", "later": 1}]') == (parts.Part("a", "1", "b"),)
+
+
+def test_fingerprints_follow_versions_and_origins_alone() -> None:
+    listed = sources.usual("conda-forge", DEFAULT, SUITE)
+    assert parts.fingerprint(replace(one, digest="") for one in listed) == parts.fingerprint(listed)
+    assert len({parts.fingerprint(sources.usual(name, DEFAULT, SUITE)) for name in sources.NAMES}) == 3
