@@ -64,7 +64,7 @@ _ENGINE = Turn("cold-restart-engine", f"test_engine_drill.py::{_PASSES}", 5)
 _SLICES = (
     (
         Turn("the newest version, compiled", "test_newest_version.py", 22),
-        # Serves as official what was compiled for the test before.
+        # Compiles kwok, the registry and MetalLB, to serve them as official ones.
         Turn("official packages", "test_official_packages.py", 15),
         Turn("check-ups", "test_checkup.py", 10),
         *_ETCD,

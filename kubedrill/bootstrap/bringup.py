@@ -60,7 +60,7 @@ class BringUp:
         )
         self._joins = Joins(self._up)
         host, port = self.api_host, self.api_port
-        self._first = FirstControlPlane(self._up, self.made.flannel_image, host, port, self.proxy, self.made.source)
+        self._first = FirstControlPlane(self._up, self.made.flannel_image, host, port, self.proxy, self.made.parts)
         self._making: list[Future[Node]] = []
 
     def run(self, publish: Callable[[str], str]) -> None:

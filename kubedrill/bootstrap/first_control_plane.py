@@ -13,10 +13,11 @@ from typing import TypeVar
 from kubedrill.bootstrap import crash_loops, init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.images import build, essentials
+from kubedrill.images import essentials
 from kubedrill.kube import client, kubeconfig, loadbalancer, network, retry
 from kubedrill.kube.client import Kube
 from kubedrill.kube.storage import volumes_manifest
+from kubedrill.parts import VOLUMES, Parts, find
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED
@@ -81,7 +82,7 @@ class FirstControlPlane:
     """The first control plane of a cluster, and the steps that create it.
 
     Args:
-        source: where nodes come from. A store of official packages may lack the image for volumes.
+        parts: what the nodes are made of. The list may lack the provisioner of volumes.
     """
 
     up: BringUpContext
@@ -89,7 +90,7 @@ class FirstControlPlane:
     api_host: str
     api_port: int
     proxy: str = ""
-    source: str = build.PACKAGES
+    parts: Parts = ()
 
     def begin(self, leader: Node, begun: threading.Event, balancer: Node | None) -> Start:
         """Start `kubeadm init`. Return once the API server answers and flannel is applied.
@@ -315,8 +316,8 @@ class FirstControlPlane:
         The provisioner of volumes is applied with it: another kubectl after `up` would delay the first application.
         """
         manifest = network.flannel_manifest(self.up.spec, self.flannel_image, self.up.addresses.endpoint(self.up.spec))
-        if self.source != build.PACKAGES:
-            manifest += f"---\n{volumes_manifest(essentials.volumes_image())}"
+        if find(self.parts, VOLUMES):
+            manifest += f"---\n{volumes_manifest(*essentials.volumes_images(self.parts))}"
         # The manifest is our own, so kubectl need not validate it. For that, the API server would have to describe all
         # resources that it knows: a third of a second of a core, when cores are scarcest.
         command = ["kubectl", "--kubeconfig", init_phases.RIGHTS, "apply", "--validate=false", "-f", "-"]

@@ -11,9 +11,10 @@ from kubedrill.bootstrap import kubeadm_config
 from kubedrill.console import Reporter
 from kubedrill.host import facts, proxy
 from kubedrill.host.computer import Computer
-from kubedrill.images import components, rootfs
+from kubedrill.images import components, rootfs, sources
 from kubedrill.images.build import Built
 from kubedrill.kube import loadbalancer, network
+from kubedrill.parts import Parts
 from kubedrill.providers.base import ROLES, File, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import stores_of
@@ -42,6 +43,7 @@ class NodeImages:
     source: str = "modules"
     # The proxy of the container engine (host/proxy.py).
     proxy: Mapping[str, str] = field(default_factory=dict)
+    parts: Parts = ()
 
 
 def role_of(key: str) -> Role:
@@ -137,6 +139,7 @@ def of_containers(built: Built, missing: Collection[str], host: Computer | None 
         machine=kubeadm_config.NodeFacts(host.cgroup_version(), store.etcd_tag, store.dns_tag, shields=shields),
         nameservers=tuple(host.nameservers()),
         source=built.source,
+        parts=store.parts,
     )
 
 
@@ -175,6 +178,7 @@ def of_vms(engine: Engine, built: Built, console: Reporter, driver: str = "auto"
         machine=kubeadm_config.NodeFacts(2, store.etcd_tag, store.dns_tag),
         nameservers=tuple(facts.upstream_nameservers()),
         source=built.source,
+        parts=sources.in_box(store.parts, suite),
     )
 
 

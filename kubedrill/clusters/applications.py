@@ -9,8 +9,8 @@ from pathlib import Path
 
 import yaml
 
-from kubedrill import paths
-from kubedrill.clusters import deferred_manifests, load
+from kubedrill import parts, paths
+from kubedrill.clusters import deferred_manifests, load, upstream
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Reporter
 from kubedrill.host import processor
@@ -40,25 +40,36 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
     """
     nodes, joined = of_role(cluster.nodes, *KUBERNETES), of_role(new, *KUBERNETES)
     (first, *_) = of_role(nodes, "control-plane")
-    volumes, policies = essentials.volumes_image(), essentials.policies_image()
-    manifests = {policies: policies_manifest(policies, cluster.spec.pod_subnet), volumes: volumes_manifest(volumes)}
+    (volumes, *helper), policies = essentials.volumes_images(cluster.parts), essentials.policies_image()
+    manifests = {
+        policies: policies_manifest(policies, cluster.spec.pod_subnet),
+        volumes: volumes_manifest(volumes, *helper),
+    }
     if cluster.spec.network == "none":  # the user's network plugin brings its own policies
         del manifests[policies]
+    for name, image in ((parts.POLICIES, policies), (parts.VOLUMES, volumes)):
+        if cluster.parts and not parts.find(cluster.parts, name):  # the build has said so
+            manifests.pop(image, None)
     if len(joined) == len(nodes):
-        if cluster.source == build.PACKAGES and _lacking([first], *manifests):
-            console.say("volumes and network policies are missing: their programs are compiled with Go")
-        else:
+        if volumes in manifests:
             _create_classes(cluster, manifests[volumes])
+        if manifests:
             deferred_manifests.apply(first, ALWAYS, [*manifests.values()])
         return
     if holder := _holder(cluster, BALANCER):
-        _send_metallb(joined, console)
+        if not cluster.pulls or metallb.image_name() in holder.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout:
+            _send_metallb(joined, console)
         deferred_manifests.finish(holder, BALANCER, "MetalLB", console)
+    if not manifests:
+        return
+    # Nodes pull upstream's images if their store lacks them.
+    compiled = [image for image in manifests if image in (policies, essentials.volumes_image())]
     if holder := _holder(cluster, ALWAYS):
         # Nodes of a cluster that an older kubedrill equipped may run older images, which nobody can build any more.
         image = next(iter(manifests))
-        if _send_essentials(engine, joined, console) and image not in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
-            _send_essentials(engine, nodes, console)
+        sent = _send_essentials(engine, joined, compiled, console)
+        if sent and image not in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
+            _send_essentials(engine, nodes, compiled, console)
             # If volumes were left to the user's storage class, their manifest is missing.
             had = [
                 text for number, text in enumerate(manifests.values()) if has_file(holder, f"{ALWAYS}/{number}.yaml")
@@ -67,12 +78,12 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
         else:
             deferred_manifests.finish(holder, ALWAYS, "volumes and network policies", console)
         return
-    _send_essentials(engine, nodes, console)
-    if _lacking([first], *manifests):
+    _send_essentials(engine, nodes, compiled, console)
+    if _lacking([first], *compiled):
         return
     if classes := first.run(["kubectl", "get", "storageclass", "-o", "name"]).stdout.split():
         console.say(f"volumes are left to {', '.join(classes)}")
-        del manifests[volumes]
+        manifests.pop(volumes, None)
     deferred_manifests.apply(first, ALWAYS, [*manifests.values()])
 
 
@@ -84,8 +95,11 @@ def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter)
     if found := first.run(["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]).stdout.split():
         console.say(f"addresses of Services are left to the MetalLB in {NAMESPACE}: {', '.join(found)}")
         return
-    _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
-    manifest = metallb_manifest(metallb.published_manifest(), metallb.image_name())
+    if published := upstream.metallb_manifest(cluster, console.say):
+        manifest = metallb_manifest(published, "")
+    else:
+        _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
+        manifest = metallb_manifest(metallb.published_manifest(), metallb.image_name())
     deferred_manifests.apply(first, BALANCER, [manifest, pool_manifest(addresses.subnet)])
 
 
@@ -118,7 +132,7 @@ def _create_classes(cluster: Cluster, manifest: str) -> None:
 
 def _lacking(nodes: Sequence[Node], *images: str) -> list[Node]:
     look = " && ".join(f"crictl inspecti --quiet {name}" for name in images)
-    return [node for node in nodes if node.run(["sh", "-c", look], check=False, show=False).status != 0]
+    return [node for node in nodes if look and node.run(["sh", "-c", look], check=False, show=False).status != 0]
 
 
 def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
@@ -127,9 +141,9 @@ def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
             load.archive(archive, lacking)
 
 
-def _send_essentials(engine: Engine, nodes: Sequence[Node], console: Reporter) -> bool:
+def _send_essentials(engine: Engine, nodes: Sequence[Node], images: Sequence[str], console: Reporter) -> bool:
     """Import the images into nodes whose image store is older. Return whether some needed them and got them."""
-    lacking = _lacking(nodes, essentials.volumes_image(), essentials.policies_image())
+    lacking = _lacking(nodes, *images)
     if not lacking:
         return False
     compiler = build.compiler_or_none()

@@ -16,6 +16,7 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host.capabilities import engine_missing_capabilities
 from kubedrill.images import build
 from kubedrill.kube import kubeconfig, kubeconfig_files, network
+from kubedrill.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders
 from kubedrill.providers.docker.engine import Engine
@@ -49,6 +50,7 @@ class Cluster:
         adding: the node whose addition was interrupted, such as worker-3; '' for none.
         removing: the control plane whose removal was interrupted, and with it that of the load balancer; '' for none.
         installing: 'by hand' until a learner has installed Kubernetes on the nodes of `up --bare`; '' otherwise.
+        parts: what the nodes are made of. Empty if an older release made the cluster.
     """
 
     spec: ClusterSpec
@@ -63,14 +65,20 @@ class Cluster:
     adding: str = ""
     removing: str = ""
     installing: str = ""
+    parts: Parts = ()
+
+    @property
+    def pulls(self) -> bool:
+        """Whether Kubernetes is the official one, so that nodes can be expected to reach upstream's registries."""
+        return origin(self.parts, KUBERNETES) == OFFICIAL if self.parts else self.source == build.PACKAGES
 
     @property
     def made(self) -> tuple[str, ...]:
-        """Properties that influence measurements but are not in the spec: emulated VMs, official packages."""
+        """Properties that influence measurements but are not in the spec: emulated VMs, and the parts of nodes."""
         from kubedrill.results import history
 
-        of_packages = self.source == build.PACKAGES
-        return (*([history.EMULATED] if self.slow > 1 else []), *([history.PACKAGES] if of_packages else []))
+        has = {history.EMULATED: self.slow > 1, history.PACKAGES: self.pulls}
+        return tuple(word for word, true in (*has.items(), (f"parts={fingerprint(self.parts)}", self.parts)) if true)
 
     @property
     def server(self) -> str:
@@ -178,6 +186,7 @@ def attach(provider: Provider, name: str) -> Cluster:
         known.unfinished.get("add-node", ""),
         known.unfinished.get("remove-node", ""),
         known.unfinished.get("install", ""),
+        known.parts,
     )
 
 

@@ -23,18 +23,21 @@ _WITHIN = 600
 _AT_ONCE = 500
 
 
-def add(spec: ClusterSpec, nodes: tuple[Node, ...], api: Kube, console: Reporter) -> Taken:
+def add(spec: ClusterSpec, nodes: tuple[Node, ...], api: Kube, console: Reporter, kwok: Path | None = None) -> Taken:
     """Create the hollow nodes that a spec asks for, and wait until they are Ready. Existing ones stay.
 
     kwok runs on the load balancer, or on the only control plane if there is none. There it runs as long as the API
     does.
+
+    Args:
+        kwok: upstream's binary. None: it is compiled.
 
     Returns:
         The time that this took, without the build of kwok.
     """
     leader = next(node for node in nodes if node.name == f"{spec.name}-control-plane-1")
     home = next((node for node in nodes if node.name == f"{spec.name}-{BALANCER}"), leader)
-    program = loaded.program(COMPONENT, console.say) / "kwok"
+    program = kwok or loaded.program(COMPONENT, console.say) / "kwok"
     watch = Stopwatch()
     with console.step(f"kwok on {home.name}"):
         _install(spec, home, leader, program)

@@ -139,15 +139,18 @@ def registries_on(node: Node) -> tuple[Registry, ...]:
     return tuple(registries)
 
 
-def serve(node: Node, registry: Registry, say: Callable[[str], None]) -> None:
+def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Path | None = None) -> None:
     """Run a registry on a node, and wait until it answers. Repeating the call is harmless.
+
+    Args:
+        binary: upstream's binary. None: it is compiled.
 
     Raises:
         MissingPrerequisite: there is no Go toolchain to build the registry.
         BuildFailed: the registry could not be built.
         KubedrillError: the registry does not answer. A cache does not even start if its upstream cannot be reached.
     """
-    built = push.program("registry", say)
+    built = binary or push.program("registry", say)
     path = services.place(node, built)
     node.write([File(UNIT, unit(path)), File(f"{FOLDER}/{registry.name}.yml", config(registry))])
     services.start(node, registry.unit)
@@ -225,16 +228,18 @@ def forget(nodes: Sequence[Node], address: str) -> None:
             node.write(others)
 
 
-def lab_registry(nodes: Sequence[Node], say: Callable[[str], None]) -> Registry:
+def lab_registry(nodes: Sequence[Node], say: Callable[[str], None], binary: Path | None = None) -> Registry:
     """Return the registry that users push images to. Start it if it is missing."""
     node = host(nodes)
     registry = Registry(LAB, node.address, PORT)
     if registry not in registries_on(node) or not _is_enabled(node, registry):
-        serve(node, registry, say)
+        serve(node, registry, say, binary)
     return registry
 
 
-def mirror(nodes: Sequence[Node], source: str, upstream: str, say: Callable[[str], None]) -> Registry:
+def mirror(
+    nodes: Sequence[Node], source: str, upstream: str, say: Callable[[str], None], binary: Path | None = None
+) -> Registry:
     """Return the pull-through cache of a registry, which all nodes ask first. Start the cache if it is missing.
 
     Args:
@@ -246,7 +251,7 @@ def mirror(nodes: Sequence[Node], source: str, upstream: str, say: Callable[[str
     port = next((one.port for one in there if one.name == source), max([PORT, *(one.port for one in there)]) + 1)
     registry = Registry(source, node.address, port, url)
     if registry not in there or not _is_enabled(node, registry):
-        serve(node, registry, say)
+        serve(node, registry, say, binary)
     point(nodes, source, next((one for one in there if one.name == LAB), None), registry)
     return registry
 

@@ -13,7 +13,7 @@ from kubedrill import paths, shell
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.host import go_toolchain, processor
-from kubedrill.images import build, kubernetes_modules, loaded, oci, store
+from kubedrill.images import kubernetes_modules, loaded, oci, store
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.nodes import of_role
@@ -67,7 +67,7 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
         BuildFailed: the program does not compile.
         KubedrillError: a node refused the image.
     """
-    if cluster.source == build.PACKAGES:
+    if cluster.pulls:
         return
     image = full_name(spare, cluster.spec.kubernetes)
     nodes = of_role(cluster.nodes, *KUBERNETES)

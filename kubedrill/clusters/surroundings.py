@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
+from kubedrill import parts
 from kubedrill.console import Reporter
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import capacity, engine_check
@@ -47,6 +48,19 @@ def require_image(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
             node_image.ensure_rootfs(engine, rootfs.choose(), console.say)
         else:
             workshop.image(engine, console.say)
+
+
+def require_proxy(engine: Engine, spec: ClusterSpec, listed: parts.Parts) -> None:
+    """Raise if this machine reaches nodes only through a proxy, and the node image lacks it."""
+    if listed and not parts.find(listed, parts.PROXY) and spec.kind.shares_kernel and engine_host.is_away(engine):
+        raise MissingPrerequisite(
+            "nodes are only reachable through a proxy here, and it could not be compiled; nothing was created",
+            evidence=[engine_host.place(engine).why],
+            todo=[
+                "let this machine reach Go's module proxy, and install Go or let it reach conda-forge",
+                "or take the build of another machine: invoke build --load FILE",
+            ],
+        )
 
 
 def tell_open_ports(provider: Provider, engine: Engine, spec: ClusterSpec, console: Reporter) -> None:

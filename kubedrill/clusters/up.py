@@ -155,9 +155,10 @@ def finish(
     if spec.load_balancer:
         applications.provide_addresses(cluster, addresses(place.provider, spec.name), console)
     if spec.hollow:
-        from kubedrill.clusters import hollow_nodes
+        from kubedrill.clusters import hollow_nodes, upstream
 
-        taken = hollow_nodes.add(spec, cluster.nodes, Kube(cluster.admin_conf()), console)
+        kwok = upstream.binary(cluster, hollow_nodes.COMPONENT, console.say)
+        taken = hollow_nodes.add(spec, cluster.nodes, Kube(cluster.admin_conf()), console, kwok)
         if not existing:
             history.append(history.of_bring_up(spec, taken, machine, made=cluster.made, name=history.HOLLOW))
     if cluster.upgrading:
@@ -216,7 +217,10 @@ def _equip(
 
 def what_of(place: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto") -> NodeImages:
     """Return what the nodes of a cluster are made of. Build the parts that are missing."""
-    built = build.ensure(place.engine, spec.wanted_kubernetes(), place.missing, console.say, source=source)
+    there = place.provider.network(spec.name)
+    own = there.metadata.get(record.SOURCE, "") if there else ""
+    built = build.ensure(place.engine, spec.wanted_kubernetes(), place.missing, console.say, source=source, prefer=own)
+    surroundings.require_proxy(place.engine, spec, built.store.parts)
     make: Mapping[str, Callable[[], NodeImages]] = {
         CONTAINERS: lambda: replace(
             node_specs.of_containers(built, place.missing, surroundings.computer(place.engine, spec)),
@@ -261,7 +265,7 @@ def _make_network(
             if spec.kind.publishes_ports and record.PROXY not in own
             else Endpoint(network.API_PORT, network.Addresses(subnet).endpoint(spec))
         )
-        known = record.ClusterRecord(spec, api, made.source, unfinished=unfinished).strings()
+        known = record.ClusterRecord(spec, api, made.source, unfinished=unfinished, parts=made.parts).strings()
         provider.create_network(spec.name, NetworkSpec(str(subnet), {**known, **own}))
 
 

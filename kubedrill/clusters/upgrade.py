@@ -23,7 +23,7 @@ from kubedrill.addons import manager
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import run_kubeadm, until_none_runs
 from kubedrill.clusters import cluster as clusters
-from kubedrill.clusters import drain, endpoint, feature_gates, lifecycle, load, node_data, outage, status
+from kubedrill.clusters import drain, endpoint, feature_gates, lifecycle, load, node_data, outage, status, upgrade_parts
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.upgrade_etcd import EtcdComputers
 from kubedrill.clusters.upgrade_kubelet import CORDONED as CORDONED
@@ -102,7 +102,8 @@ def upgrade(
 
     Raises:
         DataInTheWay: pods have such files, and nothing was deleted.
-        InvalidSpec: the version is not the next one, or refuses feature gates of the cluster. Nothing was changed.
+        InvalidSpec: the version is not the next one, or does not suit the cluster's etcd or feature gates.
+            Nothing was changed.
         KubedrillError: the cluster is not ready for the upgrade, and nothing was changed; or a step failed.
     """
     name = cluster.spec.name
@@ -125,10 +126,12 @@ def upgrade(
     command = f"invoke upgrade --to {wanted} --name {name}"
     steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
     steps.need_ready()
-    built, cargo = build.cargo(place.engine, wanted, place.missing, console.say)
+    upgrade_parts.require_etcd_serves(cluster, wanted)
+    built, cargo = build.cargo(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
     if versions.number(cargo.version) <= versions.number(there) and not cluster.upgrading:
         console.say(f"{name} already has Kubernetes {there}, and there is no newer {wanted}")
         return cluster
+    upgrade_parts.require_official(cluster, built, steps.command)
     spec = feature_gates.require_known_gates(place.engine, built, cluster, steps.command)
     steps.need_drainable(cargo.version)
     todo = ["to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"]
@@ -137,7 +140,8 @@ def upgrade(
     upgrading = {**before.unfinished, "upgrade": versions.parse(cargo.version)}
     half = record.save(place.provider, before, replace(before, unfinished=upgrading))
     steps.run(cargo, done)
-    record.save(place.provider, half, replace(half, spec=spec.with_version(cargo.version)).ended("upgrade"))
+    whole = replace(half, spec=spec.with_version(cargo.version), parts=upgrade_parts.after(half.parts, built))
+    record.save(place.provider, half, whole.ended("upgrade"))
     upgraded = clusters.attach(place.provider, name)
     lifecycle.wait_until_whole(upgraded, console, [], 0)
     return upgraded

@@ -119,11 +119,14 @@ class Builder:
         images: list[oci.Image] = []
         if parts.OWN in folders:
             images += store.own_images(folders[parts.OWN], kube / "kubectl", bases)
-            images += essentials.images(folders[parts.VOLUMES], folders[parts.POLICIES], bases["firewall"])
+        if parts.VOLUMES in folders:
+            images.append(essentials.of_volumes(folders[parts.VOLUMES]))
+        if parts.POLICIES in folders:
+            images.append(essentials.of_policies(folders[parts.POLICIES], bases["firewall"]))
         tags = dict(image.rpartition("/")[2].split(":") for image in of_kubeadm)
         listed = tuple(replace(one, version=one.version or tags.get(one.name, "").lstrip("v")) for one in self.parts)
         sandbox = next(image for image in of_kubeadm if "/pause:" in image)
-        names = (*of_kubeadm, flannel, *(image.name for image in images))
+        names = (*of_kubeadm, flannel, *self._official_volumes(), *(image.name for image in images))
         # No tags of etcd and CoreDNS: the pulled images are those that kubeadm uses by default.
         made = store.Store(self.store_name, version, None, None, flannel, sandbox, names, listed)
         return made, images, {name: kube / name for name in (*store.NODE_BINARIES, _ETCDUTL)}
@@ -133,7 +136,16 @@ class Builder:
         pull = official_downloads.pull_lines([one for one in made.images if one not in {own.name for own in images}])
         compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
         objects = bootstrap_objects.print_objects(self._folders[parts.KUBERNETES]) if compiled else ""
-        return store.fill(self.engine, made, images, binaries, node_image, self.missing, self.say, pull, objects)
+        try:
+            return store.fill(self.engine, made, images, binaries, node_image, self.missing, self.say, pull, objects)
+        except BuildFailed as error:
+            # Only these images come from Docker Hub, which limits pulls, and which a mirror may lack.
+            if any(f"could not pull {image}" in error.evidence for image in self._official_volumes()):
+                self.failed = {part: error for part in self.parts if part.name == parts.VOLUMES}
+            raise
+
+    def _official_volumes(self) -> tuple[str, ...]:
+        return essentials.volumes_images(self.parts) if parts.origin(self.parts, parts.VOLUMES) == OFFICIAL else ()
 
     def _gather(self) -> tuple[str, Mapping[str, Path]]:
         """Return the base image, and a directory with the binaries of each part that has any.
@@ -211,6 +223,7 @@ class OfSource(Builder):
         say: Callable[[str], None],
     ) -> None:
         """Choose the list. Without a compiler, the source 'packages' leaves out all that is compiled."""
-        best, *others = sources.lists(self.SOURCE, kubernetes, suite)
-        listed = others[-1] if compiler is None and self.SOURCE == sources.PACKAGES else best
+        lists = sources.lists(self.SOURCE, kubernetes, suite)
+        without = compiler is None and self.SOURCE == sources.PACKAGES
+        listed = next(one for one in lists if sources.is_complete(one) != without)
         super().__init__(engine, kubernetes, suite, listed, missing, say, compiler)

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
 # Directory of the cache.
 DIRECTORY = "loaded"
-_PLAIN_UP = "1.34.3"
 
 
 @dataclass(frozen=True)
@@ -80,7 +79,7 @@ def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
 
 def is_wanted(wanted: str, version: str) -> bool:
     """Return whether an exact version, such as 'v1.34.3', is the one that a user wants."""
-    wanted = _PLAIN_UP if wanted == versions.DEFAULT else wanted
+    wanted = versions.FIXED[wanted] if wanted == versions.DEFAULT else wanted
     if wanted == versions.PREVIOUS:  # an upgrade follows, which needs a source anyway
         return False
     if wanted in versions.kubernetes_minors():

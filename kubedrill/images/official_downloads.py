@@ -8,15 +8,18 @@ https://github.com/containerd/containerd/blob/main/docs/getting-started.md
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import requests
+
 from kubedrill import parts, paths
 from kubedrill.errors import BuildFailed, InvalidSpec
-from kubedrill.host import cache, processor
-from kubedrill.images import digest
+from kubedrill.host import cache, processor, tls
+from kubedrill.images import digest, pinned
 from kubedrill.parts import Part
 from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.engine import Engine
@@ -87,6 +90,23 @@ def binaries(engine: Engine, base: str, part: Part, say: Callable[[str], None]) 
 
     target = paths.cache() / "packages" / f"official-{part.name}-{part.version}-{part.digest}"
     return cache.ensure(target, fetch, cache.timed(say, f"fetching {what}", f"fetched {what}")) / "bin"
+
+
+def pinned_text(name: str) -> str:
+    """Return the text of a file that images/pinned.toml pins at an official site.
+
+    Raises:
+        BuildFailed: the site does not respond, or sends another file.
+    """
+    ((path, sha256),) = pinned.of(parts.OFFICIAL)[name].files.items()
+    url = f"{mirror() or 'https:/'}/{path}"
+    try:
+        answer = tls.session().get(url, timeout=30)
+    except requests.RequestException as error:
+        raise BuildFailed(f"{url} could not be fetched", evidence=[str(error)]) from error
+    if hashlib.sha256(answer.content).hexdigest() != sha256:
+        raise BuildFailed(f"{url} is not the pinned file", evidence=[f"HTTP status {answer.status_code}"])
+    return answer.content.decode()
 
 
 def pull_lines(images: Sequence[str]) -> list[str]:

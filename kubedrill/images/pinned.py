@@ -30,4 +30,4 @@ class Pin:
 def of(origin: str) -> dict[str, Pin]:
     """Return the pins of an origin, by name."""
     table: dict[str, Any] = tomllib.loads((paths.repository() / "images" / "pinned.toml").read_text())[origin]
-    return {name: Pin(one["version"], one.get(processor.of_nodes(), {})) for name, one in table.items()}
+    return {name: Pin(one["version"], one.get(processor.of_nodes(), one.get("all", {}))) for name, one in table.items()}

@@ -7,7 +7,16 @@ from collections.abc import Iterator, Mapping
 
 from kubedrill import parts, versions
 from kubedrill.host import processor
-from kubedrill.images import components, conda_forge, digest, kubernetes_modules, official_downloads, pinned, rootfs
+from kubedrill.images import (
+    components,
+    conda_forge,
+    digest,
+    essentials,
+    kubernetes_modules,
+    official_downloads,
+    pinned,
+    rootfs,
+)
 from kubedrill.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, Part, Parts
 
 PACKAGES, CONDA_FORGE, MODULES = "packages", "conda-forge", "modules"
@@ -21,7 +30,7 @@ _TABLE: Mapping[str, tuple[tuple[str, ...], ...]] = {
     parts.ETCD: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
     parts.COREDNS: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
     parts.FLANNEL: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
-    parts.VOLUMES: ((COMPILED,), (COMPILED,), (COMPILED,)),
+    parts.VOLUMES: ((OFFICIAL, COMPILED), (COMPILED,), (COMPILED,)),
     parts.POLICIES: ((COMPILED,), (COMPILED,), (COMPILED,)),
     parts.OWN: ((COMPILED,), (COMPILED,), (COMPILED,)),
     parts.CONTAINERD: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
@@ -44,7 +53,7 @@ _LOSSES = {
 def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
     """Yield the lists of parts that a source can give, the best first. Needs neither Go nor the network.
 
-    The official sites alone give a cluster, too: their last list lacks all that is compiled.
+    The official sites alone give a cluster, too: their last lists lack all that is compiled.
 
     Args:
         kubernetes: '1.37' or '1.34.3'.
@@ -57,7 +66,8 @@ def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
         if etcd and (not etcd.version or versions.etcd_serves(etcd.version, version)):
             yield listed
     if source == PACKAGES:
-        yield tuple(first for first, *_ in options if first.origin != COMPILED)
+        for listed in itertools.product(*options):
+            yield tuple(part for part in listed if part.origin != COMPILED)
 
 
 def usual(source: str, kubernetes: str, suite: rootfs.Suite) -> Parts:
@@ -77,6 +87,14 @@ def losses(listed: Parts) -> list[str]:
         for name, loss in _LOSSES.items()
         if (origin := parts.origin(listed, name)) in ("", DISTRIBUTION)
     ]
+
+
+def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
+    """Return the parts of VMs: those of the image store, with the base and the container runtime of the Vagrant box."""
+    origins = {parts.BASE: DISTRIBUTION, parts.RUNC: DISTRIBUTION}
+    origins |= dict.fromkeys((parts.CONTAINERD, parts.CRI_TOOLS, parts.CNI), COMPILED)
+    kept = (part for part in listed if part.name != parts.PROXY)
+    return tuple(_part(one.name, origins[one.name], "", suite) if one.name in origins else one for one in kept)
 
 
 def component(part: Part) -> str:
@@ -119,4 +137,5 @@ def _official(name: str, kubernetes: str) -> Part:
         version = pinned.of(_CONDA)[name].version
     else:
         version = components.load(name).version.removeprefix("v")
-    return Part(name, version, OFFICIAL, official_downloads.key(name, version))
+    inputs = f"{version} {essentials.HELPER}" if name == parts.VOLUMES else version
+    return Part(name, version, OFFICIAL, official_downloads.key(name, inputs))

@@ -61,7 +61,7 @@ def metallb_manifest(published: str, image: str) -> str:
 
     Args:
         published: the MetalLB project's own manifest, config/manifests/metallb-native.yaml.
-        image: an image with the programs /controller and /speaker.
+        image: an image with the programs /controller and /speaker. Empty: the manifest's own images.
     """
     documents: list[dict[str, Any]] = [one for one in yaml.safe_load_all(published) if one]
     wanted = [one for one in documents if one["metadata"]["name"] not in _WEBHOOK]
@@ -99,6 +99,7 @@ def _adjust(template: dict[str, Any], image: str) -> None:
     pod = template["spec"]
     (container,) = pod["containers"]
     name = container["name"]
+    image = image or container["image"]
     container |= {"image": image, "imagePullPolicy": "IfNotPresent", "command": [f"/{name}"], "args": _ARGUMENTS[name]}
     container.pop("ports")
     # With the project's periods, the pods are Ready after 16 s.

@@ -16,19 +16,19 @@ NAMESPACE = "local-path-storage"
 FOLDER = "/var/local-path"
 _NAME = "local-path-provisioner"
 _CONFIG = "local-path-config"
+# What the helper pod runs with /bin/sh. Applications run as any user.
+_SCRIPTS = {"setup": 'mkdir -p "$VOL_DIR" && chmod 777 "$VOL_DIR"\n', "teardown": 'rm -rf "$VOL_DIR"\n'}
 
 
-def volumes_manifest(image: str) -> str:
+def volumes_manifest(image: str, helper_image: str = "") -> str:
     """Return the manifest of local-path-provisioner and its storage classes.
 
     Args:
-        image: the name that essentials.volumes_image returns.
+        helper_image: an image with a shell, if `image` is upstream's. kubedrill's own image has the binary /volume.
     """
-    config = {
-        "nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}],
-        "setupCommand": "/volume",
-        "teardownCommand": "/volume",
-    }
+    config: dict[str, object] = {"nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}]}
+    if not helper_image:
+        config |= {"setupCommand": "/volume", "teardownCommand": "/volume"}
     helper = {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -37,7 +37,7 @@ def volumes_manifest(image: str) -> str:
             "priorityClassName": "system-node-critical",
             "tolerations": [{"operator": "Exists"}],
             # The provisioner reads the logs of a container with this name.
-            "containers": [{"name": "helper-pod", "image": image, "imagePullPolicy": "IfNotPresent"}],
+            "containers": [{"name": "helper-pod", "image": helper_image or image, "imagePullPolicy": "IfNotPresent"}],
         },
     }
     rules = [
@@ -69,9 +69,10 @@ def volumes_manifest(image: str) -> str:
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
                 "metadata": {"name": _CONFIG, "namespace": NAMESPACE},
-                "data": {"config.json": json.dumps(config, indent=2) + "\n", "helperPod.yaml": to_yaml([helper])},
+                "data": {"config.json": json.dumps(config, indent=2) + "\n", "helperPod.yaml": to_yaml([helper])}
+                | (_SCRIPTS if helper_image else {}),
             },
-            _deployment(image),
+            _deployment(image, upstream=bool(helper_image)),
             _storage_class(STORAGE_CLASS, default=True),
             _storage_class(_K3S_CLASS, default=False),
         ]
@@ -97,12 +98,13 @@ def _storage_class(name: str, *, default: bool) -> dict[str, object]:
     }
 
 
-def _deployment(image: str) -> dict[str, object]:
+def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
     config = "/etc/config"
     container = {
         "name": _NAME,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
+        **({"command": [_NAME]} if upstream else {}),  # that image has no entrypoint
         # Both files are given, so that the start needs no answer of the API.
         "args": [
             "start",

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from kubedrill.errors import OF_CONTAINERS, KubedrillError
+from kubedrill.parts import Parts, from_json, to_json
 from kubedrill.providers.base import Provider, Resizable
 from kubedrill.spec import ClusterSpec
 
@@ -17,6 +18,8 @@ Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
 
 # Keys of the stored strings: settings as JSON, exact Kubernetes version, and what the first nodes were built from.
 SPEC, VERSION, SOURCE = "spec", "version", "source"
+# The parts of those nodes as JSON. Older releases neither write nor read it.
+PARTS = "parts"
 # The API as this machine reaches it. Without a host it is LOCALHOST. Pods have a proxy on the way.
 PORT, HOST, PROXY = "api-port", "api-host", "api-proxy"
 # Only of a cluster that got its load balancer later: the API before that, and the load balancer's port.
@@ -57,6 +60,7 @@ class ClusterRecord:
         balancer_port: the port of that load balancer.
         was_ready: stored only if nodes can be lost with their disks.
         unfinished: interrupted tasks, each with its checkpoint, version or node.
+        parts: those of the first nodes, with what upgrades have replaced. Empty if an older release made the cluster.
     """
 
     spec: ClusterSpec
@@ -66,6 +70,7 @@ class ClusterRecord:
     balancer_port: int = 0
     was_ready: bool = False
     unfinished: Mapping[Task, str] = field(default_factory=dict)
+    parts: Parts = ()
 
     def ended(self, task: Task) -> ClusterRecord:
         """Return the record without an interrupted task."""
@@ -78,6 +83,7 @@ class ClusterRecord:
             SPEC: self.spec.to_json(),
             VERSION: self.spec.version(),
             SOURCE: self.source,
+            PARTS: to_json(self.parts) if self.parts else "",
             PORT: str(self.api.port),
             HOST: _elsewhere(self.api.host),
             PROXY: self.api.proxy,
@@ -116,6 +122,7 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
         int(stored.get(BALANCER_PORT, 0)),
         WAS_READY in stored,
         {task: stored[key] for task, (key, _, _) in _TASKS.items() if stored.get(key)},
+        from_json(stored.get(PARTS, "")),
     )
 
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from markupsafe import Markup
 from plotly.offline import get_plotlyjs
 
+from kubedrill.parts import fingerprint
 from kubedrill.program_name import hinted
 from kubedrill.report import figures, formatting
 from kubedrill.report.timeline import extent, timeline
@@ -112,12 +113,14 @@ def _script(source: str) -> Markup:
 
 
 def _about(run: Run) -> list[tuple[str, str]]:
+    listed = f"{', '.join(part.words() for part in run.parts)}; in trends: parts={fingerprint(run.parts)}"
     return [
         ("Drill", run.drill),
         ("Started", formatting.calendar(run.started)),
         ("Took", formatting.seconds(run.duration)),
         ("Kubernetes", run.kubernetes),
         ("Machine", run.machine),
+        *([("Parts", listed)] if run.parts else []),
     ]
 
 

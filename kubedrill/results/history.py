@@ -118,7 +118,7 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
     """Return the record of a drill: its duration, each recovery that it waited for, and the longest gap of each lane.
 
     Args:
-        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES.
+        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
     """
     titles = {lane.name: lane.title for lane in run.lanes}
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
@@ -146,7 +146,7 @@ def of_bring_up(
     """Return the record of a bring-up: how long it took, from built images to all nodes Ready.
 
     Args:
-        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES.
+        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
         name: HOLLOW for the time that the hollow nodes took.
     """
     return Record(
@@ -167,7 +167,7 @@ def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
     Figures can be compared between clusters of the same kind.
 
     Args:
-        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES.
+        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
     """
     apart = ["external-etcd"] if spec.etcd == "external" else []
     first = f"{spec.control_planes}+{spec.workers} {spec.provider} {spec.proxy_mode}"

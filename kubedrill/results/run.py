@@ -12,6 +12,8 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
+from kubedrill.parts import Parts, from_plain
+
 SCHEMA = 1
 
 Outcome = Literal["ok", "failed", "unknown"]
@@ -232,6 +234,7 @@ class Run:
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples prevent a verdict,
             otherwise 'other'. Empty for runs that passed or failed, and in reports of older versions.
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
+        parts: what the nodes were made of. Empty if an older release made the cluster or the report.
     """
 
     drill: str
@@ -255,6 +258,7 @@ class Run:
     facts: Mapping[str, str] = field(default_factory=dict)
     cause: Cause = ""
     notes: tuple[str, ...] = ()
+    parts: Parts = ()
 
 
 def save(run: Run, folder: Path) -> Path:
@@ -283,6 +287,7 @@ def load(folder: Path) -> Run:
     for key, kind in parts.items():
         content[key] = tuple(kind(**item) for item in content[key])
     content["notes"] = tuple(content.get("notes", ()))
+    content["parts"] = from_plain(content.get("parts", ()))
     content["requirements"] = tuple(map(_requirement, content["requirements"]))
     content["figures"] = tuple(
         LaneFigures(

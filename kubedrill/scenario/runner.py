@@ -168,6 +168,7 @@ def _run(
         cluster=caretaker.settings(),
         kubernetes=cluster.spec.version(),
         machine=engine_cores.machine_of(cluster),
+        parts=cluster.parts,
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),

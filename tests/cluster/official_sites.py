@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import io
 import json
 import os
 import platform
+import re
 import tarfile
 import tempfile
 import threading
@@ -23,9 +25,11 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from kubedrill import shell, versions
+from kubedrill.clusters import upstream
 from kubedrill.host import facts
-from kubedrill.images import components, oci, rootfs, store
+from kubedrill.images import components, essentials, metallb, oci, pinned, rootfs, sources, store
 from kubedrill.images.push import Reference
+from kubedrill.images.ready_made import ReadyMade
 from kubedrill.providers.docker.engine import Engine
 
 _GITHUB = "github.com/{project}/releases/download/{version}"
@@ -44,7 +48,7 @@ class _Handler(SimpleHTTPRequestHandler):
 
     def guess_type(self, path: object) -> str:
         """The type by which containerd tells a manifest."""
-        if "/manifests/" not in str(path):
+        if not re.search("/v2/.+/manifests/", str(path)) or not Path(str(path)).exists():
             return "application/octet-stream"
         return str(json.loads(Path(str(path)).read_text())["mediaType"])
 
@@ -80,15 +84,16 @@ def served(folder: Path, address: str, cut: set[str] | None = None) -> Iterator[
 
 
 def make(root: Path, engine: Engine, kubernetes: str) -> None:
-    """Write all files that nodes of one Kubernetes minor are made of.
+    """Write all files that nodes of one Kubernetes version are made of, from the parts of the source 'conda-forge'.
 
     Args:
         root: the folder that gets a folder for each site.
         engine: Docker's engine; holds the rootfs, from which some images take their base.
-        kubernetes: '1.37'.
+        kubernetes: '1.33.4'. Its kubeadm must expect the minor version of etcd that this source has.
     """
-    compiler = components.go_version()
-    recorded, images, binaries = store.contents(engine, kubernetes, rootfs.choose(), compiler, print)
+    other = ReadyMade(engine, kubernetes, rootfs.choose(), None, frozenset(), print)
+    recorded, images, binaries = other.contents()
+    base, folders = other._gather()
     architecture = facts.architecture()
     listed = [str(binaries["kubeadm"]), "config", "images", "list", "--kubernetes-version", recorded.kubernetes]
     official = [Reference.of(name) for name in shell.run(listed).stdout.split()]
@@ -98,7 +103,7 @@ def make(root: Path, engine: Engine, kubernetes: str) -> None:
         target.parent.mkdir(parents=True, exist_ok=True)
         target.symlink_to(program)
         Path(f"{target}.sha256").write_text(_sha256(target))
-    (root / "dl.k8s.io/release" / f"stable-{kubernetes}.txt").write_text(recorded.kubernetes)
+    (root / "dl.k8s.io/release" / f"stable-{versions.minor_of(kubernetes)}.txt").write_text(recorded.kubernetes)
 
     def release(project: str, version: str, name: str, files: Mapping[str, Path], checksums: str) -> None:
         folder = root / _GITHUB.format(project=project, version=version)
@@ -111,7 +116,7 @@ def make(root: Path, engine: Engine, kubernetes: str) -> None:
         (folder / checksums).write_text(line)
 
     def built(component: str) -> dict[str, Path]:
-        return {file.name: file for file in components.build(component, compiler, print).iterdir()}
+        return {file.name: file for file in folders[component].iterdir()}
 
     version = versions.component_version("containerd", "github.com/containerd/containerd/v2")
     name = f"containerd-{version.removeprefix('v')}-linux-{architecture}.tar.gz"
@@ -132,9 +137,35 @@ def make(root: Path, engine: Engine, kubernetes: str) -> None:
     files = {f"{name}/{program}": file for program, file in built("etcd").items()}
     release("etcd-io/etcd", f"v{tag.rpartition('-')[0]}", f"{name}.tar.gz", files, "SHA256SUMS")
 
+    # The official runc needs no newer library than nodes have. So it is with that of the base.
+    runc = root / _GITHUB.format(project="opencontainers/runc", version=f"v{pinned.of('conda-forge')['runc'].version}")
+    with tarfile.open(fileobj=io.BytesIO(store.collect(engine, base, ["runc"]))) as tar:
+        (member,) = [one for one in tar if one.isfile() and one.name.endswith("/runc")]
+        member.name = f"runc.{architecture}"
+        tar.extract(member, runc, filter="data")
+    (runc / "runc.sha256sum").write_text(f"{_sha256(runc / member.name)}  {member.name}\n")
+
     by_path = {Reference.of(image.name).path: image for image in images}
     for image in (*official, Reference.of(recorded.flannel_image)):
         publish(root, replace(by_path[image.path], name=str(image)))
+    provisioner, helper = essentials.volumes_images(sources.usual(sources.PACKAGES, kubernetes, other.suite))
+    name = essentials.VOLUMES
+    publish(root, oci.Image(provisioner, {f"/usr/bin/{name}": folders[name] / name}))
+    publish(root, oci.Image(helper, {}, base=store.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])))
+
+
+def make_optional(root: Path) -> None:
+    """Write what nodes pull only if somebody asks for it: kwok, the registry, and MetalLB with its manifest."""
+    compiler = components.go_version()
+    for component in ("kwok", "registry"):
+        name, path = upstream.image_of(component)
+        publish(root, oci.Image(name, {f"/{path}": components.build(component, compiler, print) / component}))
+    (path,) = pinned.of("official")["metallb"].files
+    (root / path).parent.mkdir(parents=True)
+    (root / path).write_text(metallb.published_manifest())
+    for program in components.build("metallb", compiler, print).iterdir():
+        name = f"quay.io/metallb/{program.name}:{components.load('metallb').version}"
+        publish(root, oci.Image(name, {f"/{program.name}": program}))
 
 
 def publish(root: Path, image: oci.Image) -> None:

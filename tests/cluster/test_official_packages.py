@@ -15,18 +15,18 @@ import official_sites
 import pytest
 from workload import kubectl
 
-from kubedrill import paths, shell, spec, versions
-from kubedrill.clusters import down, up
+from kubedrill import parts, paths, shell, spec, versions
+from kubedrill.clusters import down, registry, services, up, upstream
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
 from kubedrill.faults.temporary import listed
 from kubedrill.images import build, components, oci, official_packages, prune, rootfs
-from kubedrill.kube import client
+from kubedrill.kube import client, storage
 from kubedrill.kube.client import Kube
 from kubedrill.kube.etcd import ETCDCTL, ETCDUTL
 from kubedrill.wait import until
 
-# Slow: the stand-in serves programs of the newest Kubernetes, which are compiled first.
+# Slow: the fake serves kwok, the registry and MetalLB, which are compiled first.
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(25)]
 # Known to the stand-in alone: no store has it.
 LATER = "registry.k8s.io/asked-for-later:1"
@@ -49,8 +49,9 @@ def source(
     shutil.copytree(paths.repository() / "images", folder / "images")
     with (folder / "images" / "fetch.sh").open("a") as script:
         script.write(f"# for the test {os.getpid()}\n")
-    minor, compiler = versions.newest_minor(), components.go_version()
-    official_sites.make(folder / "sites", place.engine, minor)
+    version, compiler = versions.FIXED[versions.PREVIOUS], components.go_version()
+    official_sites.make(folder / "sites", place.engine, version)
+    official_sites.make_optional(folder / "sites")
     hello = components.build("kubedrill", compiler, print) / "hello"
     official_sites.publish(folder / "sites", oci.Image(LATER, {"/hello": hello}, ["/hello"]))
     # Containers reach this machine at the address that the engine's own bridge has here.
@@ -62,13 +63,18 @@ def source(
             patch.setenv(name, value)
         patch.setattr(paths, "repository", lambda: folder)
         patch.setattr(versions, "repository", lambda: folder)
-        made = official_packages.Packages(place.engine, minor, rootfs.choose(), compiler, place.missing, print)
+        made = official_packages.Packages(place.engine, version, rootfs.choose(), compiler, place.missing, print)
+        before = set(paths.cache().glob("packages/official-*"))
         try:
             yield made
         finally:
             place.engine.remove_image(made.node_name)
             place.engine.remove_volume(made.store_name)
-            for part in prune.addresses(" ".join(made.names())) - {rootfs.key(made.suite)}:
+            # Never leave a fake under the name of what users get from upstream.
+            for left in paths.cache().glob("packages/official-*"):
+                if left not in before:
+                    shutil.rmtree(left) if left.is_dir() else left.unlink()
+            for part in prune.addresses(made.store_name):
                 for left in (*paths.cache().glob(f"*{part}*"), *paths.cache().glob(f"*/*{part}*")):
                     shutil.rmtree(left) if left.is_dir() else left.unlink()
 
@@ -77,7 +83,8 @@ def source(
 def lab(source: official_packages.Packages, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
     """A cluster of what the stand-in serves."""
     assert not source.ready()
-    asked = spec.load(None, {"name": f"official-{os.getpid()}", "workers": 1})
+    settings = {"kubernetes": source.kubernetes, "workers": 1, "hollow": 1, "loadBalancer": True}
+    asked = spec.load(None, {"name": f"official-{os.getpid()}", **settings})
     try:
         yield up.up(place, asked, console, source=build.PACKAGES)
     finally:
@@ -86,16 +93,58 @@ def lab(source: official_packages.Packages, place: Platform, console: Console, u
 
 def test_the_proxy_is_asked_for_the_sites(source: official_packages.Packages) -> None:
     assert official_packages.unreachable() == ()
-    assert official_packages.newest_patch(source.kubernetes) == versions.kubernetes_version(source.kubernetes)
+    assert official_packages.newest_patch(versions.minor_of(source.kubernetes)) == f"v{source.kubernetes}"
     assert official_packages.newest_patch("1.0") is None
 
 
 def test_nodes_run_what_was_fetched(lab: Cluster, source: official_packages.Packages, api: Kube, cut: set[str]) -> None:
     assert lab.source == build.PACKAGES
     assert cut == set()
-    assert {node.name: (node.ready, node.version) for node in api.nodes()} == {
+    assert {node.name: (node.ready, node.version) for node in api.nodes() if node.name.startswith(lab.spec.name)} == {
         node.name: (True, source.image_store().kubernetes) for node in lab.nodes
     }
+
+
+def test_only_what_upstream_lacks_is_compiled(lab: Cluster) -> None:
+    assert {part.name for part in lab.parts if part.origin == parts.COMPILED} == {
+        parts.OWN,
+        parts.POLICIES,
+        parts.PROXY,
+    }
+    assert "official-kwok-" in lab.node("control-plane-1").run(["ls", services.PROGRAMS]).stdout
+
+
+def test_the_registry_is_upstreams(lab: Cluster) -> None:
+    binary = upstream.binary(lab, "registry", print)
+    assert binary is not None
+    assert registry.lab_registry(lab.nodes, print, binary).port == registry.PORT
+    assert "official-registry-" in registry.host(lab.nodes).run(["cat", registry.UNIT]).stdout
+
+
+def test_upstreams_metallb_gives_an_address(lab: Cluster) -> None:
+    kubectl(lab, "create", "service", "loadbalancer", "outside", "--tcp=80")
+    kubectl(lab, "wait", "service/outside", "--for=jsonpath={.status.loadBalancer.ingress}", "--timeout=55s")
+    listed = kubectl(lab, "get", "deployment,daemonset", "--namespace", "metallb-system", "-o", "wide").stdout
+    assert listed.count("quay.io/metallb/") == 2
+
+
+def test_upstreams_provisioner_creates_and_deletes_a_volume(lab: Cluster) -> None:
+    worker = lab.node("worker-1")
+    claim = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": "data", "annotations": {"volume.kubernetes.io/selected-node": worker.name}},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}},
+    }
+    lab.node("control-plane-1").run(["kubectl", "create", "-f", "-"], stdin=json.dumps(claim))
+    kubectl(lab, "wait", "pvc/data", "--for=jsonpath={.status.phase}=Bound", "--timeout=55s")
+    modes = ["find", storage.FOLDER, "-mindepth", "1", "-printf", "%m"]
+    assert worker.run(modes).stdout == "777"
+    assert (
+        "docker.io/rancher/" in kubectl(lab, "get", "deployment", "--namespace", storage.NAMESPACE, "-o", "wide").stdout
+    )
+    kubectl(lab, "delete", "pvc/data")
+    until(lambda: worker.run(modes).stdout, lambda left: (not left, left), within=180, what="the volume's removal")
 
 
 def test_an_image_is_pulled_when_it_is_first_asked_for(lab: Cluster, api: Kube) -> None:

@@ -18,6 +18,7 @@ from kubedrill.images import (
     conda_forge,
     debian_programs,
     kubernetes_modules,
+    loaded,
     node_image,
     official_downloads,
     rootfs,
@@ -50,6 +51,7 @@ class Machine:
         self.stores: dict[str, store.Store] = {}
         monkeypatch.delenv(official_downloads.MIRROR, raising=False)
         fakes: list[tuple[object, str, Callable[..., Any]]] = [
+            (loaded, "builds", list),
             (rootfs, "choose", lambda: SUITE),
             (processor, "of_nodes", lambda: self.architecture),
             (go_toolchain, "is_at_hand", lambda: self.go),

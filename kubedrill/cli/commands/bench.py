@@ -54,7 +54,7 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
     if json_file and Path(json_file).is_dir():
         raise compare.unwritable(Path(json_file), "it is a folder")
     place = cluster.lab(console)
-    described = machine.describe(place.engine.info(), versions.kubernetes_version(versions.newest_minor()))
+    described = machine.describe(place.engine.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT]))
     sheet = Sheet(described, wanted, Path(json_file) if json_file else None)
     with user_commands.alone(place, console) as commands:
         if beside:

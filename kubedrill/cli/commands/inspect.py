@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import asdict
 
 from kubedrill import dashboard as board
 from kubedrill import inspect, spec
@@ -10,6 +11,7 @@ from kubedrill.cli.commands.course import course as course
 from kubedrill.clusters import cluster, lifecycle, outage
 from kubedrill.console import Console, raw
 from kubedrill.errors import InvalidSpec
+from kubedrill.parts import fingerprint
 
 
 def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
@@ -39,11 +41,13 @@ def components(console: Console, name: str, node: str | None, component: str, *,
             todo=["see all components: invoke components"],
         )
     place = cluster.lab(console)
-    found = inspect.components_of(cluster.attach(place.provider, name), node)
+    there = cluster.attach(place.provider, name)
+    found = inspect.components_of(there, node)
     shown = [one for one in found if component in ("", one.name)]
     if as_json:
         data = [inspect.as_data(one, explained=explained) for one in shown]
-        raw(json.dumps({"cluster": name, "components": data}, indent=1) + "\n")
+        listed = [asdict(part) for part in there.parts]
+        raw(json.dumps({"cluster": name, "components": data, "parts": listed}, indent=1) + "\n")
     else:
         for block in inspect.blocks(shown, detailed=bool(node or component or explained), explained=explained):
             if block.heading or block.rows:
@@ -52,6 +56,10 @@ def components(console: Console, name: str, node: str | None, component: str, *,
                 console.table(block.columns, block.rows)
             for line in block.lines:
                 console.line(line)
+        if there.parts and not (node or component):
+            console.line(f"\nParts of the nodes (in trends: parts={fingerprint(there.parts)})")
+            rows = [(part.name, part.version or "-", part.how(), part.digest[:19] or "-") for part in there.parts]
+            console.table(("part", "version", "origin", "digest"), rows)
     return 0 if all(one.healthy is not False for one in shown) else 1
 
 

@@ -23,6 +23,7 @@ from kubedrill.clusters import load as loading
 from kubedrill.clusters import registry as registries
 from kubedrill.clusters import upgrade as upgrades
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.upstream import binary as upstream_binary
 from kubedrill.console import Console, several
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults.journal import Journal
@@ -196,13 +197,14 @@ def run_registry(console: Console, name: str, source: str, upstream: str) -> Non
     # Lock the cluster: two runs at once would choose the same port.
     with alone(console, name) as (_, there):
         lifecycle.require_running(there)
+        binary = upstream_binary(there, "registry", console.say)
         if source:
             with console.step(f"the cache of {source} is running, and the nodes of {name} ask it first"):
-                found = registries.mirror(there.nodes, source, upstream, console.say)
+                found = registries.mirror(there.nodes, source, upstream, console.say, binary)
             console.say(f"the cache is at {found.url}, and pulls missing images from {found.upstream}")
         else:
             with console.step(f"the registry of {name} is running"):
-                found = registries.lab_registry(there.nodes, console.say)
+                found = registries.lab_registry(there.nodes, console.say, binary)
             console.say(
                 f"the registry is at {found.url}; push images to it with: invoke load IMAGE --registry --name {name}"
             )

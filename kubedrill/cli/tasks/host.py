@@ -65,7 +65,7 @@ def doctor(
 
 @task(
     help={
-        "kubernetes": "version, such as 1.34, 1.34.3 or latest (default: the newest that can be had in minutes)",
+        "kubernetes": "version, such as 1.34, 1.34.3 or latest (default: 1.34.3)",
         "source": "auto, packages (official), conda-forge (ready-made programs) or modules (compiled from Go modules)",
         "box": "also build what VMs need: a Vagrant box, and a disk with the image store",
         "pod_image": "only the image of nodes that are pods: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",

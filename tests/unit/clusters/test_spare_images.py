@@ -71,7 +71,9 @@ def cluster(source: str, **has: bool) -> Any:
         )
 
     return SimpleNamespace(
-        source=source, spec=SimpleNamespace(kubernetes="1.37"), nodes=[node(name, there) for name, there in has.items()]
+        pulls=source == "packages",
+        spec=SimpleNamespace(kubernetes="1.37"),
+        nodes=[node(name, there) for name, there in has.items()],
     )
 
 

@@ -15,7 +15,7 @@ import pytest
 from kubedrill import parts, paths, versions
 from kubedrill.errors import BuildFailed
 from kubedrill.images import components, node_image, official_packages, rootfs, store
-from kubedrill.images.essentials import policies_image, volumes_image
+from kubedrill.images.essentials import policies_image
 from kubedrill.providers.files import tar_of
 from kubedrill.shell import Result
 
@@ -26,6 +26,12 @@ LISTED = (
     "registry.k8s.io/kube-apiserver:v1.37.2",
     PAUSE,
     "registry.k8s.io/etcd:3.7.0-0",
+)
+
+
+VOLUMES = (
+    f"docker.io/rancher/local-path-provisioner:{components.load('local-path-provisioner').version}",
+    "docker.io/library/busybox:1.37.0",
 )
 
 
@@ -189,12 +195,12 @@ def test_store() -> None:
         dns_tag=None,
         flannel_image=flannel(),
         sandbox_image=PAUSE,
-        images=(*LISTED, flannel(), store.HELLO, store.ADDON_MANAGER, volumes_image(), policies_image()),
+        images=(*LISTED, flannel(), *VOLUMES, store.HELLO, store.ADDON_MANAGER, policies_image()),
     )
     argv = ["/bin/sh", "/fetch.sh", "/fetched", "", "kubernetes", version()]
     assert (node_image.rootfs_image(SUITE), argv) in engine.runs
     assert engine.runs[-2:] == [(source(engine).node_name, argv) for argv in (["/pull.sh"], ["true"])]
-    assert engine.loaded["build/pull"].decode().splitlines() == [*LISTED, flannel()]
+    assert engine.loaded["build/pull"].decode().splitlines() == [*LISTED, flannel(), *VOLUMES]
     assert engine.loaded["build/sandbox-image"].decode() == PAUSE
     assert engine.loaded["build/bin/kubelet"] == b"bin/kubelet"
     assert {"pull.sh", "store.sh", "build/bin/kubeadm", "build/bin/etcdutl", "build/00.tar"} <= set(engine.loaded)
@@ -204,7 +210,7 @@ def test_store() -> None:
 def test_without_go_the_list_lacks_what_is_compiled() -> None:
     engine = FakeEngine()
     made = source(engine, compiler=None).image_store()
-    assert made.images == (*LISTED, flannel())
+    assert made.images == (*LISTED, flannel(), *VOLUMES)
     assert not [name for name in engine.loaded if name.endswith(".tar")]
     assert {part.origin for part in made.parts} == {"official", "distribution"}
 
@@ -276,6 +282,16 @@ def test_a_failed_pull_leaves_no_store() -> None:
     assert f"could not pull {PAUSE}" in str(caught.value)
     assert not source(engine).ready()
     assert engine.kept == {}
+
+
+@pytest.mark.parametrize(("image", "failed"), [(PAUSE, []), (VOLUMES[1], ["local-path-provisioner"])])
+def test_a_failed_pull_from_docker_hub_is_the_failure_of_one_part(image: str, failed: list[str]) -> None:
+    engine = FakeEngine()
+    engine.fill = Result(1, "", f"429 Too Many Requests\ncould not pull {image}\n")
+    builder = source(engine)
+    with pytest.raises(BuildFailed):
+        builder.image_store()
+    assert [part.name for part in builder.failed] == failed
 
 
 # A file of images/, and which names follow it: the node's, the store's.
@@ -362,5 +378,5 @@ def test_a_mirror_stands_for_every_site_and_changes_no_name(monkeypatch: pytest.
     assert made.images[:4] == (*LISTED, flannel())
     assert {argv[3] for _, argv in engine.runs if "/fetch.sh" in argv} == {"http://mirror:8080/sites"}
     assert engine.loaded["build/pull"].decode().splitlines() == [
-        f"{image} http://mirror:8080/sites/{image.split('/')[0]}/v2" for image in (*LISTED, flannel())
+        f"{image} http://mirror:8080/sites/{image.split('/')[0]}/v2" for image in (*LISTED, flannel(), *VOLUMES)
     ]

@@ -10,7 +10,7 @@ from build_world import SUITE
 
 from kubedrill import parts, paths, versions
 from kubedrill.host import processor
-from kubedrill.images import conda_forge, sources, store
+from kubedrill.images import components, conda_forge, pinned, sources, store
 
 DEFAULT = versions.FIXED[versions.DEFAULT]
 
@@ -32,6 +32,12 @@ def test_the_prebuilt_parts_of_the_fixed_versions_are_pinned(version: str) -> No
     prebuilt = [one for one in sources.usual("conda-forge", version, SUITE) if one.origin in ("debian", "conda-forge")]
     assert len(prebuilt) == 5
     assert all(re.fullmatch("sha256:[0-9a-f]{64}", one.digest) for one in prebuilt)
+
+
+def test_the_pinned_manifest_of_metallb_is_of_the_version_that_is_compiled() -> None:
+    pin = pinned.of(parts.OFFICIAL)["metallb"]
+    assert f"v{pin.version}" == components.load("metallb").version
+    assert f"/v{pin.version}/" in next(iter(pin.files))
 
 
 def test_previous_is_the_minor_version_before_the_default() -> None:

@@ -14,6 +14,7 @@ import report_demo
 from plotly import graph_objects
 
 from kubedrill import program_name, report
+from kubedrill.parts import Part, fingerprint
 from kubedrill.report import formatting
 from kubedrill.report.timeline import timeline
 from kubedrill.results import run as history
@@ -77,6 +78,7 @@ def hostile_run() -> tuple[Run, dict[str, list[Sample]]]:
         requirements=(Requirement(HOSTILE, HOSTILE, False),),
         targets={HOSTILE: HOSTILE},
         facts={HOSTILE: HOSTILE},
+        parts=(Part(HOSTILE, HOSTILE, HOSTILE),),
     )
     return run, {HOSTILE: [Sample(1, 2, "failed", HOSTILE)]}
 
@@ -298,3 +300,14 @@ def test_seconds(value: float | None, text: str) -> None:
 )
 def test_milliseconds(value: float | None, text: str) -> None:
     assert formatting.milliseconds(value) == text
+
+
+def test_the_parts_are_in_the_page_and_in_report_json(tmp_path: Path) -> None:
+    listed = (Part("coredns", "1.15.0", "compiled", "abc", ("k8s.io/client-go",)),)
+    run, samples = hostile_run()
+    file = history.save(replace(run, parts=listed), tmp_path)
+    text = page(history.load(tmp_path), samples).text
+    assert f"coredns 1.15.0 (compiled with changes); in trends: parts={fingerprint(listed)}" in text
+    older = {key: value for key, value in json.loads(file.read_text()).items() if key != "parts"}
+    file.write_text(json.dumps(older))
+    assert history.load(tmp_path).parts == ()
