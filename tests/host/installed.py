@@ -17,7 +17,7 @@ from host.machine import Host
 
 from kubedrill import paths, shell
 from kubedrill.host import cache
-from kubedrill.images import digest
+from kubedrill.images import digest, loaded, metallb
 
 # A file of `invoke build --save`, to be used instead of this machine's build.
 VARIABLE = "KUBEDRILL_HOST_BUILD"
@@ -29,12 +29,13 @@ def saved_build(say: Callable[[str], None]) -> Path:
         return Path(given).resolve(strict=True)
     root = paths.repository()
     address = digest.content_address(digest.of_tree(root / "images"), *_sources(root / "kubedrill" / "images"))
-    save = [sys.executable, "-m", "invoke", "build", "--extras", "--save"]
-    return cache.ensure(
-        disk.directory() / f"build-{address}.tar",
-        lambda file: shell.run([*save, str(file)], cwd=root),
-        cache.timed(say, "saving this machine's build for the emulated host", "saved the build"),
-    )
+
+    def save(file: Path) -> None:
+        loaded.program(metallb.COMPONENT, say)  # a saved build holds it only if it is compiled
+        shell.run([sys.executable, "-m", "invoke", "build", "--save", str(file)], cwd=root)
+
+    report = cache.timed(say, "saving this machine's build for the emulated host", "saved the build")
+    return cache.ensure(disk.directory() / f"build-{address}.tar", save, report)
 
 
 def with_build(system: System, build: Path, say: Callable[[str], None]) -> Path:
@@ -54,11 +55,11 @@ def with_build(system: System, build: Path, say: Callable[[str], None]) -> Path:
 
 
 @contextlib.contextmanager
-def running(system: System, loaded: Path, logs: Path, factor: int) -> Iterator[Host]:
+def running(system: System, below: Path, logs: Path, factor: int) -> Iterator[Host]:
     """Boot a host with the checkout as it is now. All that the host writes is dropped afterwards."""
     # Not among temporary files: those may be in memory, and nodes write gigabytes.
     with tempfile.TemporaryDirectory(dir=disk.directory(), prefix=".run-") as place:
-        layer = machine.new_layer(loaded, Path(place) / "disk.qcow2")
+        layer = machine.new_layer(below, Path(place) / "disk.qcow2")
         with machine.booted(system, layer, logs, factor) as host:
             layer.unlink()  # QEMU keeps it open, so that not even a killed run leaves it behind
             copy_checkout(host)

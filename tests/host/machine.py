@@ -109,8 +109,6 @@ def command(system: System, disk: Path, directory: Path, port: int, factor: int)
         *("-virtfs", f"local,path={_option(directory / 'shared')},mount_tag=shared,security_model=none,readonly=on"),
         *("-netdev", f"user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22"),
         *("-device", "virtio-net-pci,netdev=net,romfile=", "-device", "virtio-rng-pci"),
-        # The host gives back the memory that it has freed.
-        *("-device", "virtio-balloon-pci,free-page-reporting=on"),
     ]
 
 
