@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
-from host import disk, installed, processors, slowdown, tools
+from host import cross_build, disk, installed, processors, slowdown, tools
 from host.machine import Host
 
 from kubedrill.errors import KubedrillError
@@ -15,6 +17,12 @@ _FACTS = """
 . /etc/os-release
 echo "$PRETTY_NAME, Linux $(uname -r), $(docker info --format 'Docker {{.ServerVersion}}, cgroup v{{.CgroupVersion}}')"
 """
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """An arm64 host has a check of its own, and runs no others: its build lacks the add-ons."""
+    is_own = collection_path.name == "test_arm64.py"
+    return is_own != (config.getoption("host_processor") == "arm64") or None
 
 
 @pytest.fixture(scope="session")
@@ -38,9 +46,11 @@ def host(
     try:
         factor = slowdown.given()
         tools.ensure(processor, say)
-        build = installed.saved_build(say)
         system = disk.ensure(processor, say)
-        loaded = installed.with_build(system, build, say)
+        if processor.installer and not os.environ.get(installed.VARIABLE):
+            loaded = cross_build.with_build(system, say)
+        else:
+            loaded = installed.with_build(system, installed.saved_build(say), say)
     except KubedrillError as error:
         pytest.exit(str(error), returncode=1)
     why = f"as {slowdown.VARIABLE} says"

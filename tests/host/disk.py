@@ -9,7 +9,7 @@ import shlex
 import shutil
 import sys
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -73,24 +73,32 @@ def _make(processor: Processor, target: Path) -> None:
     _download_wheels(processor, work / "given")
     (target / "key.pub").rename(work / "given" / "key.pub")
     shutil.copy(_HOOKS, work / "given")
+    hooks = [
+        f"--setup-hook=copy-in {shlex.quote(str(work / 'given'))} /",
+        '--setup-hook=sh "$1/given/install.sh" before "$1"',
+        '--customize-hook=sh "$1/given/install.sh" after "$1"',
+    ]
+    packages = [*PACKAGES, f"linux-image-{processor.name}"]
+    bootstrap(processor, RELEASE, packages, ["--skip=output/dev", *hooks], work / "root.tar")
+    shell.run(["fakeroot", "sh", "-ec", _FORMAT, "sh", str(target)], cwd=work)
+
+
+def bootstrap(processor: Processor, release: str, packages: Sequence[str], options: Sequence[str], tar: Path) -> None:
+    """Write a tar with a small Debian for a processor."""
     shell.run(
         [
             *processor.installer,
             "mmdebstrap",
             "--variant=minbase",
             f"--architectures={processor.name}",
-            f"--include={','.join(PACKAGES)},linux-image-{processor.name}",
-            "--skip=output/dev",
+            f"--include={','.join(packages)}",
             *(f"--aptopt={line}" for line in shell.run(["apt-config", "dump", *_APT_SETTINGS]).stdout.splitlines()),
-            f"--setup-hook=copy-in {shlex.quote(str(work / 'given'))} /",
-            '--setup-hook=sh "$1/given/install.sh" before "$1"',
-            '--customize-hook=sh "$1/given/install.sh" after "$1"',
-            RELEASE,
-            str(work / "root.tar"),
+            *options,
+            release,
+            str(tar),
         ],
         log=directory() / f"install-{processor.name}.log",
     )
-    shell.run(["fakeroot", "sh", "-ec", _FORMAT, "sh", str(target)], cwd=work)
 
 
 def _download_wheels(processor: Processor, target: Path) -> None:

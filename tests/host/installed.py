@@ -28,14 +28,13 @@ def saved_build(say: Callable[[str], None]) -> Path:
     if given := os.environ.get(VARIABLE):
         return Path(given).resolve(strict=True)
     root = paths.repository()
-    address = digest.content_address(digest.of_tree(root / "images"), *_sources(root / "kubedrill" / "images"))
 
     def save(file: Path) -> None:
         loaded.program(metallb.COMPONENT, say)  # a saved build holds it only if it is compiled
         shell.run([sys.executable, "-m", "invoke", "build", "--save", str(file)], cwd=root)
 
     report = cache.timed(say, "saving this machine's build for the emulated host", "saved the build")
-    return cache.ensure(disk.directory() / f"build-{address}.tar", save, report)
+    return cache.ensure(disk.directory() / f"build-{recipes()}.tar", save, report)
 
 
 def with_build(system: System, build: Path, say: Callable[[str], None]) -> Path:
@@ -82,5 +81,8 @@ def pack(checkout: Path, archive: Path) -> None:
     archive.chmod(0o644)
 
 
-def _sources(package: Path) -> list[bytes]:
-    return [file.read_bytes() for file in sorted(package.glob("*.py"))]
+def recipes() -> str:
+    """Return the content address of all that decides what this checkout builds."""
+    root = paths.repository()
+    sources = [file.read_bytes() for file in sorted((root / "kubedrill" / "images").glob("*.py"))]
+    return digest.content_address(digest.of_tree(root / "images"), *sources)

@@ -56,4 +56,15 @@ AMD64 = Processor(
     console="ttyS0",
     clock=counter_parameters,
 )
-PROCESSORS = {one.name: one for one in (AMD64,)}
+ARM64 = Processor(
+    name="arm64",
+    machine="aarch64",
+    package="qemu-system-arm",
+    # A common server processor. It lacks pointer authentication and SVE, which cost most when they are emulated.
+    options=("-machine", "virt,gic-version=3", "-cpu", "neoverse-n1"),
+    console="ttyAMA0",
+    # QEMU derives the counter from its own clock, which is slowed.
+    clock=lambda _: [],
+    installer=(str(Path(__file__).with_name("foreign.sh")), "aarch64"),
+)
+PROCESSORS = {one.name: one for one in (AMD64, ARM64)}

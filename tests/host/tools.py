@@ -15,7 +15,12 @@ from kubedrill.host.prerequisites import Prerequisite
 
 def needed(processor: Processor) -> list[Prerequisite]:
     """Return the packages for a host with this processor."""
+    foreign = [
+        Prerequisite("qemu-user-static", "runs its installers", programs=(f"qemu-{processor.machine}-static",)),
+        Prerequisite("arch-test", "tells mmdebstrap that they run", programs=("arch-test",)),
+    ]
     return [
+        *(foreign if processor.installer else ()),
         Prerequisite(processor.package, "emulates the host", programs=(processor.emulator,)),
         Prerequisite("qemu-utils", "creates layers on its disk", programs=("qemu-img",)),
         Prerequisite("libfaketime", "slows its clock", files=(machine.FAKETIME,)),
