@@ -21,7 +21,12 @@ ROOT = paths.repository()
 WORKFLOWS = sorted((ROOT / ".github" / "workflows").glob("*.yml"))
 ACTIONS = sorted((ROOT / ".github" / "actions").glob("*/action.yml"))
 # What a job may ask for. Whoever needs more says so here, and why.
-PERMISSIONS = {"contents": {"read"}, "pages": {"write"}, "id-token": {"write"}}  # the latter two publish the page
+PERMISSIONS = {
+    "contents": {"read"},
+    "pages": {"write"},  # this one and the next publish the page
+    "id-token": {"write"},
+    "packages": {"write"},  # publishes the saved build
+}
 
 
 @pytest.fixture(scope="session")
@@ -39,7 +44,7 @@ def actionlint() -> Path:
 
 
 def test_there_are_workflows() -> None:
-    assert [file.name for file in WORKFLOWS] == ["ci.yml", "nightly.yml"]
+    assert [file.name for file in WORKFLOWS] == ["ci.yml", "nightly.yml", "publish.yml"]
 
 
 def test_actionlint(actionlint: Path) -> None:
@@ -100,7 +105,7 @@ class TestEach:
                 assert [flag for flag in flags.split() if flag.startswith("--") and flag not in accepted] == []
 
 
-@pytest.mark.parametrize("file", WORKFLOWS, ids=lambda file: file.name)
+@pytest.mark.parametrize("file", WORKFLOWS[:2], ids=lambda file: file.name)
 class TestMatrix:
     """What runs on clusters is what `invoke matrix --json` says, in both."""
 
@@ -156,12 +161,24 @@ class TestPermissions:
         writing = {name for name, job in jobs.items() if "write" in job["permissions"].values()}
         assert writing <= {"publish"}
         # It runs nothing of the repository.
-        assert not [step for name in writing for step in jobs[name]["steps"] if "run" in step]
+        used = [step.get("uses", "") for name in writing for step in jobs[name]["steps"]]
+        assert not [action for action in used if action.startswith(("./", "actions/checkout@"))]
 
     def test_no_credentials_stay_in_the_checkout(self, file: Path) -> None:
         for step in steps(file):
             if step.get("uses", "").startswith("actions/checkout@"):
                 assert step["with"]["persist-credentials"] is False
+
+
+def test_builds_are_published_for_both_architectures_after_a_cluster_came_up() -> None:
+    """tests/cluster/test_saved_builds.py runs the script that pushes."""
+    workflow = yaml.safe_load(WORKFLOWS[2].read_text())
+    build, publish = workflow["jobs"]["build"], workflow["jobs"]["publish"]
+    assert build["strategy"] == publish["strategy"] == {"matrix": {"runner": ["ubuntu-24.04", "ubuntu-24.04-arm"]}}
+    assert publish["needs"] == "build"
+    assert publish["permissions"] == {"packages": "write"}
+    assert re.search(r"--save .* --load .*bin/invoke up", "".join(one.get("run", "") for one in build["steps"]), re.S)
+    assert set(workflow[True]) == {"push", "workflow_dispatch"}  # YAML reads `on` as true
 
 
 def steps(file: Path) -> list[dict[str, Any]]:

@@ -1,0 +1,287 @@
+"""`build --save` and `--load` with real Docker and a real registry. The build is tiny, so that each test is quick."""
+
+from __future__ import annotations
+
+import functools
+import os
+import signal
+import sys
+import tarfile
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+import requests
+import saved_builds
+import yaml
+
+from kubedrill import paths, shell, versions
+from kubedrill.clusters.cluster import Platform
+from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
+from kubedrill.host import facts, processor
+from kubedrill.images import build, loaded, loading, oci, push, saved_build, saved_location, saving, store
+from kubedrill.images.build import Built
+from kubedrill.images.saved_location import File, InRegistry
+from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.files import tar_of
+from kubedrill.wait import until
+
+pytestmark = pytest.mark.engine
+SECRET = "hunter2"
+PROGRAMS = ("bash", "cat", "find", "grep", "gzip", "mkdir", "rm", "sed", "sync", "tar", "true", "truncate")
+# What containerd's snapshots can hold and a careless copy loses.
+ODD_FILES = """
+mkdir -p bin snapshot/replaced
+echo kubectl >bin/kubectl
+echo text >snapshot/file && ln snapshot/file snapshot/link && ln -s /etc/passwd snapshot/symlink
+chown 1234:4321 snapshot/file && chmod 4750 snapshot/file
+mknod snapshot/deleted c 0 0
+"""
+ATTRIBUTES = {
+    "snapshot/replaced": ("trusted.overlay.opaque", b"y"),
+    "snapshot/file": ("security.capability", bytes.fromhex("01000002" + "00200000" + "00" * 12)),
+}
+
+
+@pytest.fixture(scope="module")
+def engine(place: Platform) -> Engine:
+    return place.engine
+
+
+@pytest.fixture(scope="module")
+def programs() -> Path:
+    """Directory with `registry` and `crane`, in the usual cache."""
+    return push.program("registry", print).parent
+
+
+@pytest.fixture(scope="module")
+def registry(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """Address of a registry on the loopback interface."""
+    directory, address = tmp_path_factory.mktemp("registry"), f"127.0.0.1:{facts.free_port()}"
+    storage = {"filesystem": {"rootdirectory": str(directory / "data")}}
+    (directory / "config").write_text(yaml.dump({"version": "0.1", "storage": storage, "http": {"addr": address}}))
+    serve = ["env", "OTEL_TRACES_EXPORTER=none", str(programs / "registry"), "serve", f"{directory}/config"]
+    daemon = shell.start_daemon(serve, directory / "log")
+    try:
+        until((directory / "log").read_text, lambda log: ("listening on" in log, log), what="the registry", within=60)
+        yield address
+    finally:
+        os.kill(daemon.pid, signal.SIGTERM)
+
+
+@pytest.fixture(scope="module")
+def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Built]:
+    """A build with a few programs of a real node, odd files in its store, and secrets where builds leave them."""
+    engine, directory = place.engine, tmp_path_factory.mktemp("tiny")
+    node = next((tag for one in engine.images() for tag in one["RepoTags"] or () if "kubedrill/node:" in tag), "")
+    node = node or build.ensure(engine, versions.DEFAULT, place.missing, print).node_image
+    (directory / "files.tar").write_bytes(store.collect(engine, node, PROGRAMS))
+    texts = {
+        "etc/apt/sources.list": f"deb https://me:{SECRET}@mirror.example/debian bookworm main\n",
+        "etc/apt/apt.conf.d/proxy": f'Acquire::http::Proxy "http://me:{SECRET}@proxy.example";\n',
+        "etc/apt/auth.conf.d/mirror.conf": f"machine mirror.example login me password {SECRET}\n",
+        "var/log/apt/history.log": f"Commandline: apt-get -o Acquire::http::Proxy=http://me:{SECRET}@proxy.example\n",
+    }
+    with tarfile.open(directory / "files.tar", "a") as tar:
+        for name, text in texts.items():
+            oci.add(tar, name, text.encode())
+    made = saved_builds.built(f"kubedrill-test/tiny:{os.getpid()}", f"kubedrill-test-tiny-{os.getpid()}")
+    try:
+        engine.import_configured(directory / "files.tar", made.node_image, [f"ENV https_proxy=me:{SECRET}@proxy"])
+        engine.create_volume(made.store.volume, {})
+        root = engine.volume_folder(made.store.volume)
+        shell.run(["sh", "-ec", ODD_FILES], cwd=root)
+        for name, (key, value) in ATTRIBUTES.items():
+            os.setxattr(root / name, key, value)
+        yield made
+    finally:
+        engine.remove_volume(made.store.volume)
+        engine.remove_image(made.node_image)
+
+
+@pytest.fixture(autouse=True)
+def _empty_cache(engine: Engine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Each test is a user who has nothing. What the user has loaded is removed afterwards."""
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr(saving, "_compiled", dict)
+    yield
+    for one in loaded.builds():
+        engine.remove_volume(one.built().store.volume)
+        engine.remove_image(one.built().node_image)
+
+
+def save(engine: Engine, built: Built, target: str, *, overwrite: bool = False) -> str:
+    location = saved_location.to_save(target, versions.DEFAULT)
+    saving.require_free(engine, location, overwrite=overwrite)
+    return saving.save(engine, built, location, print, overwrite=overwrite)[0]
+
+
+def load(engine: Engine, origin: str, say: Callable[[str], None] = print) -> Built:
+    location = saved_location.to_load(origin, versions.DEFAULT)
+    return loaded.built_of(loading.load(engine, location, versions.DEFAULT, say))
+
+
+def listing(engine: Engine, built: Built) -> dict[str, object]:
+    root = engine.volume_folder(built.store.volume)
+    found: dict[str, object] = {}
+    for path in root.glob("*/*"):
+        facts = path.lstat()
+        attributes = {key: os.getxattr(path, key) for key in os.listxattr(path, follow_symlinks=False)}
+        content = path.readlink() if path.is_symlink() else path.is_file() and path.read_bytes()
+        numbers = (facts.st_mode, facts.st_uid, facts.st_gid, facts.st_nlink, facts.st_rdev)
+        found[str(path.relative_to(root))] = (numbers, attributes, content)
+    return found
+
+
+def images_of(engine: Engine, registry: str) -> list[str]:
+    names = [name for one in engine.images() for name in (*(one["RepoTags"] or ()), *(one["RepoDigests"] or ()))]
+    return sorted(name for name in names if name.startswith(registry))
+
+
+def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Engine, tiny: Built, tmp_path: Path) -> None:
+    exact = save(engine, tiny, str(tmp_path / "build.tar"))
+    assert exact.endswith(shell.run(["sha256sum", str(tmp_path / "build.tar")]).stdout.split()[0])
+    got = load(engine, exact)
+    assert loaded.find(engine, versions.DEFAULT) == got
+    assert len(listing(engine, tiny)) == 6
+    assert listing(engine, got) == listing(engine, tiny)
+    assert (loaded.builds()[0].directory / "kubectl").read_text() == "kubectl\n"
+
+    inspected = shell.run(["docker", "inspect", got.node_image]).stdout
+    assert '"StopSignal": "SIGRTMIN+3"' in inspected
+    assert "kubedrill-entrypoint" in inspected
+    shell.run(["tar", "-xf", "build.tar", "--strip-components=1"], cwd=tmp_path)
+    shell.run(["sha256sum", "--check", saved_build.SUMS], cwd=tmp_path)
+    everything = shell.run(["sh", "-c", "zcat *.gz | cat - description.json | tr -cd ' -~'"], cwd=tmp_path).stdout
+    assert "deb https://mirror.example/debian bookworm main" in everything
+    assert SECRET not in everything + inspected
+
+
+def test_a_store_with_the_login_of_a_mirror_is_not_saved(engine: Engine, tiny: Built, tmp_path: Path) -> None:
+    hosts = engine.volume_folder(tiny.store.volume) / "certs.d"
+    hosts.mkdir()
+    try:
+        (hosts / "hosts.toml").write_text(f'server = "https://me:{SECRET}@mirror.example/v2"\n')
+        with pytest.raises(KubedrillError, match="contains a login") as raised:
+            save(engine, tiny, str(tmp_path / "build.tar"))
+    finally:
+        shell.run(["rm", "-r", str(hosts)])
+    assert SECRET not in str(raised.value)
+    assert [path.name for path in tmp_path.iterdir()] == ["cache"]
+
+
+def test_two_loads_at_once_and_one_while_a_node_uses_the_store(engine: Engine, tiny: Built, tmp_path: Path) -> None:
+    exact = save(engine, tiny, str(tmp_path / "build.tar"))
+    command = [sys.executable, "-m", "kubedrill", "build", "--load", exact]
+    with ThreadPoolExecutor() as pool:
+        said = "".join(result.output for result in pool.map(shell.run, [command, command]))
+    assert said.count("unpacking the image store") == 1
+    assert said.count("create a cluster from it: kubedrill up\n") == 2
+    got = loaded.builds()[0].built()
+    node = shell.run(["docker", "create", "--volume", f"{got.store.volume}:/store", got.node_image]).stdout.strip()
+    try:
+        assert load(engine, exact) == got
+    finally:
+        engine.remove_container(node)
+
+
+def test_an_interrupted_load_is_not_found_and_can_be_repeated(
+    engine: Engine, tiny: Built, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    exact = save(engine, tiny, str(tmp_path / "build.tar"))
+    left = []
+
+    def killed(image: str, *_: object, host: dict[str, list[str]], **__: object) -> None:
+        """Leave a container and half a store, as kill -9 does."""
+        label = ["--label", f"{BUILDER}=load"]
+        left.append(shell.run(["docker", "create", *label, "--volume", *host["binds"], image]).stdout.strip())
+        (engine.volume_folder(host["binds"][0].partition(":")[0]) / "half").touch()
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(engine, "run_once", killed)
+        with pytest.raises(KeyboardInterrupt):
+            load(engine, exact)
+    assert loaded.find(engine, versions.DEFAULT) is None
+    got = load(engine, exact)
+    assert not (engine.volume_folder(got.store.volume) / "half").exists()
+    assert left[0] not in [one["Id"] for one in engine.containers()]
+    engine.remove_volume(got.store.volume)
+    assert loaded.find(engine, versions.DEFAULT) is None
+
+
+def test_through_a_registry(engine: Engine, tiny: Built, registry: str) -> None:
+    address = f"oci://{registry}/course/builds"
+    with pytest.raises(NotFound, match="the registry has no"):
+        load(engine, address)
+    exact = save(engine, tiny, address)
+    with pytest.raises(InvalidSpec, match="already exists"):
+        save(engine, tiny, address)
+    got = load(engine, exact)
+    assert listing(engine, got) == listing(engine, tiny)
+    assert load(engine, address) == got
+    with pytest.raises(KubedrillError, match="manifest"):
+        load(engine, f"{address}@sha256:{'0' * 64}")
+    save(engine, tiny, address, overwrite=True)
+    assert images_of(engine, registry) == []
+
+
+def test_images_of_the_user_stay(engine: Engine, tiny: Built, registry: str, tmp_path: Path) -> None:
+    name = f"{registry}/shop:1"
+    (tmp_path / "other.tar").write_bytes(tar_of({"file": (b"other", 0o644)}))
+    engine.import_configured(tmp_path / "other.tar", name, [])
+    engine.push(name)
+    engine.remove_image(name)
+    engine.tag_image(tiny.node_image, name)
+    try:
+        with pytest.raises(KubedrillError, match="is not a saved build"):
+            load(engine, f"oci://{name}")
+        with pytest.raises(KubedrillError, match="Docker has another image"):
+            save(engine, tiny, f"oci://{name}", overwrite=True)
+        assert name in engine.image_names(tiny.node_image)
+        assert images_of(engine, registry) == [name]
+    finally:
+        engine.remove_image(name)
+
+
+def test_a_registry_that_is_down_is_named_before_the_build(engine: Engine) -> None:
+    with pytest.raises(KubedrillError, match="cannot reach the registry"):
+        saving.require_free(engine, InRegistry(f"127.0.0.1:{facts.free_port()}/builds", "1"), overwrite=False)
+
+
+def test_what_the_workflow_publishes_loads(engine: Engine, tiny: Built, registry: str, tmp_path: Path) -> None:
+    saving.save(engine, tiny, File(tmp_path / "build.tar"), print, overwrite=False)
+    workflow = yaml.safe_load((paths.repository() / ".github/workflows/publish.yml").read_text())
+    variables = {
+        "REGISTRY": registry,
+        "GITHUB_REPOSITORY": "Teacher/KubeDrill",
+        "GITHUB_SERVER_URL": "https://git.example",
+        "GITHUB_STEP_SUMMARY": "summary",
+    }
+    try:
+        shell.run(["bash", "-ec", workflow["jobs"]["publish"]["steps"][-1]["run"]], cwd=tmp_path, env=variables)
+    finally:
+        engine.remove_image(f"{registry}/teacher/kubedrill:{saved_location.usual_tag(versions.DEFAULT)}")
+    printed = (tmp_path / "summary").read_text().split()[-1]
+    assert "@sha256:" in printed
+    assert load(engine, printed) == load(engine, f"oci://{registry}/Teacher/KubeDrill")
+
+
+def test_build_image_replaces_a_tag_only_if_asked(
+    registry: str, programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(push, "program", lambda name, _: programs / name)
+
+    def digest_after(text: str, *, overwrite: bool = False) -> str:
+        (tmp_path / "file").write_text(text)
+        image = oci.Image("kubedrill.local/hello:1", {"/file": tmp_path / "file"})
+        write = functools.partial(oci.archive, image, processor.of_nodes())
+        push.deliver(f"{registry}/hello:1", write, print, overwrite=overwrite)
+        url = f"http://{registry}/v2/hello/manifests/1"
+        return requests.head(url, headers={"Accept": oci.MANIFEST}, timeout=30).headers["Docker-Content-Digest"]
+
+    first = digest_after("first")
+    with pytest.raises(InvalidSpec, match="already exists"):
+        digest_after("second")
+    assert digest_after("second", overwrite=True) != first

@@ -1,0 +1,50 @@
+"""Saved builds for tests, with made-up contents."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from pathlib import Path
+
+from kubedrill.host import processor
+from kubedrill.images import loaded, saved_build
+from kubedrill.images.build import Built
+from kubedrill.images.saved_build import Description
+from kubedrill.images.store import Store
+
+
+def built(node_image: str, volume: str, kubernetes: str = "v1.34.3") -> Built:
+    """A build of these names."""
+    return Built(node_image, Store(volume, kubernetes, "3.6.0", None, "flannel:1", "pause:1", ("pause:1",)), "modules")
+
+
+def description(of: Built | None = None, **fields: object) -> Description:
+    """The description of a build that fits this checkout, with some fields replaced."""
+    of = of or built("kubedrill/node:0123456789abcdef", "kubedrill-store-v1.34.3-fedcba9876543210")
+    fitting = Description(
+        architecture=processor.of_nodes(),
+        kubernetes=of.store.kubernetes,
+        source=of.source,
+        recipes=saved_build.recipes(),
+        node_layer="0" * 64,
+        built=asdict(of),
+    )
+    return fitting.model_copy(update=fields)
+
+
+def write(file: Path, described: Description) -> Path:
+    """Write a saved build whose archives are only texts."""
+    directory = file.with_suffix(".contents")
+    directory.mkdir(exist_ok=True)
+    for name in (saved_build.NODE, saved_build.STORE, saved_build.PROGRAMS):
+        (directory / name).write_text(f"content of {name}\n" * 500)
+    with file.open("wb") as sink:
+        saved_build.write(described, directory, sink)
+    return file
+
+
+def record(cache: Path, name: str, described: Description) -> Path:
+    """Put the directory of a loaded build into a cache."""
+    directory = cache / loaded.DIRECTORY / name
+    directory.mkdir(parents=True)
+    (directory / saved_build.DESCRIPTION).write_text(described.model_dump_json())
+    return directory
