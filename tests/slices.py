@@ -84,6 +84,7 @@ _SLICES = (
         _DNS,
         Turn("another network plugin", "test_own_network.py", 5),
         Turn("ha-failover from another computer", "test_other_computer.py::test_ha_failover", 6),
+        Turn("a saved build", "test_loaded_cluster.py::test_from_a_file_with_docker_elsewhere", 8),
         Turn("a lab in pods", "test_in_pods.py::test_its_nodes_are_computers", 6),
         _SHOP,
         *_SIZES,

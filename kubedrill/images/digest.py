@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 
@@ -18,9 +18,14 @@ def content_address(*parts: str | bytes) -> str:
     return digest.hexdigest()[:16]
 
 
-def of_tree(folder: Path) -> str:
-    """Return the content address of a folder: the names, executable bits and contents of all its files."""
-    return content_address(*_described(sorted(path for path in folder.rglob("*") if path.is_file()), folder))
+def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
+    """Return the content address of a folder: the names, executable bits and contents of all its files.
+
+    Args:
+        without: patterns of file names that do not count.
+    """
+    files = (path for path in folder.rglob("*") if path.is_file() and not any(map(path.match, without)))
+    return content_address(*_described(sorted(files), folder))
 
 
 def _described(paths: Iterable[Path], folder: Path) -> Iterable[str | bytes]:

@@ -53,7 +53,8 @@ class Description(BaseModel, frozen=True):
 
 def recipes() -> str:
     """Return the content address of images/, which is what a checkout contributes to nodes."""
-    return digest.of_tree(paths.repository() / "images")
+    # Finder and editors leave these files where a user has only looked.
+    return digest.of_tree(paths.repository() / "images", without=(".DS_Store", "*~", ".*.swp"))
 
 
 def sha256(opened: Any) -> str:

@@ -29,7 +29,7 @@ from kubedrill.wait import until
 
 pytestmark = pytest.mark.engine
 SECRET = "hunter2"
-PROGRAMS = ("bash", "cat", "find", "grep", "gzip", "mkdir", "rm", "sed", "sync", "tar", "true", "truncate")
+PROGRAMS = ("bash", "cat", "find", "grep", "gzip", "mkdir", "rm", "sed", "sync", "tar", "truncate", "/usr/bin/true")
 # What containerd's snapshots can hold and a careless copy loses.
 ODD_FILES = """
 mkdir -p bin snapshot/replaced

@@ -81,6 +81,8 @@ def test_dry_runs_only_what_reads(command: str, ran: Ran, capsys: pytest.Capture
         ("-R checkup --patch fixes.yaml", "write fixes.yaml"),
         ("-R checkpoint --list --remove old", "remove the checkpoint 'old'"),
         ("-R course --hint", "spend a hint"),
+        ("-R build --save class.tar", "save them to class.tar"),
+        ("build --load class.tar --dry", "check the saved build class.tar"),
         ("-R matrix --run", "run drills"),
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 import tarfile
 from collections.abc import Callable
 from pathlib import Path
@@ -13,7 +14,7 @@ import pytest
 import saved_builds
 from tars import tar_of_texts
 
-from kubedrill import paths, versions
+from kubedrill import paths, shell, versions
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import go_toolchain, processor
 from kubedrill.images import build, loaded, loading, metallb, new_file, push, saved_build, saved_location, store
@@ -136,6 +137,22 @@ class TestRefusals:
     )
     def test_descriptions(self, fields: dict[str, Any], told: str) -> None:
         assert told in self.refusal(saved_builds.write(Path("build.tar"), saved_builds.description(**fields)))
+
+
+def test_only_real_changes_make_another_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(paths, "repository", lambda: tmp_path)
+    Path("images/files").mkdir(parents=True)
+    before = saved_build.recipes()
+    Path("images/files/.DS_Store").touch()
+    assert saved_build.recipes() == before
+    Path("images/files/script").touch()
+    assert saved_build.recipes() != before
+
+
+@pytest.mark.parametrize("flags", ["--load a.tar --save b.tar", "--load a.tar --box", "--save a.tar --image b.tar"])
+def test_no_flag_is_silently_ignored(flags: str) -> None:
+    result = shell.run([sys.executable, "-m", "kubedrill", "build", *flags.split()], check=False)
+    assert (result.status, "cannot be combined" in result.stderr) == (1, True)
 
 
 def test_names_come_from_the_contents_and_not_from_the_description() -> None:

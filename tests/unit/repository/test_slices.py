@@ -26,6 +26,7 @@ ALWAYS = {
 # Turns that are no drills.
 OTHERS = {
     "a lab in pods",
+    "a saved build",
     "a shop behind an Ingress",
     "addresses of Services",
     "another network plugin",
