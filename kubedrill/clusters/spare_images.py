@@ -67,7 +67,7 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
         BuildFailed: the program does not compile.
         KubedrillError: a node refused the image.
     """
-    if cluster.pulls:
+    if cluster.pulls and not loaded.programs_of(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)
     nodes = of_role(cluster.nodes, *KUBERNETES)

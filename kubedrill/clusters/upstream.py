@@ -14,7 +14,7 @@ from kubedrill.clusters import logs
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import BuildFailed, CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.host import cache, processor
-from kubedrill.images import components, digest, official_downloads
+from kubedrill.images import components, digest, loaded, official_downloads
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
@@ -44,7 +44,7 @@ def image_of(component: str) -> tuple[str, str]:
 
 def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path | None:
     """Return upstream's binary of 'kwok' or 'registry', which a node takes out of its image. None: compile it."""
-    if not cluster.pulls:
+    if not cluster.pulls or loaded.programs_of(component):
         return None
     image, path = image_of(component)
     node, copy = _first(cluster), f"/var/lib/kubedrill/{component}.new"
@@ -66,7 +66,7 @@ def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path
 
 def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
     """Return MetalLB's own manifest, once a node has pulled its images. Empty: compile MetalLB."""
-    if not cluster.pulls:
+    if not cluster.pulls or loaded.programs_of("metallb"):
         return ""
     try:
         published = official_downloads.pinned_text("metallb")

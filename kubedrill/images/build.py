@@ -138,10 +138,14 @@ def ensure(
     if kubernetes == DEFAULT:
         newest = f"for the newest, {versions.newest_minor()}: invoke up --kubernetes latest"
         say(f"Kubernetes {versions.FIXED[DEFAULT]} is the default; {newest}")
-    if found := loaded.find(engine, kubernetes, source):
+    here = _Sources(engine, missing, say, reachable)
+    found = loaded.find(engine, kubernetes, source)
+    if found and (prefer in ("", found.source) or not here.built(kubernetes, prefer)):
         say(f"nodes are made from a loaded build: Kubernetes {found.store.kubernetes}, from {found.source}")
         return found
-    return _Sources(engine, missing, say, reachable).make(kubernetes, source, prefer, _built)
+    if loaded.is_outdated(kubernetes):
+        say("the loaded build is not used: images/ has changed since. Load a new one, or remove it: invoke prune")
+    return here.make(kubernetes, source, prefer, _built)
 
 
 def cargo(

@@ -52,17 +52,28 @@ def built_of(description: Description) -> Built:
 
 def builds() -> list[Loaded]:
     """Return the loaded builds that fit this checkout and Docker's architecture: of each version, the last loaded."""
+    last = {one.description.kubernetes: one for one in _recorded() if _is_current(one)}
+    return [last[version] for version in sorted(last, key=versions.number, reverse=True)]
+
+
+def is_outdated(wanted: str) -> bool:
+    """Return whether a Kubernetes version was loaded, but only for other versions of kubedrill."""
+    found = [one for one in _recorded() if is_wanted(wanted, one.description.kubernetes)]
+    return bool(found) and not any(map(_is_current, found))
+
+
+def _recorded() -> list[Loaded]:
+    """Return the loaded builds for Docker's architecture, in the order of their loading."""
     found: list[tuple[float, Loaded]] = []
     for file in (paths.cache() / DIRECTORY).glob(f"v*/{saved_build.DESCRIPTION}"):
         with contextlib.suppress(OSError, ValueError):  # another version of kubedrill wrote it, or `prune` is at work
             found.append((file.stat().st_mtime, Loaded(file.parent, Description.model_validate_json(file.read_text()))))
-    fitting = (saved_build.FORMAT, processor.of_nodes(), saved_build.recipes()) if found else None
-    last = {
-        one.description.kubernetes: one
-        for _, one in sorted(found, key=lambda pair: pair[0])
-        if (one.description.format, one.description.architecture, one.description.recipes) == fitting
-    }
-    return [last[version] for version in sorted(last, key=versions.number, reverse=True)]
+    ordered = (one for _, one in sorted(found, key=lambda pair: pair[0]))
+    return [one for one in ordered if one.description.architecture == processor.of_nodes()]
+
+
+def _is_current(one: Loaded) -> bool:
+    return (one.description.format, one.description.recipes) == (saved_build.FORMAT, saved_build.recipes())
 
 
 def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
@@ -79,9 +90,7 @@ def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
 
 def is_wanted(wanted: str, version: str) -> bool:
     """Return whether an exact version, such as 'v1.34.3', is the one that a user wants."""
-    wanted = versions.FIXED[wanted] if wanted == versions.DEFAULT else wanted
-    if wanted == versions.PREVIOUS:  # an upgrade follows, which needs a source anyway
-        return False
+    wanted = versions.FIXED.get(wanted, wanted)
     if wanted in versions.kubernetes_minors():
         return version == versions.kubernetes_version(wanted)
     return versions.covers(wanted.removeprefix(versions.ABOUT), version)

@@ -51,7 +51,7 @@ class Machine:
         self.stores: dict[str, store.Store] = {}
         monkeypatch.delenv(official_downloads.MIRROR, raising=False)
         fakes: list[tuple[object, str, Callable[..., Any]]] = [
-            (loaded, "builds", list),
+            (loaded, "_recorded", list),
             (rootfs, "choose", lambda: SUITE),
             (processor, "of_nodes", lambda: self.architecture),
             (go_toolchain, "is_at_hand", lambda: self.go),

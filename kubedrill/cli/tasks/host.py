@@ -74,7 +74,7 @@ def doctor(
         "save": "also save the build for other machines: to FILE.tar, or to oci://REGISTRY/PATH[:TAG]",
         "load": "install a saved build instead of building: FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]",
         "overwrite": "with --save, --image or --pod-image: replace the file or tag if it exists",
-        "extras": "also build what is otherwise built at first use: MetalLB and metrics-server",
+        "extras": "also build what is otherwise built at first use, such as MetalLB and metrics-server",
     }
 )
 @friendly

@@ -8,6 +8,7 @@ import sys
 import tarfile
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, NoReturn
 
 import pytest
@@ -15,6 +16,7 @@ import saved_builds
 from tars import tar_of_texts
 
 from kubedrill import paths, shell, versions
+from kubedrill.clusters import upstream
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import go_toolchain, processor
 from kubedrill.images import build, loaded, loading, metallb, new_file, push, saved_build, saved_location, store
@@ -208,6 +210,30 @@ class TestLoaded:
         self.add("a", programs=("kwok",), **fields)
         assert self.found(versions.DEFAULT) is None
         assert loaded.programs_of("kwok") is None
+
+    def test_an_outdated_build_is_named_before_another_is_made(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.add("a", recipes="0123")
+        monkeypatch.setattr(build._Sources, "make", lambda *_: None)
+        for wanted, count in (("1.34", 1), ("1.33", 0)):
+            said: list[str] = []
+            build.ensure(NO_DOCKER, wanted, frozenset(), said.append)
+            assert "".join(said).count("images/ has changed") == count
+
+    @pytest.mark.parametrize(("own_is_built", "taken"), [(True, "own"), (False, "a")])
+    def test_a_cluster_of_another_source_keeps_its_own_build(
+        self, own_is_built: bool, taken: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        self.add("a")
+        monkeypatch.setattr(build._Sources, "built", lambda *_: own_is_built)
+        monkeypatch.setattr(build._Sources, "make", lambda *_: saved_builds.built("own", "own"))
+        assert build.ensure(NO_DOCKER, "1.34.3", frozenset(), print, prefer="packages").node_image == taken
+
+    def test_official_nodes_ask_no_site_for_what_was_loaded(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.add("a", programs=("kwok", "metallb"))
+        official: Any = SimpleNamespace(pulls=True)
+        monkeypatch.setattr(upstream, "official_downloads", None)
+        assert not upstream.metallb_manifest(official, never)
+        assert not upstream.binary(official, "kwok", never)
 
     def test_programs(self, monkeypatch: pytest.MonkeyPatch) -> None:
         directory = self.add("a", programs=("metallb", "registry"))
