@@ -26,7 +26,17 @@ _MEMORY, _CORES = "8G", 2
 # Real seconds.
 _BOOT = 1200
 # Without random addresses QEMU can reuse the code that it has translated.
-_KERNEL = ("root=/dev/vda", "rw", "quiet", "net.ifnames=0", "norandmaps", "mitigations=off", "nowatchdog", "panic=-1")
+_KERNEL = (
+    "root=/dev/vda",
+    "rw",
+    "quiet",
+    "net.ifnames=0",
+    "norandmaps",
+    "mitigations=off",
+    "init_on_alloc=0",
+    "nowatchdog",
+    "panic=-1",
+)
 _SSH = (
     *("-F", "/dev/null", "-o", "BatchMode=yes", "-o", "IdentitiesOnly=yes", "-o", "LogLevel=ERROR"),
     *("-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null", "-o", "KexAlgorithms=curve25519-sha256"),

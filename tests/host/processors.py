@@ -51,8 +51,9 @@ AMD64 = Processor(
     name="amd64",
     machine="x86_64",
     package="qemu-system-x86",
-    # Without the features that cost most when they are emulated.
-    options=("-machine", "pc", "-cpu", "max,-erms,-la57,-monitor,-mpx,-pks,-pku,-smap,-smep"),
+    # The oldest x86-64 with newer integer instructions. Emulated vector code is slower than plain code: SHA-256 takes
+    # four times as long with AVX2.
+    options=("-machine", "pc", "-cpu", "qemu64,+abm,+adx,+bmi1,+bmi2,+movbe,+popcnt,+rdtscp,-svm"),
     console="ttyS0",
     clock=counter_parameters,
 )
