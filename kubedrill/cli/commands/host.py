@@ -6,7 +6,9 @@ have to wait.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -70,11 +72,24 @@ def setup(console: Console, provider: str) -> None:
         InvalidSpec: the provider does not exist.
     """
     # VMs need the container engine too: it builds what nodes are made of.
-    setups = {CONTAINERS: lambda: install.setup(), VMS: lambda: install.setup() + setup_vms.setup()}
+    setups: dict[str, Callable[[], list[str]]] = {
+        CONTAINERS: _set_up_containers,
+        VMS: lambda: install.setup() + setup_vms.setup(),
+    }
     if provider not in setups:
         raise InvalidSpec(f"there is no provider '{provider}'{spec.nearest(provider, [*setups])}")
     for line in setups[provider]():
         console.say(line)
+
+
+def _set_up_containers() -> list[str]:
+    """Install what containers need. With a loaded build, leave out the packages that only a build needs."""
+
+    def look(answers: Callable[[], bool]) -> install.Machine:
+        found = install.look(answers)
+        return replace(found, packages=tuple(one for one in found.packages if one not in ("mmdebstrap", "uidmap")))
+
+    return install.setup(look=look) if loaded.builds() else install.setup()
 
 
 def build(console: Console, kubernetes: str | None, source: str, *, box: bool, extras: bool = False) -> None:

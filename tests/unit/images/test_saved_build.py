@@ -7,6 +7,7 @@ import os
 import sys
 import tarfile
 from collections.abc import Callable
+from dataclasses import make_dataclass
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, NoReturn
@@ -16,6 +17,7 @@ import saved_builds
 from tars import tar_of_texts
 
 from kubedrill import paths, shell, versions
+from kubedrill.cli.commands import host
 from kubedrill.clusters import upstream
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import go_toolchain, processor
@@ -234,6 +236,14 @@ class TestLoaded:
         monkeypatch.setattr(upstream, "official_downloads", None)
         assert not upstream.metallb_manifest(official, never)
         assert not upstream.binary(official, "kwok", never)
+
+    def test_setup_installs_nothing_for_a_build(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        machine = make_dataclass("Machine", ["packages"])(("mmdebstrap", "uidmap", "curl"))
+        monkeypatch.setattr(host.install, "look", lambda _: machine)
+        monkeypatch.setattr(host.install, "setup", lambda look=host.install.look: list(look(never).packages))
+        assert host._set_up_containers() == ["mmdebstrap", "uidmap", "curl"]
+        self.add("a")
+        assert host._set_up_containers() == ["curl"]
 
     def test_programs(self, monkeypatch: pytest.MonkeyPatch) -> None:
         directory = self.add("a", programs=("metallb", "registry"))
