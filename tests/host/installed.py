@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import io
 import os
 import sys
 import tarfile
 import tempfile
+import tomllib
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -15,7 +17,7 @@ from host import disk, machine
 from host.disk import System
 from host.machine import Host
 
-from kubedrill import paths, shell
+from kubedrill import __version__, paths, shell
 from kubedrill.host import cache
 from kubedrill.images import digest, loaded, metallb
 
@@ -78,6 +80,12 @@ def pack(checkout: Path, archive: Path) -> None:
         for name in listed.split("\0"):
             if (checkout / name).is_file():
                 tar.add(checkout / name, name)
+        # With these files the checkout counts as installed, so that pytest finds kubedrill's plugin for drills.
+        for name, text in _metadata().items():
+            content = text.encode()
+            entry = tarfile.TarInfo(f"kubedrill.dist-info/{name}")
+            entry.size = len(content)
+            tar.addfile(entry, io.BytesIO(content))
     archive.chmod(0o644)
 
 
@@ -86,3 +94,12 @@ def recipes() -> str:
     root = paths.repository()
     sources = [file.read_bytes() for file in sorted((root / "kubedrill" / "images").glob("*.py"))]
     return digest.content_address(digest.of_tree(root / "images"), *sources)
+
+
+def _metadata() -> dict[str, str]:
+    project = tomllib.loads((paths.repository() / "pyproject.toml").read_text())["project"]
+    plugins = "".join(f"{name} = {module}\n" for name, module in project["entry-points"]["pytest11"].items())
+    return {
+        "METADATA": f"Metadata-Version: 2.1\nName: kubedrill\nVersion: {__version__}\n",
+        "entry_points.txt": f"[pytest11]\n{plugins}",
+    }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.metadata
 import os
 import signal
 import sys
@@ -93,7 +94,15 @@ def test_the_host_gets_uncommitted_files_but_no_ignored_ones(tmp_path: Path) -> 
     (checkout / "new one").touch()
     installed.pack(checkout, tmp_path / "packed.tar")
     with tarfile.open(tmp_path / "packed.tar") as tar:
-        assert sorted(tar.getnames()) == [".gitignore", "known", "new one"]
+        assert sorted(name for name in tar.getnames() if "/" not in name) == [".gitignore", "known", "new one"]
+
+
+def test_drills_find_their_plugin_in_the_host(tmp_path: Path) -> None:
+    shell.run(["git", "init", "--quiet", str(tmp_path)])
+    installed.pack(tmp_path, tmp_path / "packed.tar")
+    shell.run(["tar", "-xf", "packed.tar"], cwd=tmp_path)
+    (found,) = importlib.metadata.distributions(name="kubedrill", path=[str(tmp_path)])
+    assert [one.value for one in found.entry_points.select(group="pytest11")] == ["kubedrill.scenario.pytest_plugin"]
 
 
 def test_an_ordinary_user_is_told_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
