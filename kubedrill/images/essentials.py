@@ -10,7 +10,8 @@ from kubedrill.images import components, oci
 VOLUMES, POLICIES = "local-path-provisioner", "network-policies"
 PARTS = (VOLUMES, POLICIES)
 # Upstream's provisioner, and the image in which it runs its scripts: deploy/local-path-storage.yaml of its project.
-_OFFICIAL, HELPER = f"docker.io/rancher/{VOLUMES}", "docker.io/library/busybox:1.37.0"
+# Not the usual busybox: an image that shares its layer with one in the store cannot run with `hostUsers: false`.
+_OFFICIAL, HELPER = f"docker.io/rancher/{VOLUMES}", "docker.io/library/busybox:1.37.0-musl"
 
 
 def volumes_image() -> str:

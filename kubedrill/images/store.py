@@ -51,6 +51,9 @@ FIREWALL = (
 )
 # Programs that drills call inside a pod, and a shell to run them.
 DIAGNOSIS = ("sh", "nping", "curl", "dig", "ip", "ping", "openssl", "cat", "sleep", "grep", "/etc/ssl/certs")
+# Empty files in hello's image. runc cannot create them for a pod with `hostUsers: false`: containerd maps the owners
+# of layers by a mount, which the links into the store leave.
+_MOUNT_POINTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
 NODE_BINARIES = ("kubeadm", "kubelet", "kubectl")
 
 
@@ -107,7 +110,7 @@ def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
 def name_of(kubernetes: str, listed: Sequence[Part]) -> str:
     """Return the name of the volume for a list of parts. The name ends with their content address."""
     scripts = [(paths.repository() / "images" / script).read_text() for script in ("store.sh", "pull.sh", "collect.sh")]
-    lists = json.dumps([FIREWALL, DIAGNOSIS, HELLO, FLANNEL, ADDON_MANAGER, bootstrap_objects.REQUEST])
+    lists = json.dumps([FIREWALL, DIAGNOSIS, _MOUNT_POINTS, HELLO, FLANNEL, ADDON_MANAGER, bootstrap_objects.REQUEST])
     inputs = digest.content_address(node_parts.to_json(listed), *scripts, lists)
     return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{inputs}"
 
@@ -281,6 +284,7 @@ def addon_manager(program: Path, kubectl: Path, base: bytes | None = None) -> oc
 def own_images(own: Path, kubectl: Path, bases: Mapping[str, bytes], library: bytes | None = None) -> list[oci.Image]:
     """Return the images of hello and of the add-on manager. `library` is a tar with the C library for kubectl."""
     hello = {f"/usr/local/bin/{name}": own / name for name in ("hello", "probe")}
+    hello |= dict.fromkeys(_MOUNT_POINTS, Path("/dev/null"))
     return [
         oci.Image(HELLO, hello, ["hello"], bases["diagnosis"]),
         addon_manager(own / "addon-manager", kubectl, library),

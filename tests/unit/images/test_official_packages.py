@@ -31,7 +31,7 @@ LISTED = (
 
 VOLUMES = (
     f"docker.io/rancher/local-path-provisioner:{components.load('local-path-provisioner').version}",
-    "docker.io/library/busybox:1.37.0",
+    "docker.io/library/busybox:1.37.0-musl",
 )
 
 

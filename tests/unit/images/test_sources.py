@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from build_world import SUITE
@@ -62,6 +63,11 @@ def test_the_name_of_a_store_follows_every_part() -> None:
     listed = sources.usual("conda-forge", DEFAULT, SUITE)
     others = [[replace(one, digest="other") if one == part else one for one in listed] for part in listed]
     assert len({store.name_of(DEFAULT, one) for one in (listed, *others)}) == len(listed) + 1
+
+
+def test_hello_has_the_files_that_runc_cannot_create_in_a_user_namespace() -> None:
+    hello, _ = store.own_images(Path("own"), Path("kubectl"), {"diagnosis": b""})
+    assert {"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"} <= hello.files.keys()
 
 
 def test_a_list_is_read_as_it_was_written() -> None:
