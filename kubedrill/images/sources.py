@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from kubedrill import parts, versions
 from kubedrill.host import processor
@@ -21,13 +22,15 @@ from kubedrill.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, Part, Part
 
 PACKAGES, CONDA_FORGE, MODULES = "packages", "conda-forge", "modules"
 _CONDA = parts.CONDA_FORGE
+# Stands for COMPILED from this component, which every kubeadm before 1.36 can start, as it can Debian's.
+_OLD_ETCD = "etcd-3.5"
 # The order in which `auto` tries the sources, and that of the columns below.
 NAMES = (PACKAGES, CONDA_FORGE, MODULES)
-# If a part is not available from its first origin, the second one replaces it. Parts are compiled in this order.
+# If a part is not available from its first origin, the next one replaces it. Parts are compiled in this order.
 _TABLE: Mapping[str, tuple[tuple[str, ...], ...]] = {
     parts.BASE: ((DISTRIBUTION,), (DISTRIBUTION,), (DISTRIBUTION,)),
     parts.KUBERNETES: ((OFFICIAL,), (_CONDA,), (COMPILED,)),
-    parts.ETCD: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
+    parts.ETCD: ((OFFICIAL,), (DEBIAN, _OLD_ETCD, COMPILED), (COMPILED,)),
     parts.COREDNS: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
     parts.FLANNEL: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
     parts.VOLUMES: ((OFFICIAL, COMPILED), (COMPILED,), (COMPILED,)),
@@ -99,6 +102,8 @@ def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
 
 def component(part: Part) -> str:
     """Return the name by which `components` compiles a part."""
+    if part.name == parts.ETCD and part.version.startswith("3.5."):
+        return _OLD_ETCD
     return f"{versions.PREFIX}{versions.parse(part.version)}" if part.name == parts.KUBERNETES else part.name
 
 
@@ -107,6 +112,8 @@ def _part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -> Part:
         return Part(name, f"{suite.distribution}-{suite.codename}", origin, rootfs.key(suite))
     if origin == DISTRIBUTION:
         return Part(name, "", origin)
+    if origin == _OLD_ETCD:
+        return replace(_compiled(origin, kubernetes), name=name)
     if origin == COMPILED:
         return _compiled(name, kubernetes)
     if origin == OFFICIAL:

@@ -172,6 +172,16 @@ def test_a_package_that_debian_has_removed_is_compiled(machine: Machine) -> None
     assert machine.got == []
 
 
+@pytest.mark.parametrize("wanted", [PREVIOUS, DEFAULT])
+def test_both_fixed_versions_outlive_all_packages_of_debian(machine: Machine, wanted: str) -> None:
+    machine.fails = {"debian etcd", "debian containerd", "debian cni-plugins"}
+    built = machine.ensure(wanted, sites=False)
+    assert (built.source, built.store.kubernetes) == ("conda-forge", f"v{versions.FIXED[wanted]}")
+    assert "compiled etcd-3.5" in machine.got
+    machine.go, machine.conda = False, None
+    assert (machine.ensure(wanted), machine.got) == (built, []), "found again without Go or a request"
+
+
 def test_modules_need_no_conda_forge_and_say_what_that_costs(machine: Machine) -> None:
     machine.fails = {"conda-forge runc"}
     machine.ensure("1.37", "modules")

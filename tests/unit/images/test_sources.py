@@ -53,10 +53,16 @@ def test_runc_knows_user_namespaces(source: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("kubernetes", "origins"), [("1.33.4", {"debian"}), ("1.35.1", {"debian", "compiled"}), ("1.36.0", {"compiled"})]
+    ("kubernetes", "wanted"),
+    [
+        ("1.33.4", {"3.5 debian", "3.5 compiled"}),
+        ("1.35.1", {"3.5 debian", "3.5 compiled", "3.7 compiled"}),
+        ("1.36.0", {"3.7 compiled"}),
+    ],
 )
-def test_no_list_has_an_etcd_that_kubeadm_cannot_start(kubernetes: str, origins: set[str]) -> None:
-    assert {parts.origin(one, parts.ETCD) for one in sources.lists("conda-forge", kubernetes, SUITE)} == origins
+def test_no_list_has_an_etcd_that_kubeadm_cannot_start(kubernetes: str, wanted: set[str]) -> None:
+    found = [one for listed in sources.lists("conda-forge", kubernetes, SUITE) for one in listed if one.name == "etcd"]
+    assert {f"{versions.minor_of(one.version)} {one.origin}" for one in found} == wanted
 
 
 def test_the_name_of_a_store_follows_every_part() -> None:
