@@ -75,6 +75,8 @@ _SLICES = (
         Turn("selfhosting-single", f"test_selfhosting_single.py::{_PASSES}_and_leaves_static_pods", 10),
         Turn("node-failure-default", "test_slow_drills.py::test_node_failure_with_the_defaults", 9),
         *_OPERATIONS,
+        # Serves its image with the registry that was built for the drill before.
+        Turn("nodes from a distribution's image", "test_base_image.py", 6),
         *_APPLICATIONS,
         Turn("the lines of guides", "test_by_hand.py::test_the_lines_of_guides_and_a_second_installation[1+1]", 4),
         *_ETCD,

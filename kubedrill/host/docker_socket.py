@@ -158,7 +158,9 @@ def ask(path: Path) -> Answer:
     return "answers" if b" 200 " in status_line else "silent"
 
 
-def call(path: Path, method: str, request: str, body: object = None) -> tuple[int, dict[str, Any]]:
+def call(
+    path: Path, method: str, request: str, body: object = None, *, timeout: float | None = None
+) -> tuple[int, dict[str, Any]]:
     """Send a request, and return the HTTP status and the answer's JSON object, which may be empty.
 
     Args:
@@ -178,7 +180,7 @@ def call(path: Path, method: str, request: str, body: object = None) -> tuple[in
         "",
     ]
     with socket.socket(socket.AF_UNIX) as client:
-        client.settimeout(_CALL)
+        client.settimeout(timeout or _CALL)
         client.connect(str(path))
         client.sendall("\r\n".join(head).encode() + content)
         with client.makefile("rb") as stream:

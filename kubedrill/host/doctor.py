@@ -14,7 +14,7 @@ from typing import Any
 
 from kubedrill import shell, system_errors
 from kubedrill.errors import CommandFailed, EngineUnavailable
-from kubedrill.host import docker_socket, engine_check, go_toolchain, prerequisites, setup_vms
+from kubedrill.host import base_images, docker_socket, engine_check, go_toolchain, prerequisites, setup_vms
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
@@ -66,6 +66,7 @@ class Facts:
             installed.
         go_proxy: why Go modules cannot be fetched. Empty if they can. None if that was not tried.
         apt: whether apt's archive offers systemd. None if that was not tried.
+        base_image: the image that nodes can be made from. Empty if none is usable. None if that was not tried.
         official: sites of official packages that do not answer. None if that was not tried.
     """
 
@@ -87,6 +88,7 @@ class Facts:
     official: tuple[str, ...] | None
     root: bool
     unwritable: tuple[str, ...] = ()
+    base_image: str | None = None
 
 
 def exit_code(findings: Sequence[Finding]) -> int:
@@ -134,6 +136,7 @@ def look(
         info = None
     required = go_toolchain.required_version()
     go = go_toolchain.choose(required, go_toolchain.installed(), {}, may_install=False)
+    base = base_images.usable() if network and info else None
     return Facts(
         engine=info,
         kernel=platform.release(),
@@ -150,10 +153,11 @@ def look(
         mmdebstrap=bool(shutil.which("mmdebstrap")),
         go_proxy=_go_proxy(go) if network else None,
         # apt names an installed package as its own candidate. Only a line with a URL stands for an archive.
-        apt="://" in prerequisites.policy(["systemd"]) if network and shutil.which("apt-cache") else None,
+        apt="://" in prerequisites.policy(["systemd"]) if network and not base and shutil.which("apt-cache") else None,
         official=unreachable() if network and unreachable else None,
         root=host.is_root(),
         unwritable=system_errors.unwritable(),
+        base_image=(base.image if base else "") if network and info else None,
     )
 
 
@@ -268,7 +272,10 @@ def _build_rows(facts: Facts) -> list[Finding]:
         go = Finding("Go", f"{name} is needed, and missing", "ok", "the first build fetches it into the cache")
     if facts.mmdebstrap:
         return [go, Finding("mmdebstrap", "installed", "ok")]
-    return [go, Finding("mmdebstrap", "missing", "ok", "a container runs it")]
+    if facts.base_image == "":
+        follows = "a build needs ubuntu:24.04 or debian:bookworm with its archive; else install mmdebstrap and uidmap"
+        return [go, Finding("mmdebstrap", "missing, and no base image is usable", "warn", follows)]
+    return [go, Finding("mmdebstrap", "missing", "ok", f"not needed with {facts.base_image or 'a base image'}")]
 
 
 def _source_rows(facts: Facts) -> list[Finding]:

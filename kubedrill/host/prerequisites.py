@@ -57,7 +57,9 @@ FOR_CONTAINERS = (
     Prerequisite(ENGINE, "runs the nodes, which are containers", programs=("dockerd",)),
     # In Debian 13, Docker's client is not in the package of the engine.
     Prerequisite(CLIENT, "the commands shown to learners use it", programs=("docker",)),
-    Prerequisite("mmdebstrap", "creates the files of a node quicker than a container does", programs=("mmdebstrap",)),
+    Prerequisite(
+        "mmdebstrap", "creates the files of a node, since Docker gets no base image", programs=("mmdebstrap",)
+    ),
     Prerequisite("uidmap", "lets mmdebstrap work for a user who is not root", programs=("newuidmap",)),
     Prerequisite("iptables", "the engine publishes ports with it; faults use it", programs=("iptables",)),
     Prerequisite("curl", "the commands shown to learners use it", programs=("curl",)),
@@ -87,6 +89,7 @@ FOR_VMS = (
     Prerequisite("qemu-utils", "writes the box's disk", programs=("qemu-img",)),
     Prerequisite("grub-pc-bin", "boots the box's disk", files=("/usr/lib/grub/i386-pc/boot.img",)),
     Prerequisite("grub-common", "boots the box's disk", programs=("grub-mkimage",)),
+    Prerequisite("mmdebstrap", "creates the files of the box", programs=("mmdebstrap",)),
     Prerequisite("fdisk", "writes the box's partition table", programs=("sfdisk",)),
     Prerequisite("e2fsprogs", "writes file systems", programs=("mke2fs",)),
     Prerequisite("openssh-client", "runs commands in VMs", programs=("ssh", "ssh-keygen")),

@@ -1,29 +1,27 @@
-"""Build the root file system of a node, with systemd, by mmdebstrap."""
+"""Build the root file system of a node, with systemd: from a distribution's image, or by mmdebstrap."""
 
 from __future__ import annotations
 
-import os
 import re
 import socket
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from kubedrill import paths, shell
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
-from kubedrill.host import cache, processor
+from kubedrill.host import base_images, cache, processor
 from kubedrill.images import digest, workshop
+from kubedrill.providers.docker.engine import Engine
 
-# Ubuntu's newest long-term release whose systemd (255) still accepts cgroup v1.
-UBUNTU_SUITE = "noble"
-# The release of Debian for computers with another distribution, or with another processor than the nodes.
-DEBIAN_SUITE = "bookworm"
+UBUNTU_SUITE = base_images.UBUNTU.codename
+DEBIAN_SUITE = base_images.DEBIAN.codename
 UBUNTU_ARCHIVE = "archive.ubuntu.com"
 # The archive for all processors but x86-64 and x86.
 _UBUNTU_PORTS = "ports.ubuntu.com"
 UBUNTU_KEYRINGS = ("/usr/share/keyrings/ubuntu-archive-keyring.gpg",)
-# Folders in which Debian and Ubuntu have the keys of their archives.
-_KEYRINGS = ("usr/share/keyrings/*-archive-keyring.gpg", "etc/apt/trusted.gpg.d/*", "etc/apt/keyrings/*")
+# Parts of an archive with packages of the list. Ubuntu has nmap in universe, often on lines of its own.
+_COMPONENTS = {"main", "universe"}
 
 # Removes the manuals, and makes dpkg leave out others. With --dpkgopt=path-exclude=... the result is the same, but
 # mmdebstrap runs a Python program for each essential package.
@@ -45,13 +43,16 @@ class BaseFailed(BuildFailed):
 class Suite:
     """Distribution that a rootfs is made of, its apt sources, and the reason for the choice.
 
-    Without sources, mmdebstrap takes those that it knows.
+    Args:
+        sources: for mmdebstrap. Without any, it takes those that it knows.
+        image: the distribution's image, in which apt installs the packages. Empty if mmdebstrap builds the rootfs.
     """
 
     distribution: str
     codename: str
     sources: str
     why: str
+    image: str = ""
 
 
 def recipe() -> Path:
@@ -64,23 +65,75 @@ def packages(text: str) -> list[str]:
     return [line for raw in text.splitlines() if (line := raw.partition("#")[0].strip())]
 
 
+def _no_extra(_: Suite) -> Sequence[str]:
+    return ()
+
+
 def choose(
     *,
     etc: Path = Path("/etc"),
     ubuntu_answers: Callable[[], bool] | None = None,
-    extra: Callable[[Suite], Sequence[str]] = lambda _: (),
+    extra: Callable[[Suite], Sequence[str]] = _no_extra,
 ) -> Suite:
-    """Choose the distribution for nodes: Ubuntu if its archive can be reached and verified, else that of this computer.
+    """Choose what nodes are made from: Ubuntu's image, else Debian's image, else mmdebstrap.
 
-    If this computer has neither Debian nor Ubuntu, or another processor than the nodes, Debian's own archive is used.
-
-    A rootfs that was built already stays the choice, whatever the archive does now.
+    A rootfs that was built already stays the choice, whatever registries and archives do now. Nothing is pulled.
 
     Args:
-        extra: returns the packages of a rootfs in addition to the list, as for `build`.
+        extra: returns the packages of a VM in addition to the list, as for `build`. Only mmdebstrap builds for VMs.
     """
+    if extra is not _no_extra:
+        return of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers, extra=extra)
+    bases = base_images.BASES
+    if built := [base for base in bases if _is_built(_of_image(base, ""))]:
+        return _of_image(built[0], "built already")
+    releases = [_own_release(etc), ("ubuntu", UBUNTU_SUITE), ("debian", DEBIAN_SUITE)]
+    if earlier := [suite for one in releases if _is_built(suite := Suite(*one, "", "built already"))]:
+        with_sources = of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
+        return with_sources if _is_built(with_sources) else earlier[0]
+    if base := base_images.usable():
+        return _of_image(base, "the default" if base == bases[0] else _obstacle(bases[0]))
+    if workshop.has_mmdebstrap():
+        found = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
+        return replace(found, why=f"no base image is usable; {found.why}")
+    # Docker may have a login or a proxy that the checks lack. If not, the build says what is missing.
+    base = next((base for base in bases if base_images.is_available(base.image)), bases[-1])
+    return _of_image(base, f"{_obstacle(bases[0])}, and mmdebstrap is missing")
+
+
+def _of_image(base: base_images.Base, why: str) -> Suite:
+    return Suite(base.distribution, base.codename, "", why, base.image)
+
+
+def _obstacle(base: base_images.Base) -> str:
+    if base_images.is_available(base.image):
+        return f"{base.distribution.title()}'s archive does not respond"
+    return f"{base.image} is not available"
+
+
+def _is_built(suite: Suite, extra: Sequence[str] = ()) -> bool:
+    """Return whether this user's cache has the rootfs, or Docker has it from any user."""
+    tar = _file(suite, extra)
+    return tar.exists() or bool(base_images.inspect(f"kubedrill/rootfs:{tar.stem}"))
+
+
+def _own_release(etc: Path) -> tuple[str, str]:
     release = _os_release((etc / "os-release").read_text()) if (etc / "os-release").exists() else {}
-    own, codename = release.get("ID", ""), release.get("VERSION_CODENAME", "")
+    return release.get("ID", ""), release.get("VERSION_CODENAME", "")
+
+
+def of_mmdebstrap(
+    *,
+    etc: Path = Path("/etc"),
+    ubuntu_answers: Callable[[], bool] | None = None,
+    extra: Callable[[Suite], Sequence[str]] = _no_extra,
+) -> Suite:
+    """Choose the distribution for mmdebstrap: Ubuntu if its archive responds and can be verified, else this host's.
+
+    If this host has neither Debian nor Ubuntu, or another processor than the nodes, Debian's own archive is used. A
+    rootfs that was built already stays the choice.
+    """
+    own, codename = _own_release(etc)
     # This computer's own sources have no packages for other processors.
     if own == "ubuntu" and codename and processor.is_the_same():
         return Suite("ubuntu", codename, own_sources(etc, codename), "this machine's own apt sources")
@@ -89,7 +142,7 @@ def choose(
 
     def built(distribution: str, codename: str) -> bool:
         suite = Suite(distribution, codename, "", "")
-        return bool(codename) and distribution in ("debian", "ubuntu") and _file(suite, extra(suite)).exists()
+        return bool(codename) and distribution in ("debian", "ubuntu") and _is_built(suite, extra(suite))
 
     if keyring and (built("ubuntu", UBUNTU_SUITE) or (not built(own, codename) and answers())):
         host = _ubuntu_host()
@@ -124,7 +177,7 @@ def own_sources(etc: Path, codename: str) -> str:
         for stanza in re.split(r"\n\s*\n", text):
             found = re.search(r"^Suites:\s*(.*)$", stanza, flags=re.MULTILINE)
             components = re.search(r"^Components:\s*(.*)$", stanza, flags=re.MULTILINE)
-            ours = components is not None and "main" in components.group(1).split()
+            ours = components is not None and _COMPONENTS & set(components.group(1).split())
             if found and ours and set(found.group(1).split()) & suites:
                 stanzas.append(stanza.strip())
     if stanzas:
@@ -133,7 +186,7 @@ def own_sources(etc: Path, codename: str) -> str:
     for file in [etc / "apt" / "sources.list", *sorted(folder.glob("*.list"))]:
         for line in file.read_text().splitlines() if file.exists() else []:
             words = re.sub(r"\[.*?\]", "", line).split()
-            if len(words) > 2 and words[0] == "deb" and words[2] in suites and "main" in words[3:]:
+            if len(words) > 2 and words[0] == "deb" and words[2] in suites and _COMPONENTS & set(words[3:]):
                 lines.append(line)
     if not lines:
         raise MissingPrerequisite(
@@ -159,9 +212,14 @@ def _official(sources: Sequence[str]) -> Sequence[str]:
 
 def key(suite: Suite, extra: Sequence[str] = ()) -> str:
     """Return the content address of a rootfs. It covers the requested packages, not their versions in the archive."""
+    script = [suite.image, _script().read_text()] if suite.image else []
     return digest.content_address(
-        suite.distribution, suite.codename, *packages(recipe().read_text()), *extra, *processor.mark()
+        suite.distribution, suite.codename, *packages(recipe().read_text()), *extra, *processor.mark(), *script
     )
+
+
+def _script() -> Path:
+    return paths.repository() / "images" / "base.sh"
 
 
 def build(suite: Suite, say: Callable[[str], None], *, extra: Sequence[str] = (), hooks: Sequence[str] = ()) -> Path:
@@ -172,12 +230,43 @@ def build(suite: Suite, say: Callable[[str], None], *, extra: Sequence[str] = ()
         hooks: further arguments for mmdebstrap.
 
     Raises:
-        BuildFailed: mmdebstrap failed. The evidence is the end of its output.
+        BaseFailed: the build failed. The evidence is the end of its output.
     """
     wanted = [*packages(recipe().read_text()), *extra]
-    begins = f"building the rootfs from {suite.distribution} {suite.codename} ({suite.why})"
-    report = cache.timed(say, begins, "built the rootfs")
-    return cache.ensure(_file(suite, extra), lambda target: bootstrap(suite, target, wanted, hooks, say), report)
+    origin = f"the image {suite.image}" if suite.image else f"{suite.distribution} {suite.codename} by mmdebstrap"
+    report = cache.timed(say, f"building the rootfs from {origin} ({suite.why})", "built the rootfs")
+
+    def make(target: Path) -> None:
+        if suite.image:
+            _install(suite, target, wanted, say)
+        else:
+            bootstrap(suite, target, wanted, hooks, say)
+
+    return cache.ensure(_file(suite, extra), make, report)
+
+
+def _install(suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[str], None]) -> None:
+    """Write a tar with the files of the distribution's image and the wanted packages."""
+    try:
+        image = workshop.image(Engine(), say, suite.image)
+    except BuildFailed as error:
+        raise BaseFailed(error.what, evidence=error.evidence, todo=error.todo) from error
+    details = base_images.inspect(image)
+    # An image that was loaded from a file has only an ID.
+    pinned = image if "@" in image else next(iter(details.get("RepoDigests") or ()), details.get("Id", ""))
+    command = ["sh", "/build/base.sh", suite.codename, f"{suite.image}@{pinned.rpartition('@')[2]}", *wanted]
+    files = {"/build/base.sh": _script().read_bytes()}
+    try:
+        workshop.run(command, files, say, fetch="/build/rootfs.tar", into=target, base=image)
+    except CommandFailed as error:
+        raise BaseFailed(
+            f"the packages of a node could not be installed in the image {suite.image}",
+            evidence=error.evidence,
+            todo=[
+                f"check that containers reach the archive: docker run --rm {image} apt-get update",
+                "behind a proxy, set HTTP_PROXY; then build again: invoke build",
+            ],
+        ) from error
 
 
 def bootstrap(
@@ -190,13 +279,17 @@ def bootstrap(
     """Write a tar with a small system of the distribution and the wanted packages.
 
     Raises:
-        BuildFailed: mmdebstrap failed. The evidence is the end of its output.
+        BaseFailed: mmdebstrap is missing, or failed. The evidence is the end of its output.
     """
+    if suite.image:
+        suite = of_mmdebstrap()
+    if not workshop.has_mmdebstrap():
+        raise BaseFailed(
+            "this rootfs needs mmdebstrap, on Linux with the processor of the nodes",
+            todo=["install mmdebstrap and uidmap, then build again: invoke build"],
+        )
     log = paths.state() / "build-rootfs.log"
-    here = workshop.has_mmdebstrap()
-    folder = target.parent if here else Path("/made")
-    sources = folder / ("node.sources" if "Suites:" in suite.sources else "node.list")
-    made = target if here else folder / "rootfs.tar"
+    sources = target.parent / ("node.sources" if "Suites:" in suite.sources else "node.list")
     command = [
         "mmdebstrap",
         "--variant=minbase",
@@ -206,31 +299,21 @@ def bootstrap(
         f"--extract-hook={NO_MANUALS}",
         *MERGED.get(suite.codename, []),
         suite.codename,
-        str(made),
+        str(target),
         *([str(sources)] if suite.sources else []),
     ]
     try:
-        if here:
-            sources.write_text(suite.sources)
-            shell.run(command, log=log)
-        else:
-            files = {str(sources): suite.sources.encode(), **_keyrings()}
-            workshop.run(command, files, say, fetch=str(made), into=target)
+        sources.write_text(suite.sources)
+        shell.run(command, log=log)
     except CommandFailed as error:
         raise BaseFailed(
             f"the rootfs could not be built from {suite.distribution} {suite.codename}",
             evidence=error.evidence,
             todo=[
-                *([f"see mmdebstrap's whole output: {log}"] if here else []),
+                f"see mmdebstrap's whole output: {log}",
                 "check that `apt-get update` works, then build again: invoke build",
             ],
         ) from error
-
-
-def _keyrings() -> dict[str, bytes]:
-    """Return the keys by which apt verifies this computer's sources, for a container that has only Debian's."""
-    found = [file for pattern in _KEYRINGS for file in Path("/").glob(pattern)]
-    return {str(file): file.read_bytes() for file in found if os.access(file, os.R_OK)}
 
 
 def _os_release(text: str) -> Mapping[str, str]:

@@ -80,9 +80,14 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
     return (KERNELS[suite.distribution].format(architecture=architecture), *listed)
 
 
+def _for_vms(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
+    """Return the suite itself, or one for mmdebstrap in place of an image: a box needs mmdebstrap's hooks."""
+    return rootfs.of_mmdebstrap(extra=lambda one: packages(one, machine)) if suite.image else suite
+
+
 def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt") -> str:
     """Return the content address of the box for these inputs."""
-    images = paths.repository() / "images"
+    suite, images = _for_vms(suite, machine), paths.repository() / "images"
     programs = [components.key(components.load(part), compiler) for part in (*node_image.RUNTIME, node_image.CNI)]
     scripts = [(images / name).read_text() for name in ("box.sh", "box-initramfs.conf", "box-initramfs.modules")]
     trees = [digest.of_tree(images / "files"), digest.of_tree(images / "box")]
@@ -95,6 +100,7 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
     machine = platform.machine()
     if machine not in _ARCHITECTURES:
         return []
+    suite = _for_vms(suite, machine)
     boxes = [key(suite, compiler, machine, kind) for kind in get_args(Kind)]
     return [*boxes, rootfs.key(suite, packages(suite, machine))]
 
@@ -115,6 +121,7 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
         BuildFailed: a build failed. The evidence is the end of its output.
     """
     machine = platform.machine()
+    suite = _for_vms(suite, machine)
     name = f"kubedrill-{key(suite, compiler, machine, kind)}"
     folder = paths.cache() / "boxes"
     folder.mkdir(parents=True, exist_ok=True)

@@ -8,18 +8,15 @@ from pathlib import Path
 
 from kubedrill import shell
 from kubedrill.errors import BuildFailed, CommandFailed, EngineUnavailable, KubedrillError
-from kubedrill.host import capabilities, facts, processor
+from kubedrill.host import base_images, facts, processor
 from kubedrill.images import digest
 from kubedrill.providers.docker import engine_host, isolation
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.files import tar_of
 
+# Earlier releases made an image of this name, which `invoke prune` removes.
 IMAGE = "kubedrill/workshop"
-# The engine pulls it from wherever it pulls images.
-BASE = "debian:bookworm"
-_INSTALL = """
-apt-get update && apt-get install --yes --no-install-recommends ca-certificates mmdebstrap mount && apt-get clean
-"""
+BASE = base_images.DEBIAN.image
 
 
 def has(*programs: str) -> bool:
@@ -33,46 +30,51 @@ def has_mmdebstrap() -> bool:
 
 
 def name() -> str:
-    """Return the name of the image of the containers."""
-    return f"{IMAGE}:{digest.content_address(BASE, _INSTALL, *processor.mark())}"
+    """Return a name below IMAGE. No image gets it any more; programs for earlier releases call this."""
+    return f"{IMAGE}:{digest.content_address(BASE, *processor.mark())}"
 
 
-def image(engine: Engine, say: Callable[[str], None]) -> str:
-    """Return the name of the image of the containers. Make the image if it is missing.
+def image(engine: Engine, say: Callable[[str], None], wanted: str = BASE) -> str:
+    """Return the name under which Docker has a distribution's image for its processor. Pull the image if it is missing.
+
+    The pull goes by digest, so that no tag of the user moves.
 
     Raises:
-        BuildFailed: the engine cannot pull Debian's image, or Debian's archive does not answer.
+        BuildFailed: Docker cannot pull the image, or has it only for another processor.
     """
-    tag = name()
-    if engine.has_image(tag):
-        return tag
-    say(f"installing mmdebstrap in an image of {BASE}")
+    own = base_images.inspect(wanted)
+    if base_images.fits(own):
+        return wanted
+    published = base_images.published(wanted)
+    if own and not published:
+        raise _missing(wanted, [f"Docker has it only for {own.get('Architecture')}, and its registry offers no other"])
+    # A registry that needs a login tells no digest. The tag is free then.
+    reference = f"{wanted.rpartition(':')[0]}@{published}" if published else wanted
+    if base_images.fits(base_images.inspect(reference)):
+        return reference
+    say(f"pulling {wanted}")
     try:
-        if not engine.has_image(BASE):
-            engine.pull(BASE)
-        result, _ = engine.run_once(
-            BASE,
-            ["sh", "-c", _INSTALL],
-            host=isolation.ONLINE,
-            labels={BUILDER: "workshop"},
-            archives=[("/", _tar(_settings()))],
-            keep=tag,
-        )
+        engine.pull(reference)
     except EngineUnavailable:
         raise
     except KubedrillError as error:
-        raise _unmade(error.evidence or [error.what]) from error
-    if result.status != 0:
-        raise _unmade(result.output.splitlines()[-5:])
-    return tag
+        raise _missing(wanted, error.evidence or [error.what]) from error
+    if not base_images.fits(pulled := base_images.inspect(reference)):
+        raise _missing(wanted, [f"Docker has it only for {pulled.get('Architecture', 'another processor')}"])
+    return reference
 
 
-def _unmade(evidence: Sequence[str]) -> BuildFailed:
-    instead = ["or install mmdebstrap and uidmap on this computer"] if has("apt-get") and not has_mmdebstrap() else []
+def _missing(wanted: str, evidence: Sequence[str]) -> BuildFailed:
+    instead = (
+        ["or install mmdebstrap and uidmap, which need no image"] if has("apt-get") and not has_mmdebstrap() else []
+    )
     return BuildFailed(
-        "the image with Debian's tools could not be made",
+        f"the image {wanted} is not available for {processor.of_nodes()}",
         evidence=evidence,
-        todo=[f"see whether the engine can pull it: docker pull {BASE}", *instead],
+        todo=[
+            f"pull it, or load it from a file: docker pull --platform linux/{processor.of_nodes()} {wanted}",
+            *instead,
+        ],
     )
 
 
@@ -83,13 +85,15 @@ def run(
     *,
     fetch: str,
     into: Path | None = None,
+    base: str = "",
 ) -> bytes:
-    """Run a command in a container that reaches the network and may do what root may do.
+    """Run a command in a container that reaches the network, with the apt sources of its own image.
 
     Args:
         files: {path in the container: content}.
         fetch: the path of what the command makes.
         into: a file of this computer that receives the file at `fetch`.
+        base: a result of `image`. Default: Debian's image.
 
     Returns:
         A tar of what was made; nothing with `into`.
@@ -98,13 +102,19 @@ def run(
         CommandFailed: the command failed.
     """
     engine = Engine()
-    missing = frozenset(capabilities.engine_missing_capabilities() or ())
+    settings, network = base_images.apt_settings(), isolation.ONLINE
+    if local := base_images.on_loopback(settings):
+        if engine_host.is_away(engine):  # no network of Docker has this host's loopback address
+            settings = {key: value for key, value in settings.items() if key not in local}
+        else:
+            network = isolation.OF_HOST
+    text = "".join(f'{key} "{value}";\n' for key, value in settings.items())
     result, made = engine.run_once(
-        image(engine, say),
+        base or image(engine, say),
         argv,
-        host={**engine_host.rights(engine, missing), **isolation.ONLINE},
+        host=network,
         labels={BUILDER: "workshop"},
-        archives=[("/", _tar({**_settings(), **files}))],
+        archives=[("/", _tar({"/etc/apt/apt.conf": text.encode(), **files}))],
         fetch=fetch,
         into=into,
     )
@@ -117,13 +127,6 @@ def _tar(files: Mapping[str, bytes]) -> bytes:
     return tar_of({path: (content, 0o644) for path, content in files.items()})
 
 
-def _settings() -> dict[str, bytes]:
-    """Return how this computer's apt fetches packages, such as its proxy, for apt in a container."""
-    if not shutil.which("apt-config"):
-        return {}
-    return {"/etc/apt/apt.conf": shell.run(["apt-config", "dump", "Acquire"]).stdout.encode()}
-
-
 def output(program: Path, *arguments: str) -> str:
     """Run a program for nodes, and return what it prints.
 
@@ -133,8 +136,9 @@ def output(program: Path, *arguments: str) -> str:
     if processor.is_the_same():
         return shell.run([str(program), *arguments]).stdout
     engine = Engine()
+    tags = [tag for one in engine.images() for tag in one.get("RepoTags") or ()]
     result, _ = engine.run_once(
-        image(engine, lambda _: None),
+        next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "") or image(engine, lambda _: None),
         [f"/{program.name}", *arguments],
         host={},
         labels={BUILDER: "workshop"},

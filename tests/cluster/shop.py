@@ -33,7 +33,7 @@ echo postgres:x:999:999::/var/lib/postgresql:/bin/sh >>"$1/etc/passwd\""""
 
 def images() -> Path:
     """Return an archive with all images, as `docker save` writes it. Build the images if the cache lacks it."""
-    suite = rootfs.choose()
+    suite = rootfs.of_mmdebstrap()
     key = digest.content_address(suite.codename, *_PACKAGES, _TRIM, _USER, digest.of_tree(FOLDER / "images"))
     return cache.ensure(paths.cache() / "rootfs" / f"shop-{key}.tar", lambda target: _build(suite, target))
 

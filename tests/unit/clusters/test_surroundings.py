@@ -15,7 +15,7 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.console import Console
 from kubedrill.errors import EngineUnavailable, MissingPrerequisite
 from kubedrill.host import engine_check, facts
-from kubedrill.images import node_image, rootfs, workshop
+from kubedrill.images import node_image, rootfs
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import engine_host, trial
 from kubedrill.spec import ClusterSpec, load_mapping
@@ -100,15 +100,10 @@ def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: py
         operations.start(Console(), "lab")
 
 
-@pytest.mark.parametrize(("mmdebstrap", "image"), [(True, "rootfs"), (False, "workshop")])
-def test_an_empty_engine_elsewhere_needs_a_registry_only_without_mmdebstrap(
-    machine: Machine, monkeypatch: pytest.MonkeyPatch, mmdebstrap: bool, image: str
-) -> None:
+def test_an_empty_engine_elsewhere_gets_the_rootfs(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[str] = []
     monkeypatch.setattr(engine_host, "place", lambda _: engine_check.Place("the engine runs in a VM", "127.0.0.1"))
-    monkeypatch.setattr(workshop, "has_mmdebstrap", lambda: mmdebstrap)
-    monkeypatch.setattr(workshop, "image", lambda *_: made.append("workshop"))
     monkeypatch.setattr(rootfs, "choose", lambda: None)
     monkeypatch.setattr(node_image, "ensure_rootfs", lambda *_: made.append("rootfs"))
     surroundings.require_image(machine, ClusterSpec(), Console())
-    assert made == [image]
+    assert made == ["rootfs"]

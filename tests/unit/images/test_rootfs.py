@@ -71,11 +71,11 @@ def never_asked() -> bool:
     raise AssertionError("the archive was asked for without a need")
 
 
-class TestChoice:
+class TestChoiceForMmdebstrap:
     def test_ubuntu_where_it_can_be_reached_and_verified(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
         keyring(True)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
-        suite = rootfs.choose(etc=etc, ubuntu_answers=lambda: True)
+        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: True)
         assert (suite.distribution, suite.codename) == ("ubuntu", "noble")
         lines = suite.sources.splitlines()
         assert [line.split()[3] for line in lines] == ["noble", "noble-updates", "noble-security"]
@@ -95,13 +95,15 @@ class TestChoice:
     ) -> None:
         keyring(True)
         monkeypatch.setattr(rootfs.processor, "of_nodes", lambda: processor)
-        suite = rootfs.choose(etc=etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE}), ubuntu_answers=lambda: True)
+        suite = rootfs.of_mmdebstrap(
+            etc=etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE}), ubuntu_answers=lambda: True
+        )
         assert {line.split()[2] for line in suite.sources.splitlines()} == {archive}
 
     def test_debian_where_ubuntu_is_out_of_reach(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
         keyring(True)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822})
-        suite = rootfs.choose(etc=etc, ubuntu_answers=lambda: False)
+        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
         assert (suite.distribution, suite.codename) == ("debian", "bookworm")
         assert "does not answer" in suite.why
         assert "http://debian.test/debian" in suite.sources
@@ -109,7 +111,7 @@ class TestChoice:
     def test_debian_where_ubuntu_cannot_be_verified(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
         keyring(False)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
-        suite = rootfs.choose(etc=etc, ubuntu_answers=never_asked)
+        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
         assert suite.distribution == "debian"
         assert "no keyring" in suite.why
 
@@ -125,16 +127,16 @@ class TestChoice:
         keyring(True)
         monkeypatch.setattr(rootfs.paths, "cache", lambda: tmp_path)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
-        first = rootfs.choose(etc=etc, ubuntu_answers=lambda: built == "ubuntu")
+        first = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: built == "ubuntu")
         file = tmp_path / "rootfs" / f"{first.distribution}-{first.codename}-{rootfs.key(first)}.tar"
         file.parent.mkdir()
         file.touch()
-        assert rootfs.choose(etc=etc, ubuntu_answers=lambda: answers) == first
+        assert rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: answers) == first
 
     def test_on_ubuntu_its_own_release(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
         keyring(True)
         etc = etc_of(tmp_path, UBUNTU, {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"})
-        suite = rootfs.choose(etc=etc, ubuntu_answers=never_asked)
+        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
         assert (suite.distribution, suite.codename) == ("ubuntu", "noble")
         assert suite.sources == "deb http://ubuntu.test/ubuntu noble main universe\n"
 
@@ -144,8 +146,8 @@ class TestChoice:
     ) -> None:
         etc = etc_of(tmp_path, release, {})
         keyring(True)
-        assert rootfs.choose(etc=etc, ubuntu_answers=lambda: True).distribution == "ubuntu"
-        found = rootfs.choose(etc=etc, ubuntu_answers=lambda: False)
+        assert rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: True).distribution == "ubuntu"
+        found = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
         assert (found.distribution, found.codename) == ("debian", "bookworm")
         assert found.sources == "", "mmdebstrap knows Debian's"
 
@@ -155,7 +157,7 @@ class TestChoice:
         keyring(False)
         monkeypatch.setattr(rootfs.processor, "of_nodes", lambda: "another")
         etc = etc_of(tmp_path, UBUNTU, {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"})
-        assert rootfs.choose(etc=etc).distribution == "debian"
+        assert rootfs.of_mmdebstrap(etc=etc).distribution == "debian"
 
     def test_only_other_processors_are_in_the_address(self, monkeypatch: pytest.MonkeyPatch) -> None:
         suite = rootfs.Suite("debian", "bookworm", "", "")
@@ -229,6 +231,12 @@ class TestSources:
         }
         etc = etc_of(tmp_path, UBUNTU, {f"sources.list.d/a-{name}": own[name], f"sources.list.d/{name}": text})
         assert rootfs.own_sources(etc, "noble") == own[name]
+
+    def test_universe_on_lines_of_its_own_is_kept(self, tmp_path: Path) -> None:
+        """The form of Ubuntu 22.04. nmap is in universe."""
+        kept = [f"deb http://u.test/ubuntu jammy {parts}" for parts in ("main restricted", "universe")]
+        text = "\n".join([*kept, "deb http://u.test/ubuntu jammy multiverse"])
+        assert rootfs.own_sources(etc_of(tmp_path, UBUNTU, {"sources.list": text}), "jammy").splitlines() == kept
 
     def test_a_mirror_with_a_key_of_its_own_is_better_than_nothing(self, tmp_path: Path) -> None:
         line = "deb [signed-by=/etc/apt/keyrings/company.gpg] http://mirror.test/debian bookworm main\n"

@@ -25,6 +25,7 @@ ALWAYS = {
 }
 # Turns that are no drills.
 OTHERS = {
+    "nodes from a distribution's image",
     "a lab in pods",
     "a saved build",
     "a shop behind an Ingress",
