@@ -1,4 +1,4 @@
-"""On an arm64 host, a cluster comes up and passes hello: `invoke test --host arm64`."""
+"""Check that a cluster comes up and passes hello on an arm64 host: `invoke test --host arm64`."""
 
 from __future__ import annotations
 
