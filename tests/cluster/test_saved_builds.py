@@ -221,7 +221,7 @@ def test_through_a_registry(engine: Engine, tiny: Built, registry: str) -> None:
     got = load(engine, exact)
     assert listing(engine, got) == listing(engine, tiny)
     assert load(engine, address) == got
-    with pytest.raises(KubedrillError, match="manifest"):
+    with pytest.raises(KubedrillError, match=r"manifest unknown|not found"):
         load(engine, f"{address}@sha256:{'0' * 64}")
     save(engine, tiny, address, overwrite=True)
     assert images_of(engine, registry) == []
