@@ -128,6 +128,12 @@ def test_the_first_request_of_a_new_pod_is_denied(lab: Lab, server: str) -> None
     assert [status in REFUSED for status in statuses] == [True] * 3, statuses
 
 
+@pytest.mark.parametrize("drill", ["network-policy", "cold-restart", "node-failure", "drain"])
+def test_the_drill_passes(lab: Lab, drill: str) -> None:
+    require_passed(lab.host.invoke("scenario", drill, "--name", "lab", check=False))
+
+
+# Last, since MetalLB stays in the cluster and takes processor time.
 def test_the_host_reaches_a_load_balancer(lab: Lab, server: str) -> None:
     lab.host.invoke("up", "--config", "../lab.yaml", "--load-balancer")
     kubectl(lab.host, "expose", "pod/server", "--type=LoadBalancer", "--port=80", "--target-port=8080")
@@ -136,8 +142,3 @@ def test_the_host_reaches_a_load_balancer(lab: Lab, server: str) -> None:
     address = kubectl(lab.host, "get", "service/server", f"--output={path}").stdout
     patiently = "--max-time 2 --retry 30 --retry-delay 1 --retry-all-errors"
     assert json.loads(lab.host.run(f"curl --silent --fail {patiently} {address}").stdout)["pod"] == "server"
-
-
-@pytest.mark.parametrize("drill", ["network-policy", "drain", "node-failure", "cold-restart"])
-def test_the_drill_passes(lab: Lab, drill: str) -> None:
-    require_passed(lab.host.invoke("scenario", drill, "--name", "lab", check=False))
