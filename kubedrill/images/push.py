@@ -13,10 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill import paths, shell
-from kubedrill.errors import CommandFailed, InvalidSpec
+from kubedrill.errors import InvalidSpec
 from kubedrill.images import loaded, new_file
 from kubedrill.providers import files
-from kubedrill.providers.docker.engine_images import ABSENT
 
 # Component in images/components with the programs `registry` and `crane`.
 COMPONENT = "registry"
@@ -114,41 +113,27 @@ def push(archive: Path, url: str, path: str, tag: str, say: Callable[[str], None
         _crane(say, "push", str(source), f"{host}/{path}:{tag}", *insecure, proxy=proxy, timeout=None)
 
 
-def deliver(
-    target: str, write: Callable[[Path], None], say: Callable[[str], None], *, overwrite: bool = False
-) -> Reference | None:
-    """Write an image to an archive, or push it to a registry and return its name there.
+def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], None]) -> Reference | None:
+    """Write an image to an archive, or push it to a registry and return its name there. Replace what exists.
 
     Args:
         target: a file that ends with .tar, or the name that the image gets in a registry.
         write: writes the image's archive to a file. Called only if the target is valid.
 
     Raises:
-        InvalidSpec: the target is neither, or it exists and `overwrite` is not set.
+        InvalidSpec: the target is neither.
         CommandFailed: the registry refuses the image.
     """
     if target.endswith(".tar"):
-        with new_file.written(Path(target), overwrite=overwrite) as file:
+        with new_file.written(Path(target), overwrite=True) as file:
             write(file)
         return None
     name = Reference.of(target)
-    if not overwrite and _is_in_registry(name, say):
-        raise new_file.exists(name)
     with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".image-") as folder:
         archive = Path(folder) / "image.tar"
         write(archive)
         push(archive, f"https://{name.host}", name.path, name.tag, say)
     return name
-
-
-def _is_in_registry(name: Reference, say: Callable[[str], None]) -> bool:
-    try:
-        _crane(say, "digest", str(name), proxy="")
-    except CommandFailed as error:
-        if ABSENT.search(" ".join(error.evidence)):
-            return False
-        raise
-    return True
 
 
 def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:

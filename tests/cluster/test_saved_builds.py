@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import signal
 import sys
@@ -12,14 +11,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-import requests
 import saved_builds
 import yaml
 
 from kubedrill import paths, shell, versions
 from kubedrill.clusters.cluster import Platform
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
-from kubedrill.host import facts, processor
+from kubedrill.host import facts
 from kubedrill.images import build, loaded, loading, oci, push, saved_build, saved_location, saving, store
 from kubedrill.images.build import Built
 from kubedrill.images.saved_location import File, InRegistry
@@ -266,22 +264,3 @@ def test_what_the_workflow_publishes_loads(engine: Engine, tiny: Built, registry
     printed = (tmp_path / "summary").read_text().split()[-1]
     assert "@sha256:" in printed
     assert load(engine, printed) == load(engine, f"oci://{registry}/Teacher/KubeDrill")
-
-
-def test_build_image_replaces_a_tag_only_if_asked(
-    registry: str, programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(push, "program", lambda name, _: programs / name)
-
-    def digest_after(text: str, *, overwrite: bool = False) -> str:
-        (tmp_path / "file").write_text(text)
-        image = oci.Image("kubedrill.local/hello:1", {"/file": tmp_path / "file"})
-        write = functools.partial(oci.archive, image, processor.of_nodes())
-        push.deliver(f"{registry}/hello:1", write, print, overwrite=overwrite)
-        url = f"http://{registry}/v2/hello/manifests/1"
-        return requests.head(url, headers={"Accept": oci.MANIFEST}, timeout=30).headers["Docker-Content-Digest"]
-
-    first = digest_after("first")
-    with pytest.raises(InvalidSpec, match="already exists"):
-        digest_after("second")
-    assert digest_after("second", overwrite=True) != first

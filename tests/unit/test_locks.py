@@ -41,7 +41,7 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
         made.append(network.subnet)
 
     provider: Any = SimpleNamespace(used_subnets=used, create_network=create)
-    made_of: Any = SimpleNamespace(source="modules")
+    made_of: Any = SimpleNamespace(source="modules", parts=())
     engine: Any = FakeEngine(FakeProvider())
 
     def make(spec: ClusterSpec) -> None:

@@ -124,7 +124,7 @@ def list_versions(console: Console) -> None:
     console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
 
 
-def pod_image(console: Console, kubernetes: str | None, source: str, target: str, *, overwrite: bool = False) -> None:
+def pod_image(console: Console, kubernetes: str | None, source: str, target: str) -> None:
     """Build the image of nodes that are pods, and write it to an archive or push it to a registry.
 
     Args:
@@ -143,7 +143,7 @@ def pod_image(console: Console, kubernetes: str | None, source: str, target: str
         with file.open("wb") as sink:
             sink.writelines(place.engine.export_image(made))
 
-    if name := push.deliver(target, write, console.say, overwrite=overwrite):
+    if name := push.deliver(target, write, console.say):
         console.say(f"pushed {name}; use it with: invoke up --provider {PODS} --context CTX --image {name}")
     else:
         console.say(f"{target} holds the image; load it into each host: docs/larger-labs.md")

@@ -22,7 +22,7 @@ from kubedrill.scenario.watching import Watching
 STATUS = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
-def image(console: Console, target: str, *, overwrite: bool = False) -> None:
+def image(console: Console, target: str) -> None:
     """Write the image of measurements to an archive, or push it to a registry.
 
     Args:
@@ -39,7 +39,7 @@ def image(console: Console, target: str, *, overwrite: bool = False) -> None:
         with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".image-") as folder:
             shutil.copyfile(bundle.archive(HELLO, Path(folder)), file)
 
-    if name := push.deliver(target, write, console.say, overwrite=overwrite):
+    if name := push.deliver(target, write, console.say):
         console.say(f"pushed {name}; use it with: invoke measure --context NAME --image {name}")
     else:
         console.say(f"{target} holds {HELLO}")

@@ -73,7 +73,7 @@ def doctor(
         "list": "only show which Kubernetes versions can be had, and from where",
         "save": "also save the build for other machines: to FILE.tar, or to oci://REGISTRY/PATH[:TAG]",
         "load": "install a saved build instead of building: FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]",
-        "overwrite": "with --save, --image or --pod-image: replace the file or tag if it exists",
+        "overwrite": "with --save: replace the file or tag if it exists",
         "extras": "also build what is otherwise built at first use, such as MetalLB and metrics-server",
     }
 )
@@ -108,12 +108,12 @@ def build(
         host.list_versions(console())
         return
     if pod_image:
-        host.pod_image(console(), kubernetes, source, pod_image, overwrite=overwrite)
+        host.pod_image(console(), kubernetes, source, pod_image)
         return
     if image:
         from kubedrill.cli.commands import remote
 
-        remote.image(console(), image, overwrite=overwrite)
+        remote.image(console(), image)
         return
     host.build(console(), kubernetes, source, box=box, extras=extras)
 

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import pytest
 import upgrade_world
-from upgrade_world import AFTER, BEFORE, NEW, World, made
+from upgrade_world import AFTER, BEFORE, NEW, STORE, World, made
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import upgrade, upgrade_etcd
 from kubedrill.clusters.upgrade_etcd import settled
 from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
+from kubedrill.images.build import Built
 from kubedrill.shell import Result
 
 make = upgrade_world.make  # a fixture
+BUILT = Built("kubedrill/node:x", STORE)
 MEMBERS = [f"lab-etcd-{number}" for number in (1, 2, 3)]
 ALL = "".join(f"https://{name}:2379 is healthy: successfully\n" for name in MEMBERS)
 
@@ -55,7 +57,7 @@ class TestOrder:
         for one, told in ((world, "2 nodes, 3 etcd nodes, API"), (made(make, 3, 1), "4 nodes, API")):
             monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _, one=one: one.place)
             upgrade_world.Api.world = one
-            monkeypatch.setattr("kubedrill.images.build.cargo", lambda *_, one=one, **__: (None, one.cargo))
+            monkeypatch.setattr("kubedrill.images.build.cargo", lambda *_, one=one, **__: (BUILT, one.cargo))
             operations.upgrade(Console(), NEW, "lab")
             assert f"lab now has Kubernetes {AFTER}: {told}" in capsys.readouterr().out
 

@@ -258,10 +258,9 @@ class TestLoaded:
 
 
 class TestNewFile:
-    """Through `build --image`; `--save` writes its file in the same way."""
-
     def deliver(self, write: Callable[[Path], object], *, overwrite: bool = False) -> None:
-        push.deliver("out/image.tar", write, print, overwrite=overwrite)
+        with new_file.written(Path("out/image.tar"), overwrite=overwrite) as file:
+            write(file)
 
     @pytest.fixture(autouse=True, params=["with hard links", "on a USB stick"])
     def _directory(self, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -281,6 +280,11 @@ class TestNewFile:
             self.deliver(never)
         assert self.contents() == {"image.tar": "first"}
         self.deliver(lambda file: file.write_text("second"), overwrite=True)
+        assert self.contents() == {"image.tar": "second"}
+
+    def test_build_image_can_run_twice_as_in_released_scripts(self) -> None:
+        push.deliver("out/image.tar", lambda file: file.write_text("first"), print)
+        push.deliver("out/image.tar", lambda file: file.write_text("second"), print)
         assert self.contents() == {"image.tar": "second"}
 
     def test_a_file_that_appears_meanwhile_stays(self) -> None:
