@@ -22,7 +22,7 @@ WORK = """
 work() { for n in 1 2 3 4 5 6 7 8; do docker version >/dev/null; done; venv/bin/python -c 'import docker, rich.table'; }
 work & work && wait $!
 """
-# Seconds that WORK takes on the two real cores of docs/measurements.md.
+# Seconds that WORK takes on two real cores. This is an estimate: a smaller value gives a slower clock.
 REAL_HARDWARE = 0.7
 
 
