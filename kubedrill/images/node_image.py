@@ -58,9 +58,12 @@ def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
 
 def ensure(engine: Engine, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
     """Return the name of the node image of the source 'modules'. Build the image if it is missing."""
-    from kubedrill.images.builder import OfSource
+    from kubedrill.images import builder, sources
 
-    return OfSource(engine, versions.newest_minor(), suite, compiler, frozenset(), say).node_image()
+    minor = versions.newest_minor()
+    # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
+    own = tuple(part for part in sources.usual(sources.MODULES, minor, suite) if part.name in (*BINARIES, CNI))
+    return builder.Builder(engine, minor, suite, own, frozenset(), say, compiler).node_image()
 
 
 def assemble(

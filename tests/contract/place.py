@@ -11,14 +11,13 @@ from ipaddress import IPv4Network
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import paths, shell
+from kubedrill import paths, shell, versions
 from kubedrill.clusters import cluster, load
 from kubedrill.clusters.up import up
 from kubedrill.console import Console
 from kubedrill.host import facts
 from kubedrill.host.capabilities import engine_missing_capabilities
 from kubedrill.images import build, components, pod_image, rootfs, vagrant_box
-from kubedrill.images import node_image as node
 from kubedrill.kube import network
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, Provider, Role
 from kubedrill.providers.docker import labels
@@ -120,8 +119,8 @@ def booted(made: Node) -> None:
 def docker() -> tuple[Provider, str]:
     """Docker's engine, and a node image for it."""
     engine = Engine()
-    image = node.ensure(engine, rootfs.choose(), components.go_version(), lambda _: None)
-    return DockerProvider(engine, frozenset(engine_missing_capabilities() or ())), image
+    missing = frozenset(engine_missing_capabilities() or ())
+    return DockerProvider(engine, missing), build.ensure(engine, versions.DEFAULT, missing, lambda _: None).node_image
 
 
 def vagrant() -> tuple[Provider, str]:

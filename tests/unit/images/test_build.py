@@ -6,14 +6,14 @@ from collections.abc import Collection
 from types import SimpleNamespace
 
 import pytest
-from build_world import GO, Machine, record
+from build_world import GO, SUITE, Machine, record
 
 from kubedrill import paths, versions
 from kubedrill.cli.commands import host
 from kubedrill.console import Console
 from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import go_toolchain
-from kubedrill.images import build, components, rootfs
+from kubedrill.images import build, components, node_image, rootfs
 from kubedrill.scenario import discovery
 from kubedrill.versions import DEFAULT, PREVIOUS
 
@@ -237,3 +237,9 @@ class TestTask:
         monkeypatch.setattr(go_toolchain, "is_at_hand", lambda: False)
         host.build(Console(), None, "packages", box=False)
         assert built == []
+
+
+def test_a_node_image_alone_compiles_no_kubernetes(machine: Machine) -> None:
+    assert node_image.ensure(machine.engine, SUITE, GO, print) == node_image.name(SUITE, GO)
+    compiled = {one.removeprefix("compiled ") for one in machine.got if one.startswith("compiled ")}
+    assert compiled == {"containerd", "cri-tools", "cni-plugins", "entrance"}
