@@ -45,7 +45,9 @@ def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Re
     with ThreadPoolExecutor(max_workers=8) as pool:
         have = dict(zip(names(members), pool.map(_images, members), strict=True))
     for image, digest in _not_pulled(have[source.name]).items():
-        lacking = [node for node in members if image not in have[node.name] and not _OF_STORES.match(image)]
+        if _OF_STORES.match(image):
+            continue
+        lacking = [node for node in members if image not in have[node.name]]
         lacking += [node for node in of_role(new, *KUBERNETES) if have[node.name].get(image, digest) != digest]
         if not lacking:
             continue

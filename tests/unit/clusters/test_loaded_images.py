@@ -1,0 +1,37 @@
+"""Which images a new node gets from an older one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+from fake_node import Call, FakeNode
+from fake_provider import FakeProvider
+
+from kubedrill.clusters import loaded_images
+from kubedrill.console import Console
+from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, names
+from kubedrill.shell import Result
+
+OF_STORE, OF_USER = "registry.k8s.io/kube-proxy:v1.34.3", "docker.io/me/app:1"
+
+
+@pytest.mark.parametrize("in_new_node", [{}, {OF_STORE: "sha256:b", OF_USER: "sha256:b"}])
+def test_only_the_users_image_is_copied(monkeypatch: pytest.MonkeyPatch, in_new_node: dict[str, str]) -> None:
+    """After an upgrade, old nodes have the store's images from archives, with other digests."""
+    have = {"lab-control-plane-1": {OF_STORE: "sha256:a", OF_USER: "sha256:a"}, "lab-worker-1": in_new_node}
+
+    def listing(node: FakeNode, _: Call) -> Result:
+        return Result(0, "".join(f"{name} type {digest}\n" for name, digest in have[node.name].items()), "")
+
+    def copy(image: str, _: Node, targets: Sequence[Node]) -> None:
+        copied.append((image, names(targets)))
+
+    copied: list[tuple[str, list[str]]] = []
+    monkeypatch.setattr(loaded_images, "_copy", copy)
+    provider = FakeProvider(listing)
+    provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
+    old = provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "node"))
+    new = provider.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.21", "node"))
+    loaded_images.spread("lab", [old, new], [new], Console())
+    assert copied == [(OF_USER, ["lab-worker-1"])]
