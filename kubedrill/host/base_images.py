@@ -26,28 +26,29 @@ class Base:
     """Official image of a distribution.
 
     Args:
-        archive: the URL in the image's own apt sources on amd64.
+        archive: the URL in the image's own apt sources on amd64. Empty if only apt in the image is asked.
         ports: the same on other processors.
     """
 
     distribution: str
     codename: str
     image: str
-    archive: str
-    ports: str
+    archive: str = ""
+    ports: str = ""
 
 
 # 24.04 is Ubuntu's last long-term release whose systemd (255) accepts cgroup v1.
 UBUNTU = Base(
     "ubuntu", "noble", "ubuntu:24.04", "http://archive.ubuntu.com/ubuntu", "http://ports.ubuntu.com/ubuntu-ports"
 )
-DEBIAN = Base("debian", "bookworm", "debian:bookworm", "http://deb.debian.org/debian", "http://deb.debian.org/debian")
+DEBIAN = Base("debian", "bookworm", "debian:bookworm")
 BASES = (UBUNTU, DEBIAN)
 
 
 def usable() -> Base | None:
-    """Return the first base whose image is available and whose archive responds."""
-    return next((base for base in BASES if is_available(base.image) and archive_responds(base)), None)
+    """Return the first base whose image is available, unless its archive is known and does not respond."""
+    available = (base for base in BASES if is_available(base.image))
+    return next((base for base in available if not base.archive or archive_responds(base)), None)
 
 
 def is_available(image: str) -> bool:

@@ -77,7 +77,8 @@ def choose(
 ) -> Suite:
     """Choose what nodes are made from: Ubuntu's image, else Debian's image, else mmdebstrap.
 
-    A rootfs that was built already stays the choice, whatever registries and archives do now. Nothing is pulled.
+    A rootfs that was built already stays the choice, whatever registries and archives do now. Debian's image is pulled
+    only to decide between it and mmdebstrap.
 
     Args:
         extra: returns the packages of a VM in addition to the list, as for `build`. Only mmdebstrap builds for VMs.
@@ -91,7 +92,8 @@ def choose(
     if earlier := [suite for one in releases if _is_built(suite := Suite(*one, "", "built already"))]:
         with_sources = of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
         return with_sources if _is_built(with_sources) else earlier[0]
-    if base := base_images.usable():
+    base = base_images.usable()
+    if base and (base.archive or not workshop.has_mmdebstrap() or workshop.reaches_archive(base.image)):
         return _of_image(base, "the default" if base == bases[0] else _obstacle(bases[0]))
     if workshop.has_mmdebstrap():
         found = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
@@ -264,7 +266,8 @@ def _install(suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[s
             evidence=error.evidence,
             todo=[
                 f"check that containers reach the archive: docker run --rm {image} apt-get update",
-                "behind a proxy, set HTTP_PROXY; then build again: invoke build",
+                "behind a proxy, set HTTP_PROXY; in a closed network, install mmdebstrap and uidmap",
+                "then build again: invoke build",
             ],
         ) from error
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -17,6 +18,10 @@ from kubedrill.providers.files import tar_of
 # Earlier releases made an image of this name, which `invoke prune` removes.
 IMAGE = "kubedrill/workshop"
 BASE = base_images.DEBIAN.image
+# Downloads the first file that `apt-get update` would. Behind a firewall that drops packets, that would take minutes.
+_ASK_ARCHIVE = """set -e
+url=$(apt-get update --print-uris | head -n 1 | cut -d "'" -f 2)
+timeout 10 /usr/lib/apt/apt-helper download-file "$url" /tmp/release"""
 
 
 def has(*programs: str) -> bool:
@@ -121,6 +126,16 @@ def run(
     if result.status != 0:
         raise CommandFailed(shell.pasteable(argv), result.status, result.output, "a container")
     return made
+
+
+@functools.cache  # the choice of a base must not change in the middle of a build
+def reaches_archive(wanted: str) -> bool:
+    """Return whether apt in a distribution's image reaches its archive. Pull the image if it is missing."""
+    try:
+        run(["sh", "-c", _ASK_ARCHIVE], {}, print, fetch="/tmp/release", base=image(Engine(), lambda _: None, wanted))
+    except (BuildFailed, CommandFailed):
+        return False
+    return True
 
 
 def _tar(files: Mapping[str, bytes]) -> bytes:

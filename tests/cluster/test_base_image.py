@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import signal
 import socket
 import tarfile
@@ -22,15 +23,14 @@ from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.console import Console
 from kubedrill.host import base_images, cache
-from kubedrill.images import build, digest, node_image, push, rootfs
+from kubedrill.images import build, digest, node_image, push, rootfs, workshop
 from kubedrill.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 PASSWORD = "only-for-the-build"
+_OF_ARCHIVE = re.compile(r"http://[^/]+/debian(-security)?/(dists|pool)/")
 # What the official images have beyond a minimal system. The last three lines are Ubuntu's alone.
-_LIKE_THE_OFFICIAL = f"""set -e
-rm -f "$1"/etc/apt/sources.list "$1"/etc/apt/sources.list.d/*
-echo 'deb {base_images.DEBIAN.archive} bookworm main' >"$1/etc/apt/sources.list"
+_LIKE_THE_OFFICIAL = """set -e
 printf '#!/bin/sh\\nexit 101\\n' >"$1/usr/sbin/official-policy" && chmod +x "$1/usr/sbin/official-policy"
 chroot "$1" dpkg-divert --local --rename --add /sbin/initctl
 cp "$1/usr/sbin/official-policy" "$1/sbin/initctl"
@@ -49,7 +49,7 @@ class Made:
 
 def _minimal() -> Path:
     suite = rootfs.of_mmdebstrap(ubuntu_answers=lambda: False)
-    if (suite.distribution, suite.codename) != ("debian", "bookworm"):
+    if (suite.distribution, suite.codename) != ("debian", "bookworm") or "mirror+file:" in suite.sources:
         suite = rootfs.Suite("debian", "bookworm", "", "")
 
     def make(target: Path) -> None:
@@ -91,7 +91,7 @@ def _proxy(seen: list[str]) -> Iterator[int]:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             status, body = 403, b""
-            if self.path.startswith(f"{base_images.DEBIAN.archive}/") and "Proxy-Authorization" in self.headers:
+            if _OF_ARCHIVE.match(self.path) and "Proxy-Authorization" in self.headers:
                 seen.append(self.path)
                 try:
                     with urllib.request.urlopen(self.path, timeout=60) as response:
@@ -134,6 +134,12 @@ def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
             first.setattr(rootfs, "_is_built", lambda *_: False)
             suite = rootfs.choose()
             assert (suite.image, suite.why) == (name, f"{ubuntu.image} is not available")
+            assert [url.rpartition("/")[2] for url in seen] == ["InRelease"]
+            with pytest.MonkeyPatch.context() as closed:
+                closed.setattr(
+                    base_images, "apt_settings", lambda: {"Acquire::http::Proxy": f"http://127.0.0.1:{port}"}
+                )
+                assert not workshop.reaches_archive.__wrapped__(name), "the proxy refuses clients without a password"
             tar = rootfs.build(suite, print)
             undo.callback(tar.unlink)
             undo.callback(engine.remove_image, node_image.rootfs_image(suite))

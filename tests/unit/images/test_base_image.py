@@ -76,6 +76,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     monkeypatch.setattr(processor, "of_nodes", lambda: "arm64")
     monkeypatch.setattr(processor, "is_the_same", lambda: True)
     monkeypatch.setattr(base_images, "archive_responds", lambda base: base.distribution in made.archives)
+    monkeypatch.setattr(workshop, "reaches_archive", lambda image: image.partition(":")[0] in made.archives)
     monkeypatch.setattr(workshop, "has_mmdebstrap", lambda: made.mmdebstrap)
     monkeypatch.setattr(engine_host, "is_away", lambda _: False)
     monkeypatch.setattr(rootfs, "UBUNTU_KEYRINGS", ())
@@ -103,7 +104,8 @@ BOTH = f"{UBUNTU.image} {DEBIAN.image}"
         ("", {UBUNTU.image: "amd64"}, "ubuntu debian", True, "", "no base image is usable"),
         ("", {}, "ubuntu debian", True, "", "no base image is usable"),
         (BOTH, {}, "", True, "", "no base image is usable"),
-        (BOTH, {}, "", False, "ubuntu:24.04", "mmdebstrap is missing"),
+        (BOTH, {}, "", False, "debian:bookworm", "Ubuntu's archive does not respond"),
+        (UBUNTU.image, {}, "", False, "ubuntu:24.04", "mmdebstrap is missing"),
         ("", {}, "", False, "debian:bookworm", "mmdebstrap is missing"),
     ],
 )
