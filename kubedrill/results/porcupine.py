@@ -9,6 +9,7 @@ from pathlib import Path
 
 from kubedrill import shell
 from kubedrill.errors import KubedrillError
+from kubedrill.host import processor
 from kubedrill.images import loaded
 from kubedrill.results import linearizability
 from kubedrill.results.availability import Restored
@@ -49,15 +50,17 @@ def check(
     Raises:
         KubedrillError: the checker cannot be built, or did not understand its input.
     """
-    program = ensure(say)
     given = linearizability.complete(operations, restored)
+    history = linearizability.document(given, timeout)
     (folder / PICTURE).unlink(missing_ok=True)
-    result = shell.run(
-        [str(program), "-picture", str(folder / PICTURE)],
-        stdin=linearizability.document(given, timeout),
-        check=False,
-        timeout=2 * timeout + 30,
-    )
+    brought = next((one for one in loaded.builds() if COMPONENT in one.description.programs), None)
+    if brought and not processor.is_the_same():
+        program = brought.directory / COMPONENT / PROGRAM
+        result = _in_container(brought.built().node_image, program, history, folder)
+    else:
+        program = ensure(say)
+        command = [str(program), "-picture", str(folder / PICTURE)]
+        result = shell.run(command, stdin=history, check=False, timeout=2 * timeout + 30)
     if result.status != 0:
         raise KubedrillError(
             "the linearizability checker could not read the history",
@@ -68,3 +71,23 @@ def check(
     if judged.result != "not linearizable":
         return judged
     return replace(judged, measured=f"{judged.measured} (drawn in {PICTURE})")
+
+
+def _in_container(image: str, program: Path, history: str, folder: Path) -> shell.Result:
+    """Run the checker of a loaded build, which is for Linux. Otherwise a Mac would need Go for it."""
+    from kubedrill.providers import files
+    from kubedrill.providers.docker.engine import BUILDER, Engine
+
+    given = files.tar_of({PROGRAM: (program.read_bytes(), 0o755), "history": (history.encode(), 0o644)})
+    result, _ = Engine().run_once(
+        image,
+        ["sh", "-c", f"touch /{PICTURE} && /{PROGRAM} -picture /{PICTURE} </history"],
+        host={},
+        labels={BUILDER: COMPONENT},
+        archives=[("/", given)],
+        fetch=f"/{PICTURE}",
+        into=folder / PICTURE,
+    )
+    if result.status == 0 and not (folder / PICTURE).stat().st_size:
+        (folder / PICTURE).unlink()
+    return result
