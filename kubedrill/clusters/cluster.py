@@ -17,6 +17,7 @@ from kubedrill.host.capabilities import engine_missing_capabilities
 from kubedrill.images import build
 from kubedrill.kube import kubeconfig, kubeconfig_files, network
 from kubedrill.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
+from kubedrill.providers import speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders
 from kubedrill.providers.docker.engine import Engine
@@ -77,7 +78,7 @@ class Cluster:
         """Properties that influence measurements but are not in the spec: emulated VMs, and the parts of nodes."""
         from kubedrill.results import history
 
-        has = {history.EMULATED: self.slow > 1, history.PACKAGES: self.pulls}
+        has = {history.EMULATED: self.slow > 1 or bool(speed.clock_slowdown()), history.PACKAGES: self.pulls}
         return tuple(word for word, true in (*has.items(), (f"parts={fingerprint(self.parts)}", self.parts)) if true)
 
     @property
@@ -106,6 +107,10 @@ class Cluster:
     def interrupted(self) -> str:
         """Interrupted tasks in words, with the commands that continue them; '' if there are none."""
         return " and an ".join(told(self.spec.name, task, what) for task, what in self.unfinished.items())
+
+    def limit(self, seconds: float) -> float:
+        """Return a time limit for these nodes, given that for real hardware."""
+        return speed.limit(seconds, self.slow)
 
     def require_finished(self, *but: Task) -> None:
         """Raise if a task was interrupted, except those that are given."""

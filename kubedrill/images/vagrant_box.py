@@ -38,11 +38,12 @@ _SECTOR = 512
 # norandmaps: the emulator translates code for the address that the code is at. With random addresses, it translates a
 # program again at each start. 50 starts of a shell take 3.3 to 5.4 s and 788,000 translated blocks with random
 # addresses, 0.8 to 0.9 s and 97,000 blocks without.
+# no_timer_check: Linux panics at boot if too few timer interrupts come within some processor cycles, as on a busy host.
 # psi: the kernel would do accounting at each change of process.
 COMMAND_LINE = (
     f"root=LABEL={LABEL} ro net.ifnames=0 console=tty0 console=ttyS0 loglevel=4 systemd.show_status=no "
     "systemd.unified_cgroup_hierarchy=1 tsc=reliable norandmaps mitigations=off apparmor=0 selinux=0 audit=0 "
-    "nowatchdog psi=0"
+    "nowatchdog no_timer_check psi=0"
 )
 _MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import os
 import time
 
 from kubedrill.errors import KubedrillError, TimedOut
@@ -31,6 +32,10 @@ _DEFAULTS_BEAR = 4.0
 _SURE = 5.0
 # The time limits of a drill grow by this factor at most.
 _MOST_PATIENCE = 6.0
+# Seconds up to which a time limit grows by the whole factor. A longer limit has a wide margin already.
+_SHORT = 300.0
+# Tests on emulated machines slow all clocks, and set this variable to the factor.
+SLOWED = "KUBEDRILL_SLOWED_CLOCK"
 
 
 def measure(node: Node) -> float:
@@ -113,3 +118,13 @@ def patience(slow: float) -> float:
     These limits measure nothing. They only end a wait for something that does not come.
     """
     return min(slow, _MOST_PATIENCE)
+
+
+def limit(seconds: float, slow: float) -> float:
+    """Return a time limit for nodes that are `slow` times slower than real hardware, given that for real hardware."""
+    return max(seconds * patience(slow), min(seconds * slow, _SHORT))
+
+
+def clock_slowdown() -> str:
+    """Return how many times slower than the real one the clock of this run is. Empty for the real clock."""
+    return os.environ.get(SLOWED, "")

@@ -20,6 +20,7 @@ from kubedrill.kube import client, kubeconfig, refusals, retry
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import API_PORT
 from kubedrill.probes import manifest as probes
+from kubedrill.providers import speed
 from kubedrill.providers.base import Computers, Node
 from kubedrill.providers.base import names as names
 from kubedrill.results.run import FaultSpan
@@ -65,6 +66,8 @@ class Lab(Services):
         self.targets: dict[str, str] = {}
         if cluster.slow > 1:
             self.fact("nodes are slower than real hardware", f"{cluster.slow:g} times")
+        if slowdown := speed.clock_slowdown():
+            self.fact("the clock was slowed, so no figure is that of real hardware", f"{slowdown} times")
 
     def node(self, name: str) -> Node:
         """Return a node by its name."""

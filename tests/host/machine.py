@@ -16,6 +16,7 @@ from host.disk import System
 
 from kubedrill import shell
 from kubedrill.errors import KubedrillError
+from kubedrill.providers import speed
 from kubedrill.shell import Daemon, Result
 from kubedrill.wait import until
 
@@ -90,7 +91,8 @@ class Host:
 
     def invoke(self, *words: str, stdin: str | None = None, check: bool = True, within: float = 600) -> Result:
         """Run a command of kubedrill as the ordinary user, in the checkout."""
-        line = f". venv/bin/activate && cd kubedrill && invoke {shlex.join(words)}"
+        slowed = f"{speed.SLOWED}={self.factor} " if self.factor > 1 else ""
+        line = f". venv/bin/activate && cd kubedrill && {slowed}invoke {shlex.join(words)}"
         return self.run(line, stdin=stdin, check=check, within=within)
 
     def power_off(self) -> None:
