@@ -11,7 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
 from kubedrill.bootstrap import bare_nodes, before_joins, init_phases, kubeadm_config, losses, node_specs
-from kubedrill.bootstrap.context import KUBEADM, PATIENCE, BringUpContext
+from kubedrill.bootstrap.context import KUBEADM, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane, Start, why
 from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
 from kubedrill.bootstrap.host_name import HostName
@@ -21,6 +21,7 @@ from kubedrill.console import Reporter
 from kubedrill.kube import checks, client, network
 from kubedrill.kube.client import Kube
 from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.providers import speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.metadata import READY, has_file
 from kubedrill.spec import ClusterSpec
@@ -286,7 +287,7 @@ class BringUp:
                 node.resume()
             if self.spec.network == "none" and role != "load-balancer":
                 start = ["sh", "-c", f"{node_specs.NO_CNI} && {shlex.join(start)}"]
-            made, boot = node, _BOOT * min(self._up.slow(), PATIENCE)
+            made, boot = node, self._up.limit(_BOOT)
             # `systemctl start` waits for the start that the boot has already begun. Polling would cost a process for
             # each look. The command fails as long as systemd does not listen.
             self._up.wait(
@@ -334,8 +335,8 @@ class BringUp:
         able, whole = checks.nodes_able(wanted), checks.cluster_ready(wanted, flannel=own)
         namespaces, starting = ("kube-system", network.FLANNEL_NAMESPACE), 0 if self.existing else _READY
         missing = MissingPods(api, self.spec.name, wanted, namespaces, starting=starting)
-        flannel = FlannelRestarts(leader, min(self._up.slow(), PATIENCE))
-        soon = time.monotonic() + (_SOON * min(self._up.slow(), PATIENCE) if own else 0)
+        flannel = FlannelRestarts(leader, speed.patience(self._up.slow()))
+        soon = time.monotonic() + (self._up.limit(_SOON) if own else 0)
 
         def look() -> CheckResult:
             # At first, check only what comes last: CoreDNS, whose pods wait for flannel, and nodes, which wait for

@@ -13,6 +13,7 @@ from kubedrill.bootstrap.kubeadm import run_kubeadm
 from kubedrill.console import Reporter
 from kubedrill.errors import Hopeless, KubedrillError, StepFailed
 from kubedrill.kube import network
+from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.spec import ClusterSpec
 from kubedrill.wait import CheckResult, until
@@ -22,8 +23,8 @@ T = TypeVar("T")
 # Limits in seconds, not expectations: five times what a slow machine with two cores took.
 KUBEADM = 600
 API = 300
-# On slow nodes, limits are at most this many times longer.
-PATIENCE = 6.0
+# Released name.
+PATIENCE = speed.MOST_PATIENCE
 
 
 @dataclass
@@ -57,8 +58,7 @@ class BringUpContext:
         Args:
             kept: if given, the output of a successful run is added to this list instead of being written.
         """
-        limit = KUBEADM * min(self.slow(), PATIENCE)
-        run_kubeadm(node, argv, self.console, timeout=limit, name=name, part=part, done=done, kept=kept)
+        run_kubeadm(node, argv, self.console, timeout=self.limit(KUBEADM), name=name, part=part, done=done, kept=kept)
 
     def machine(self) -> kubeadm_config.NodeFacts:
         """Return the facts about the nodes for kubeadm's configuration, with their measured slowness."""
@@ -97,16 +97,19 @@ class BringUpContext:
                 raise KubedrillError("given up, since another step failed")
             return read()
 
-        slow = self.slow()
         return until(
             read_on,
             check,
-            within=within * min(slow, PATIENCE),
-            every=every * slow,
+            within=self.limit(within),
+            every=every * self.slow(),
             what=what,
             transient=transient,
             because=because,
         )
+
+    def limit(self, seconds: float) -> float:
+        """Return a time limit for the nodes, given that for real hardware."""
+        return speed.limit(seconds, self.slow())
 
     def slow(self) -> float:
         """Return how many times slower than real hardware the nodes are."""

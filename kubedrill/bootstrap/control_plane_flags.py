@@ -97,13 +97,13 @@ def apply(node: Node, configuration: str, slow: float) -> None:
         node: the control plane. No other node may run a controller manager or a scheduler.
     """
     node.run(["sh", "-c", _FINISH])
-    within, changed = _RUNS * speed.patience(slow), dict[str, str]()
+    within, changed = speed.limit(_RUNS, slow), dict[str, str]()
     for part, (component, _) in _FLAGS.items():
         found = node.run(["cat", f"{MANIFESTS}/{component}.yaml"], check=False, show=False)
         if found.status == 0 and (text := with_flags(found.stdout, part, configuration)) != found.stdout:
             changed[component] = text
     if etcd := changed.pop("etcd", ""):
-        _restart_etcd(node, etcd, within, _SERVES * speed.patience(slow))
+        _restart_etcd(node, etcd, within, speed.limit(_SERVES, slow))
     if changed:
         _restart_controllers(node, changed, within)
 

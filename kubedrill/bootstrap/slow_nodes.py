@@ -10,6 +10,7 @@ import math
 from typing import Any
 
 from kubedrill import versions
+from kubedrill.providers import speed
 
 # Seconds without a heartbeat after which the controller manager marks a node NotReady (the default of its
 # --node-monitor-grace-period).
@@ -78,7 +79,7 @@ def elections(slow: float, control_planes: int) -> dict[str, str]:
         return {}
     if control_planes == 1:
         return {"leader-elect": "false"}
-    times = min(slow, 6.0)
+    times = speed.patience(slow)
     return {
         "leader-elect-lease-duration": f"{round(15 * times)}s",
         "leader-elect-renew-deadline": f"{round(10 * times)}s",

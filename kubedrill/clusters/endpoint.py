@@ -94,7 +94,7 @@ def move(
         until(
             lambda: first.run(ask, check=False, show=False),
             lambda said: (said.stdout == "ok", said.output.strip()),
-            within=_SERVES * speed.patience(slow),
+            within=speed.limit(_SERVES, slow),
             every=0.5,
             what=f"the API at {new}",
         )

@@ -24,7 +24,7 @@ from kubedrill.kube import checks, client, etcd
 from kubedrill.kube.client import ClusterSnapshot, Kube, PodSnapshot
 from kubedrill.kube.missing_pods import MissingPods
 from kubedrill.kube.network import FLANNEL_NAMESPACE
-from kubedrill.providers import node_clock, speed
+from kubedrill.providers import node_clock
 from kubedrill.providers.base import KUBERNETES, Node, Role, State, names
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.nodes import of_role
@@ -84,13 +84,13 @@ def stop(cluster: Cluster, console: Steps) -> bool:
             node.resume()
         if node.role in KUBERNETES:
             with contextlib.suppress(KubedrillError):  # a node that does not answer is stopped all the same
-                node.run(_DNS_OFF, check=False, show=False, timeout=_DNS_OFF_SECONDS * cluster.slow)
+                node.run(_DNS_OFF, check=False, show=False, timeout=cluster.limit(_DNS_OFF_SECONDS))
         try:
             node.stop()
         except KubedrillError:
             if node.role in KUBERNETES:  # the node is still running, and needs its kubelet
                 with contextlib.suppress(KubedrillError):
-                    node.run(_KUBELET_ON, check=False, show=False, timeout=_DNS_OFF_SECONDS * cluster.slow)
+                    node.run(_KUBELET_ON, check=False, show=False, timeout=cluster.limit(_DNS_OFF_SECONDS))
             raise
 
     return _tier_by_tier(cluster, DOWNWARDS, ("running", "paused"), down, "stopped", console)
@@ -130,7 +130,7 @@ def start(cluster: Cluster, console: Steps) -> bool:
             return
         node.start()
         if node.name in members[:-1]:
-            _etcd_serves(node, _ETCD * cluster.slow)
+            _etcd_serves(node, cluster.limit(_ETCD))
 
     def apart(nodes: Sequence[Node]) -> list[Sequence[Node]]:
         rest = [node for node in nodes if node.name not in members]
@@ -232,16 +232,15 @@ def wait_until_whole(
         Hopeless: the cluster has a fault that does not go away by waiting.
         TimedOut: the cluster did not become healthy in time.
     """
-    patience = speed.patience(cluster.slow)
-    within *= patience
+    within = cluster.limit(within)
     if (booted or resumed) and not cluster.shares_kernel:
         since += node_clock.ahead(of_role(cluster.nodes, "control-plane")[0])
-    api = Kube(cluster.admin_conf(), timeout=2 * patience)
+    api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
     wanted = names(of_role(cluster.nodes, *KUBERNETES))
     flannel = cluster.spec.network == "flannel"
     starting = any(outage.is_starting(node, cluster.slow) for node in of_role(cluster.nodes, "control-plane"))
     missing = MissingPods(
-        api, cluster.spec.name, wanted, _SYSTEM, starting=outage.STARTING * cluster.slow if starting else 0
+        api, cluster.spec.name, wanted, _SYSTEM, starting=cluster.limit(outage.STARTING) if starting else 0
     )
     began = time.monotonic()
     with console.step(f"the API of {cluster.spec.name} answers"):

@@ -58,7 +58,7 @@ def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
         its = [one for one in bound if one.local and homes.get(one.name) == [node.name]]
         with contextlib.suppress(KubedrillError):  # a node that does not respond has lost nothing by that
             if its and node.state() == "running":
-                found = node_files.contents(node, [one.path for one in its], _LOOK * cluster.slow)
+                found = node_files.contents(node, [one.path for one in its], cluster.limit(_LOOK))
                 contents |= {one.name: found[one.path] for one in its}
     lost = (_lost(cluster, api, one, homes.get(one.name), contents.get(one.name, "")) for one in bound)
     return tuple(sorted((one for one in lost if one), key=lambda one: one.claim))
@@ -126,7 +126,7 @@ def mark(plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], consol
 
 def tell(cluster: Cluster, console: Reporter) -> None:
     """Name the claims whose data is gone, and how to recover."""
-    for claim in lost_claims(cluster, Kube(cluster.admin_conf(), timeout=30 * cluster.slow)):
+    for claim in lost_claims(cluster, Kube(cluster.admin_conf(), timeout=cluster.limit(30))):
         for line in claim.lines():
             console.say(line)
 

@@ -12,6 +12,7 @@ from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.kube import storage, volumes
 from kubedrill.kube.volumes import Item, Volume, is_below
+from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.nodes import of_role
 from kubedrill.spec import ClusterSpec
@@ -81,12 +82,20 @@ class Survey:
         Raises:
             KubedrillError: no API responds.
         """
-        get = ["kubectl", "get", KINDS, "--all-namespaces", f"--request-timeout={30 * slow:g}s", "-o", "json"]
+        get = [
+            "kubectl",
+            "get",
+            KINDS,
+            "--all-namespaces",
+            f"--request-timeout={speed.limit(30, slow):g}s",
+            "-o",
+            "json",
+        ]
         evidence = ["no control plane is running"]
         for plane in of_role(nodes, "control-plane"):
             if plane.state() == "running":
                 try:
-                    said = plane.run(get, show=False, timeout=120 * slow).stdout
+                    said = plane.run(get, show=False, timeout=speed.limit(120, slow)).stdout
                 except CommandFailed as error:
                     evidence = [f"{plane.name}: {line}" for line in error.output.strip().splitlines()[-1:]]
                 else:

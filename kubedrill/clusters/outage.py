@@ -11,6 +11,7 @@ from kubedrill.clusters import certificates
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube import etcd
 from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.providers import speed
 from kubedrill.providers.base import Node
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ _KUBELET = [
 def answers(cluster: Cluster) -> bool:
     """Return whether the API is ready now."""
     try:
-        return Kube(cluster.admin_conf(), timeout=_ANSWER * cluster.slow).readyz() == "ok"
+        return Kube(cluster.admin_conf(), timeout=cluster.limit(_ANSWER)).readyz() == "ok"
     except ApiUnavailable:
         return False
 
@@ -98,7 +99,7 @@ _RUNS, _STARTS = "its member runs", "its kubelet is starting"
 def is_starting(node: Node, slow: float) -> bool:
     """Return whether a running node may still lack static pods, because its kubelet was started a moment ago."""
     again, seconds = [*node.run(_KUBELET, check=False, show=False, timeout=30).stdout.split(), "", ""][:2]
-    return again == "0" and seconds.isdigit() and int(seconds) < STARTING * slow
+    return again == "0" and seconds.isdigit() and int(seconds) < speed.limit(STARTING, slow)
 
 
 def _state(node: Node, slow: float) -> str:

@@ -30,7 +30,7 @@ from kubedrill.clusters.leaving_data import LeavingData
 from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube import etcd
-from kubedrill.providers import record
+from kubedrill.providers import record, speed
 from kubedrill.providers.base import Node, Particular, Provider
 from kubedrill.providers.nodes import of_role, until_api_serves
 from kubedrill.spec import MAX_WORKERS, ClusterSpec
@@ -160,7 +160,7 @@ def remove(
         _without_second_member(first, name, cluster.slow, console)
     if cluster.removing:  # etcd may have a single member by now, whose node has just started
         with console.step(f"the API of {first.name} answers"):
-            until_api_serves(first, _API * cluster.slow)
+            until_api_serves(first, cluster.limit(_API))
     else:
         outage.require_api(cluster)
     going = data.find(provider)
@@ -246,12 +246,12 @@ def _without_second_member(first: Node, name: str, slow: float, console: Reporte
     member was removed earlier, etcd serves, and this function does nothing.
     """
     try:
-        etcd.wait_until_serving(first, _ELECTED * slow)
+        etcd.wait_until_serving(first, speed.limit(_ELECTED, slow))
     except TimedOut:
         with console.step(f"{first.name}: etcd forms a new cluster without {name}, with all its data"):
             etcd.form_new_cluster(first, slow)
         with console.step(f"the API of {first.name} answers"):
-            until_api_serves(first, _API * slow)
+            until_api_serves(first, speed.limit(_API, slow))
 
 
 def _registered(first: Node, name: str) -> bool:

@@ -91,7 +91,7 @@ def cluster_status(cluster: Cluster) -> ClusterStatus:
         off = half_restored(cluster.spec.name, cluster.restoring) if cluster.restoring else _off(cluster, states)
         if off:
             raise NotFound(off)
-        api_of = Kube(cluster.admin_conf(), timeout=_SECONDS * min(cluster.slow, 6))
+        api_of = Kube(cluster.admin_conf(), timeout=cluster.limit(_SECONDS))
         known = {node.name: node for node in api_of.nodes()}
         if cluster.spec.hollow:
             hollow_ready = sum(api_of.hollow().values())

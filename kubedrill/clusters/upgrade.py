@@ -37,7 +37,7 @@ from kubedrill.images.store import CONTROL_PLANE
 from kubedrill.kube import checks, etcd, loadbalancer
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.missing_pods import MissingPods
-from kubedrill.providers import record, speed
+from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.metadata import has_file, require_no_unfinished_restore
 from kubedrill.providers.nodes import of_role, until_api_serves
@@ -157,9 +157,10 @@ class _Steps:
         self._first = self._planes[0]
         members = of_role(cluster.nodes, "etcd")
         self._etcd = EtcdComputers(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
-        self._api = Kube(cluster.admin_conf(), timeout=5 * speed.patience(cluster.slow))
+        self._api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
         self._flags = ["--ignore-daemonsets", "--delete-emptydir-data", *([f"--pod-selector={stay}"] if stay else [])]
-        self._kubelets = Kubelets(self._api, self._first, console, self._flags, command)
+        self._kubelets = Kubelets(self._api, self._first, console, self._flags, command, cluster.slow)
+        self._serves = cluster.limit(SERVES)
 
     def need_ready(self) -> None:
         """Raise unless the cluster is complete and healthy. Called before anything is changed."""
@@ -174,7 +175,7 @@ class _Steps:
                 until(
                     self._api.nodes,
                     lambda nodes: checks.nodes_ready(nodes, wanted),
-                    within=SERVES,
+                    within=self._serves,
                     every=1,
                     what="all nodes",
                     transient=(ApiUnavailable,),
@@ -278,13 +279,13 @@ class _Steps:
             with self._console.step(f"{node.name}: kubeadm upgrade apply {version}"):
                 self._run_kubeadm(node, version, "apply", "--yes")
         if plane:
-            until_api_serves(node, SERVES)
+            until_api_serves(node, self._serves)
         if node is self._planes[-1]:  # kubeadm upgrades add-ons with the last control plane
             nodes = [one.name for one in (*self._planes, *self._workers)]
             missing = MissingPods(self._api, self._cluster.spec.name, nodes, ["kube-system"])
             with self._console.step(f"kube-proxy {version} on every node"):
                 for kind, name in (("daemonset", "kube-proxy"), ("deployment", "coredns")):
-                    missing.until_rolled_out(self._first, kind, name, within=SERVES)
+                    missing.until_rolled_out(self._first, kind, name, within=self._serves)
 
     def _run_kubeadm(self, node: Node, version: str, *words: str) -> Result:
         argv = ["kubeadm", "upgrade", words[0], "--config", kubeadm_config.UPGRADE_CONFIG, *words[1:]]

@@ -12,6 +12,7 @@ from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.images.bundle import Bundle
 from kubedrill.kube.client import ApiUnavailable, Kube, NodeSnapshot, PodSnapshot
+from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import until_api_serves
@@ -43,6 +44,7 @@ class Kubelets:
     console: Reporter
     flags: Sequence[str]
     again: str
+    slow: float = 1.0
 
     def upgrade(self, node: Node, cargo: Bundle, *, alone: bool) -> None:
         """Drain a node, install the new kubelet, and let the node take pods again.
@@ -56,7 +58,7 @@ class Kubelets:
                 if not found.unschedulable:
                     node.write([File(CORDONED, "")])
                 with self.console.step(f"{node.name}: drained"):
-                    drain.drain(self.first, node.name, self.flags, within=DRAIN, again=self.again)
+                    drain.drain(self.first, node.name, self.flags, within=self._limit(DRAIN), again=self.again)
             with self.console.step(f"{node.name}: kubelet {cargo.version}"):
                 before = {pod.name: _hash(pod) for pod in self._pods() if pod.owner == f"Node/{node.name}"}
                 install(node, cargo, "kubelet", "kubectl")
@@ -70,7 +72,7 @@ class Kubelets:
         if has_file(node, CORDONED):
             with self.console.step(f"{node.name}: uncordoned"):
                 # The new kubelet may be restarting the only API server.
-                self._until(lambda: self.first.run(["kubectl", "uncordon", node.name], timeout=30))
+                self._until(lambda: self.first.run(["kubectl", "uncordon", node.name], timeout=self._limit(30)))
                 node.run(["rm", "-f", CORDONED])
 
     def node(self, name: str) -> NodeSnapshot:
@@ -79,6 +81,9 @@ class Kubelets:
             if node.name == name:
                 return node
         raise NotFound(f"the API knows no node {name}", todo=["see: invoke status"])
+
+    def _limit(self, seconds: float) -> float:
+        return speed.limit(seconds, self.slow)
 
     def _pods(self) -> tuple[PodSnapshot, ...]:
         return self._until(lambda: self.api.pods("kube-system"))
@@ -95,17 +100,17 @@ class Kubelets:
         began = time.monotonic()
         self._until(
             lambda: self.api.pods("kube-system"),
-            lambda pods: settled(pods, node.name, before, time.monotonic() - began),
+            lambda pods: settled(pods, node.name, before, (time.monotonic() - began) / self.slow),
             f"static pods of {node.name}",
         )
-        until_api_serves(node, SERVES)
+        until_api_serves(node, self._limit(SERVES))
 
     def _until(
         self, read: Callable[[], T], check: Callable[[T], CheckResult] = lambda _: (True, ""), what: str = "the API"
     ) -> T:
         """Read from the API until a check passes, or just until it answers."""
         gone = (ApiUnavailable, CommandFailed)
-        return until(read, check, within=SERVES, every=0.5, what=what, transient=gone)
+        return until(read, check, within=self._limit(SERVES), every=0.5, what=what, transient=gone)
 
 
 def install(node: Node, cargo: Bundle, *programs: str) -> None:

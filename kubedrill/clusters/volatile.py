@@ -97,7 +97,7 @@ def _of_pod(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 def _read(cluster: Cluster) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mapping[str, Any]]] | None:
     """Return all pods and PersistentVolumes; None if the API does not respond."""
     try:
-        api = Kube(cluster.admin_conf(), timeout=2 * cluster.slow)
+        api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
         return api.items("/api/v1/pods", patience=3), api.items("/api/v1/persistentvolumes")
     except KubedrillError:
         return None
@@ -111,7 +111,7 @@ def _lost(
     owners = paths_of(node.name, pods, volumes)
     paths = [path for path in owners if not any(node_paths.is_within(path, mount.node_path) for mount in mounts)]
     try:
-        said = node.run(["sh", "-c", LOOK, "sh", *paths], show=False, timeout=_SECONDS * cluster.slow).stdout
+        said = node.run(["sh", "-c", LOOK, "sh", *paths], show=False, timeout=cluster.limit(_SECONDS)).stdout
     except KubedrillError:
         return None
     lost = [paths[int(number)] for number in said.split()]

@@ -26,7 +26,7 @@ from kubedrill.wait import CheckResult, until
 # Seconds. Before commands work again, a node that was off must boot, and a control plane that was cut off must find its
 # quorum. This is a limit, not an expectation: when a host had 30 % of the cores, an API server needed more than two
 # minutes.
-_PATIENCE = 240
+_WITHIN = 240
 # Seconds between two tries of an undo, or between two checks of its result. Each check takes CPU time from the
 # components that must recover.
 _AGAIN = 1.0
@@ -78,7 +78,7 @@ def mend(cluster: Computers, action: Action) -> None:
     until(
         lambda: perform(cluster, action),
         lambda _: (True, "done"),
-        within=_patience(cluster),
+        within=speed.limit(_WITHIN, cluster.slow),
         every=_AGAIN,
         what=f"undo ({action})",
         transient=(CommandFailed, NoControlPlane),
@@ -99,7 +99,7 @@ def verify(cluster: Computers, check: Check) -> None:
     until(
         lambda: holds(cluster, check),
         lambda verdict: verdict,
-        within=_patience(cluster),
+        within=speed.limit(_WITHIN, cluster.slow),
         every=_AGAIN,
         what=f"after the undo ({check})",
         transient=(CommandFailed, NoControlPlane),
@@ -165,12 +165,8 @@ def _on_any(nodes: Sequence[Node], command: Command, check: bool) -> Result:
     return _on(last, command, check)
 
 
-def _patience(cluster: Computers) -> float:
-    return _PATIENCE * speed.patience(cluster.slow)
-
-
 def _run(cluster: Computers, command: Command, check: bool = True) -> Result:
-    command = replace(command, timeout=command.timeout * speed.patience(cluster.slow))
+    command = replace(command, timeout=speed.limit(command.timeout, cluster.slow))
     if command.node == CONTROL_PLANES:
         return [_on(node, command, check) for node in running_control_planes(cluster)][-1]
     if command.node not in (ANY_CONTROL_PLANE, ANY_MEMBER):

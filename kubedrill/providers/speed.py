@@ -30,8 +30,8 @@ _COUNT, _COUNT_REFERENCE = 100_000, 0.0032
 _DEFAULTS_BEAR = 4.0
 # Seconds after which a computer counts as slow.
 _SURE = 5.0
-# The time limits of a drill grow by this factor at most.
-_MOST_PATIENCE = 6.0
+# Long time limits, and pauses between polls, grow by this factor at most.
+MOST_PATIENCE = 6.0
 # Seconds up to which a time limit grows by the whole factor. A longer limit has a wide margin already.
 _SHORT = 300.0
 # Tests on emulated machines slow all clocks, and set this variable to the factor.
@@ -39,7 +39,10 @@ SLOWED = "KUBEDRILL_SLOWED_CLOCK"
 
 
 def measure(node: Node) -> float:
-    """Return how many times slower than real hardware a node is; 1 if less than twice."""
+    """Return how many times slower than real hardware a node is; 1 if less than twice.
+
+    Only programs for released versions call this. Providers use `measure_processor`.
+    """
     # The faster of two runs counts, because a node is busy with other things right after its boot.
     said = [node.run(["sh", "-c", WORK], timeout=300, show=False).stdout.strip() for _ in range(2)]
     if not all(one.isdecimal() for one in said):
@@ -117,7 +120,7 @@ def patience(slow: float) -> float:
 
     These limits measure nothing. They only end a wait for something that does not come.
     """
-    return min(slow, _MOST_PATIENCE)
+    return min(slow, MOST_PATIENCE)
 
 
 def limit(seconds: float, slow: float) -> float:

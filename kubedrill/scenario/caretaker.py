@@ -31,7 +31,7 @@ def tell_of_probes(cluster: Cluster, console: Console) -> None:
     pods = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
     ours = ",".join(map("=".join, manifest.OWNER.items()))
     with contextlib.suppress(KubedrillError):  # a cluster that is off sends none
-        if Kube(cluster.admin_conf(), timeout=2 * cluster.slow).items(pods, labelSelector=ours):
+        if Kube(cluster.admin_conf(), timeout=cluster.limit(2)).items(pods, labelSelector=ours):
             kubectl = f"kubectl --context {PREFIX}{cluster.spec.name} --namespace {manifest.NAMESPACE}"
             console.say("probe pods are running. If their run was killed, remove them, and the headers that they send:")
             console.line(f"{kubectl} delete deployments,pods --selector {ours}")
@@ -104,7 +104,7 @@ class Caretaker:
         """
         if not self._ours:
             return
-        limit = f"--timeout={30 * lab.patience:g}s"
+        limit = f"--timeout={lab.cluster.limit(30):g}s"
         kinds = "deployments,daemonsets,replicasets,pods"
         first: list[tuple[str, ...]] = [(kinds, "--all", "--namespace", name) for name in self._ours]
         if manifest.NAMESPACE not in self._ours:  # an administrator has created it, for `measure` or for a pull Secret
@@ -116,7 +116,7 @@ class Caretaker:
             with contextlib.suppress(KubedrillError):
                 lab.kubectl("delete", *what, limit, timeout=60)
         try:
-            limit = f"--timeout={60 * lab.patience:g}s"
+            limit = f"--timeout={lab.cluster.limit(60):g}s"
             lab.kubectl("delete", "namespace", *self._ours, "--ignore-not-found", limit, timeout=90)
         except KubedrillError as error:
             self.console.say(

@@ -59,7 +59,7 @@ class Lab(Services):
         slow: bool = False,
     ) -> None:
         super().__init__(cluster, monitor, narrator, now)
-        self.api = Kube(cluster.admin_conf(), timeout=2 * self.patience)
+        self.api = Kube(cluster.admin_conf(), timeout=self.cluster.limit(2))
         self.slow = slow
         self.computers: Computers = cluster
         self._journal = journal
@@ -91,7 +91,7 @@ class Lab(Services):
         running = next((node for node in self.control_planes() if node.state() == "running"), None)
         if running is None:
             raise NotFound("no control plane is running")
-        return running.run(["kubectl", *arguments], stdin=stdin, check=check, timeout=timeout * self.patience)
+        return running.run(["kubectl", *arguments], stdin=stdin, check=check, timeout=self.cluster.limit(timeout))
 
     def order(self, *arguments: str, stdin: str | None = None) -> Result:
         """Run a kubectl command that may be repeated, until the API answers.
@@ -217,7 +217,7 @@ class Lab(Services):
             return {planes[0].name: self.api}
         urls = {node.name: f"https://{node.address}:{API_PORT}" for node in planes}
         return {
-            name: Kube(kubeconfig.standalone(name, admin, url, self.cluster.proxy), timeout=2 * self.patience)
+            name: Kube(kubeconfig.standalone(name, admin, url, self.cluster.proxy), timeout=self.cluster.limit(2))
             for name, url in urls.items()
         }
 

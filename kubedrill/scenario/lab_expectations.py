@@ -35,7 +35,7 @@ class Expectations(Requirements):
     Attributes:
         namespace: holds what the drill creates.
         shared: whether others use the cluster, too. A drill must leave their pods alone then.
-        patience: factor of all time limits. They only end a hopeless wait; they measure nothing.
+        patience: how many times less often slow nodes are polled. For time limits, use `cluster.limit`.
     """
 
     namespace, shared = workload.NAMESPACE, False
@@ -124,7 +124,7 @@ class Expectations(Requirements):
             state = until(
                 read,
                 check,
-                within=within * self.patience,
+                within=self.cluster.limit(within),
                 every=every * self.patience,
                 what=what,
                 transient=_TRANSIENT,
@@ -204,7 +204,7 @@ class Expectations(Requirements):
         return until(
             read,
             check,
-            within=within * self.patience,
+            within=self.cluster.limit(within),
             every=0.5 * self.patience,
             what=what,
             transient=_TRANSIENT,

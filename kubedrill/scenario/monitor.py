@@ -80,7 +80,7 @@ class Monitor:
         self._cluster, self._run, self._now, self._started = cluster, run, now, started
         self._folder, self._kubectl, self._clock = folder, kubectl, clock
         # Slow nodes get fewer requests, and more time to answer. Otherwise the requests would be most of their work.
-        self._interval, self._timeout = INTERVAL * cluster.slow, 1.0 * cluster.slow
+        self._interval, self._timeout = INTERVAL * cluster.slow, cluster.limit(1.0)
         self.node_port, self.address = workload.NODE_PORT, ""
         self.own: list[OwnService] = []
         self._samplers: dict[str, Sampler] = {}
@@ -217,14 +217,13 @@ class Monitor:
     def _read_back(self) -> list[str]:
         if self._writer is None or self._found is not None:
             return []
-        patience = speed.patience(self._cluster.slow)
-        read_back = partial(self._writer.read_back, READ_ALL * self._cluster.slow)
+        read_back = partial(self._writer.read_back, self._cluster.limit(READ_ALL))
         try:
             # If the API was down when the drill ended, it is on its way back: the fault was undone a moment ago.
             self._found = until(
                 read_back,
                 lambda _: (True, "read"),
-                within=READ_BACK * patience,
+                within=self._cluster.limit(READ_BACK),
                 what="what was written",
                 transient=(KubedrillError,),
             )

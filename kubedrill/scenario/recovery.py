@@ -38,7 +38,7 @@ def node_grace(lab: Lab) -> int:
 
 def silent(lab: Lab) -> Callable[[float], CheckResult]:
     """Return a check that a lane has been silent for longer than a working API ever is."""
-    limit = _SILENT * lab.cluster.slow
+    limit = lab.cluster.limit(_SILENT)
     return lambda seconds: (seconds > limit, f"for {seconds:.1f} s")
 
 

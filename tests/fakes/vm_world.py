@@ -171,7 +171,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(vagrant, "Machines", FakeMachines)
     monkeypatch.setattr(vagrant_node, "Machines", FakeMachines)
     monkeypatch.setattr(vagrant_node, "Ssh", FakeSsh)
-    monkeypatch.setattr("kubedrill.providers.speed.measure", lambda _: 17.0)
+    monkeypatch.setattr("kubedrill.providers.speed.measure_processor", lambda _: 17.0)
     monkeypatch.setattr(paths, "state", lambda: tmp_path)
     (tmp_path / "locks").mkdir()
     return made

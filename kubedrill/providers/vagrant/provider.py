@@ -221,7 +221,7 @@ class VagrantProvider:
         file = folder / "slowness"
         with FileLock(f"{file}.lock"):
             if not file.exists():
-                file.write_text(f"{speed.measure(node)}\n")
+                file.write_text(f"{speed.measure_processor(node)}\n")
 
 
 def _vm(spec: NodeSpec) -> Vm:

@@ -103,7 +103,7 @@ class TestCreation:
         assert provider.slowness("lab") == 1.0
         provider.create_node("lab", world.spec(1))
         assert provider.slowness("lab") == 17.0
-        monkeypatch.setattr("kubedrill.providers.speed.measure", lambda _: pytest.fail("timed again"))
+        monkeypatch.setattr("kubedrill.providers.speed.measure_processor", lambda _: pytest.fail("timed again"))
         provider.create_node("lab", world.spec(2))
 
     def test_a_box_comes_into_the_pool_once_and_then_all_boot_together(self, world: World) -> None:
