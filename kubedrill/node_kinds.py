@@ -37,6 +37,6 @@ KINDS: Mapping[str, Kind] = {
     CONTAINERS: Kind(
         "containers", publishes_ports=True, shares_kernel=True, external_etcd=True, upgrades=True, checkpoints=True
     ),
-    VMS: Kind("VMs", virtual=True),
+    VMS: Kind("VMs", virtual=True, upgrades=True, checkpoints=True),
     PODS: Kind("pods", elsewhere=True, external_etcd=True),
 }

@@ -71,7 +71,7 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     """
     place, console, name = cluster.lab(Console()), Console(), lab.cluster.spec.name
     provider = lab.cluster.spec.provider
-    lab.assume_true("nodes are containers: VMs have no checkpoints", lab.cluster.spec.kind.checkpoints, provider)
+    lab.assume_true("nodes are not pods, which have no checkpoints", lab.cluster.spec.kind.checkpoints, provider)
     # Check this before the undo exists, because the undo would restore that old checkpoint.
     left = CHECKPOINT in [one.name for one in checkpoints.listed(place.provider, name)]
     lab.assume_true(

@@ -35,10 +35,10 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
 
     Raises:
         InvalidSpec: the name is not valid, or another checkpoint has it.
-        KubedrillError: the nodes are not containers, or the cluster is not healthy, or could not be saved. If it was
+        KubedrillError: the nodes are pods, or the cluster is not healthy, or could not be saved. If it was
             running, it is running again.
     """
-    _require_containers(cluster)
+    _require_checkpoints(cluster)
     keeper, whose = keeper_of(provider), cluster.spec.name
     if valid_name(name) in [one.name for one in keeper.saved(whose)]:
         raise InvalidSpec(
@@ -85,7 +85,7 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
 
     Raises:
         NotFound: no such cluster or checkpoint exists. Nothing was changed.
-        KubedrillError: the nodes are not containers, or the restore failed, or the cluster did not start. Another call
+        KubedrillError: the nodes are pods, or the restore failed, or the cluster did not start. Another call
             begins the restore again.
     """
     before = need(provider, whose, name)
@@ -132,7 +132,7 @@ def need(provider: Provider, whose: str, name: str) -> Cluster:
     Raises:
         InvalidSpec: the checkpoint's name is not valid, or the cluster's name is empty.
         NotFound: no such cluster or checkpoint exists.
-        KubedrillError: the nodes are not containers, so they have no checkpoints.
+        KubedrillError: the nodes are pods, so they have no checkpoints.
     """
     valid_name(name)
     if not whose:
@@ -140,7 +140,7 @@ def need(provider: Provider, whose: str, name: str) -> Cluster:
             f"checkpoint '{name}' needs the name of its cluster", todo=["add the name of the cluster: --name lab"]
         )
     found = clusters.attach(provider, whose)
-    _require_containers(found)
+    _require_checkpoints(found)
     known = [one.name for one in keeper_of(provider).saved(whose)]
     if name not in known:
         raise NotFound(
@@ -151,8 +151,8 @@ def need(provider: Provider, whose: str, name: str) -> Cluster:
     return found
 
 
-def _require_containers(cluster: Cluster) -> None:
-    """Raise before anything is stopped for a checkpoint that cannot be."""
+def _require_checkpoints(cluster: Cluster) -> None:
+    """Raise if the nodes can have no checkpoints, before anything is stopped."""
     if not cluster.spec.kind.checkpoints:
         what = f"the nodes of {cluster.spec.name} are {cluster.spec.kind.plural}, which have no checkpoints"
         raise KubedrillError(what, todo=[OF_CONTAINERS])

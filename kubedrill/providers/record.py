@@ -164,7 +164,7 @@ def change(provider: Provider, name: str, strings: Mapping[str, str]) -> None:
         KubedrillError: the provider cannot change them.
     """
     if not isinstance(provider, Resizable):
-        raise KubedrillError("clusters of VMs cannot change their size or version", todo=[OF_CONTAINERS])
+        raise KubedrillError("this cluster cannot change its size or version", todo=[OF_CONTAINERS])
     provider.change(name, strings)
 
 

@@ -39,6 +39,8 @@ class World:
         self.volume = False
         self.importing: Callable[[str], None] = lambda _name: None
         self.booting: Callable[[str], None] = lambda _name: None
+        self.copying: Callable[[str], None] = lambda _domain: None
+        self.disks: dict[str, str] = {}
         self.kvm = facts.Kvm(False, "no svm and no vmx")
         box = folder / "kubedrill-abc.box"
         box.touch()
@@ -89,6 +91,16 @@ class FakeVirsh:
         self.state(domain)
         return self.world.home / "disk.img"
 
+    def save_disk(self, domain: str, copy: Path) -> None:
+        assert self.state(domain) == "stopped"
+        self.world.copying(domain)
+        copy.write_text(self.world.disks[domain])
+
+    def restore_disk(self, domain: str, copy: Path) -> None:
+        assert self.state(domain) == "stopped"
+        self.world.copying(domain)
+        self.world.disks[domain] = copy.read_text()
+
     def remove(self, domain: str) -> None:
         self.world.vms.pop(domain, None)
 
@@ -120,6 +132,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         def up(self, name: str) -> None:
             made.importing(name)
             made.vms[f"kubedrill-{name}"] = "running"
+            made.disks[f"kubedrill-{name}"] = "the box"
             made.booting(name)
             if made.up_fails:
                 raise KubedrillError("Vagrant could not do it")

@@ -131,7 +131,7 @@ def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
     Raises:
         InvalidSpec: no cluster was named.
         NotFound: the cluster or the checkpoint does not exist.
-        KubedrillError: the nodes are VMs, which have no checkpoints.
+        KubedrillError: the nodes are pods, which have no checkpoints.
     """
     place = cluster.lab(console)
     place.provider.check()

@@ -43,6 +43,14 @@ class Hypervisor(Protocol):
         """
         ...
 
+    def save_disk(self, domain: str, copy: Path) -> None:
+        """Copy the own disk of a stopped VM to a new file."""
+        ...
+
+    def restore_disk(self, domain: str, copy: Path) -> None:
+        """Replace the own disk of a stopped VM by a file of `save_disk`, which stays as it is."""
+        ...
+
     def remove(self, domain: str) -> None:
         """Remove a VM and its own disk, whatever the VM's state. A missing VM is no error."""
         ...

@@ -16,9 +16,10 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import facts, libvirtd
 from kubedrill.node_settings import SIZES
 from kubedrill.providers import speed
-from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, Observer
+from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer
+from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
 from kubedrill.providers.nodes import in_order
-from kubedrill.providers.vagrant import state
+from kubedrill.providers.vagrant import checkpoints, state
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.node import VagrantNode
 from kubedrill.providers.vagrant.spec import FILE, Driver, Vm, VmCluster, network_xml
@@ -166,6 +167,49 @@ class VagrantProvider:
             removed.append(f"network {kept.network}")
         shutil.rmtree(folder)
         return removed
+
+    def save(self, cluster: str, checkpoint: str) -> Checkpoint:
+        """Save the disks of a stopped cluster."""
+        kept = state.load(self._home / cluster)
+        return checkpoints.Stored(self._home / cluster, checkpoint).save(kept, self._hypervisor(kept))
+
+    def put_back(self, cluster: str, checkpoint: str) -> None:
+        """Replace all nodes of a cluster by those of a checkpoint."""
+        folder = self._home / cluster
+        stored = checkpoints.Stored(folder, checkpoint)
+        stored.require_restorable()
+        now, then = state.load(folder), stored.cluster()
+        hypervisor = self._hypervisor(now)
+        self.change(cluster, {**now.metadata, RESTORING: checkpoint})
+        same = [vm for vm in now.vms if vm in then.vms and hypervisor.exists(vm.domain)]
+        for vm in now.vms:
+            node = VagrantNode(folder, vm, hypervisor, self._observer)
+            if vm not in same:
+                node.remove()
+            elif node.state() != "stopped":
+                node.kill()
+        for vm in then.vms:
+            if vm not in same:  # Vagrant cannot create a VM without booting it
+                with state.changing(folder) as kept:
+                    kept.add(vm)
+                hypervisor.start_network(now.network)
+                self._boot(folder, vm, (folder / f"{vm.box}.box").resolve())
+            stored.restore_disk(vm, hypervisor)
+        self.change(cluster, then.metadata)
+
+    def saved(self, cluster: str) -> Sequence[Checkpoint]:
+        """Return the checkpoints of a cluster, oldest first."""
+        return checkpoints.all_of(self._home / cluster)
+
+    def forget(self, cluster: str, checkpoint: str) -> bool:
+        """Remove a checkpoint, or what is left of an incomplete one.
+
+        Raises:
+            KubedrillError: an interrupted restore needs the checkpoint, which then has the only copy of the cluster.
+        """
+        if (found := self.network(cluster)) and found.metadata.get(RESTORING) == checkpoint:
+            require_no_unfinished_restore(cluster, checkpoint)
+        return checkpoints.Stored(self._home / cluster, checkpoint).remove()
 
     def _hypervisor(self, cluster: VmCluster) -> Hypervisor:
         return self._vbox if cluster.driver == "virtualbox" else self._libvirt

@@ -14,6 +14,8 @@ from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
 
 _SECONDS = 60
+# Seconds to copy a disk of up to 20 GiB.
+_COPY = 1800
 # What `virsh domstate` prints. A VM that hangs after a kernel panic is "running".
 _STATES: dict[str, State] = {
     "running": "running",
@@ -55,6 +57,14 @@ class Virsh:
         if found is None:
             raise NotFound(f"{domain} has no disk")
         return Path(found)
+
+    def save_disk(self, domain: str, copy: Path) -> None:
+        """Copy the own disk of a stopped VM. It holds only what differs from the box."""
+        self._ask("vol-download", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY)
+
+    def restore_disk(self, domain: str, copy: Path) -> None:
+        """Overwrite the own disk of a stopped VM. Its file does not shrink: qcow2 ignores what follows its end."""
+        self._ask("vol-upload", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY)
 
     def remove(self, domain: str) -> None:
         """Remove a VM and its own disk, whatever the VM's state. A missing VM is no error."""
@@ -105,9 +115,9 @@ class Virsh:
         """Let the pool notice new files in its folder."""
         self._ask("pool-refresh", POOL)
 
-    def _ask(self, *words: str, check: bool = True) -> shell.Result:
+    def _ask(self, *words: str, check: bool = True, timeout: float = _SECONDS) -> shell.Result:
         argv = ["virsh", "--connect", URI, "--quiet", *words]
-        result = self._run(argv, check=False, timeout=_SECONDS, env={"LC_ALL": "C"})
+        result = self._run(argv, check=False, timeout=timeout, env={"LC_ALL": "C"})
         if check and result.status != 0:
             said = re.sub(r"^error: ", "", result.stderr.strip(), flags=re.MULTILINE).splitlines()
             if any("failed to get domain" in line or "Domain not found" in line for line in said):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import uuid
 from collections.abc import Callable
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -18,6 +19,8 @@ from kubedrill.providers.vagrant.hypervisor import Verb
 RANGES = Path("/etc/vbox/networks.conf")
 _DEFAULT_RANGE = IPv4Network("192.168.56.0/21")
 _SECONDS = 60
+# Seconds to copy a disk of up to 20 GiB.
+_COPY = 1800
 _STATES: dict[str, State] = {
     "running": "running",
     "starting": "running",
@@ -80,6 +83,21 @@ class VBox:
         """Return the file of a VM's own disk."""
         return Path(self._field(domain, "SATA Controller-0-0"))
 
+    def save_disk(self, domain: str, copy: Path) -> None:
+        """Copy the own disk of a stopped VM. VirtualBox forgets the copy, so that it can be deleted like any file."""
+        self._ask("clonemedium", "disk", str(self.disk(domain)), str(copy), "--format", "VDI", timeout=_COPY)
+        self._ask("closemedium", "disk", str(copy))
+
+    def restore_disk(self, domain: str, copy: Path) -> None:
+        """Attach a new clone of the copy instead of a stopped VM's own disk, and delete that disk."""
+        old = self.disk(domain)
+        new = old.with_name(f"restored-{uuid.uuid4().hex[:8]}.vdi")
+        self._ask("clonemedium", "disk", str(copy), str(new), "--format", "VDI", timeout=_COPY)
+        self._ask("closemedium", "disk", str(copy))
+        place = ("--storagectl", "SATA Controller", "--port", "0", "--device", "0")
+        self._ask("storageattach", domain, *place, "--type", "hdd", "--medium", str(new))
+        self._ask("closemedium", "disk", str(old), "--delete")
+
     def remove(self, domain: str) -> None:
         """Remove a VM and its own disk, whatever the VM's state. A missing VM is no error."""
         if not self.exists(domain):
@@ -120,8 +138,8 @@ class VBox:
             raise NotFound(f"{domain} has no '{name}'")
         return found.group(1)
 
-    def _ask(self, *words: str) -> shell.Result:
-        result = self._run(["VBoxManage", "--nologo", *words], check=False, timeout=_SECONDS)
+    def _ask(self, *words: str, timeout: float = _SECONDS) -> shell.Result:
+        result = self._run(["VBoxManage", "--nologo", *words], check=False, timeout=timeout)
         if result.status != 0:
             said = result.stderr.strip().splitlines()
             if any("Could not find a registered machine" in line for line in said):

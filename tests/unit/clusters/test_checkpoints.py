@@ -25,7 +25,7 @@ from kubedrill.spec import ClusterSpec
 
 world = whole_world.world  # a fixture
 DRILL = Scenario("small", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2})
-VM_SPEC = ClusterSpec(name="vms", provider="vagrant")
+OF_PODS = ClusterSpec(name="pods", provider="kubernetes")
 
 
 class TestCheckpoints:
@@ -82,11 +82,11 @@ class TestCheckpoints:
         operations.restore(Console(), "clean", "lab")
         assert notes.is_empty()
 
-    def test_nodes_that_are_no_containers_keep_running(self, world: World) -> None:
+    def test_pods_keep_running(self, world: World) -> None:
         known = metadata.metadata(world.provider, "lab")
-        spec = ClusterSpec.from_json(known["spec"]).model_copy(update={"provider": "vagrant"})
+        spec = ClusterSpec.from_json(known["spec"]).model_copy(update={"provider": "kubernetes"})
         world.provider.change("lab", {**known, "spec": spec.to_json()})
-        with pytest.raises(KubedrillError, match="are VMs, which have no checkpoints"):
+        with pytest.raises(KubedrillError, match="are pods, which have no checkpoints"):
             operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         assert world.happened("stop", "save") == []
 
@@ -143,16 +143,18 @@ class TestDrillsFromACheckpoint:
     REFUSED = (
         ("lab", "other", "no checkpoint 'other' of lab(.|\n)*checkpoints: clean"),
         ("none", "clean", "there is no cluster 'none'"),
-        ("vms", "clean", "nodes of vms are VMs, which have no checkpoints(.|\n)*containers"),
+        ("pods", "clean", "nodes of pods are pods, which have no checkpoints(.|\n)*containers"),
         ("", "clean", "checkpoint 'clean' needs the name of its cluster(.|\n)*--name"),
         ("lab", "../x", "not a valid name for a checkpoint"),
     )
 
     @pytest.fixture(autouse=True)
     def clean(self, world: World) -> None:
-        """A checkpoint, and a cluster of VMs besides."""
+        """A checkpoint, and a cluster of pods besides."""
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
-        world.provider.create_network("vms", NetworkSpec("172.28.9.0/24", {"spec": VM_SPEC.to_json(), "api-port": "1"}))
+        world.provider.create_network(
+            "pods", NetworkSpec("172.28.9.0/24", {"spec": OF_PODS.to_json(), "api-port": "1"})
+        )
         world.provider.events.clear()
 
     def test_each_begins_from_it(self, world: World) -> None:

@@ -101,10 +101,10 @@ def test_it_rolls_back_no_data_of_the_user(drill: ModuleType, told: Told, monkey
     assert told.did == []
 
 
-def test_vms_have_no_way_back(drill: ModuleType, told: Told) -> None:
+def test_pods_have_no_way_back(drill: ModuleType, told: Told) -> None:
     lab = told.world.lab
-    lab.cluster = replace(lab.cluster, spec=lab.cluster.spec.model_copy(update={"provider": "vagrant"}))
-    with pytest.raises(Inconclusive, match="VMs have no checkpoints"):
+    lab.cluster = replace(lab.cluster, spec=lab.cluster.spec.model_copy(update={"provider": "kubernetes"}))
+    with pytest.raises(Inconclusive, match="pods, which have no checkpoints"):
         drill.upgrade.body(lab)
     assert told.did == []
     assert told.world.journal.is_empty()

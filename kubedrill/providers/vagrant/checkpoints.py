@@ -1,0 +1,142 @@
+"""Store the checkpoints of a cluster of VMs in the cluster's directory.
+
+A checkpoint is a directory with a copy of each VM's disk, and an index that says how the VMs were created. The index is
+written last: without it, the checkpoint does not exist. A hypervisor's own snapshots would be lost with their VM.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import time
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from kubedrill.errors import KubedrillError, NotFound
+from kubedrill.host import facts
+from kubedrill.providers.base import Checkpoint, NetworkSpec
+from kubedrill.providers.vagrant.hypervisor import Hypervisor
+from kubedrill.providers.vagrant.spec import Vm, VmCluster, from_json
+
+_PREFIX = "checkpoint-"
+
+
+@dataclass(frozen=True)
+class Stored:
+    """Files of one checkpoint, which may be missing.
+
+    Args:
+        folder: the cluster's directory.
+    """
+
+    folder: Path
+    name: str
+
+    @property
+    def index(self) -> Path:
+        """File that completes the checkpoint. `invoke prune` keeps the builds that it names."""
+        return self.folder / f"{_PREFIX}{self.name}.json"
+
+    @property
+    def directory(self) -> Path:
+        """Directory with the disks."""
+        return self.folder / f"{_PREFIX}{self.name}"
+
+    def disk(self, vm: Vm) -> Path:
+        """Return the copy of a VM's disk."""
+        return self.directory / f"{vm.name}.disk"
+
+    def cluster(self) -> VmCluster:
+        """Return the description of the cluster as it was saved."""
+        return from_json(self.index.read_text())
+
+    def summary(self) -> Checkpoint:
+        """Return what users see of the checkpoint."""
+        cluster, index = self.cluster(), json.loads(self.index.read_text())
+        nodes = tuple(sorted(vm.name for vm in cluster.vms))
+        network = NetworkSpec(cluster.subnet, cluster.metadata)
+        return Checkpoint(self.name, index["taken"], nodes, index["mebibytes"], network)
+
+    def save(self, cluster: VmCluster, hypervisor: Hypervisor) -> Checkpoint:
+        """Copy the disks of a stopped cluster. If that fails, nothing is left.
+
+        Raises:
+            NotFound: the cluster has no nodes.
+            KubedrillError: a node is not stopped, the checkpoint exists already, or a disk could not be copied.
+        """
+        if not cluster.vms:
+            raise NotFound(f"the cluster {cluster.name} has no nodes", todo=["see: invoke status"])
+        if self.index.exists():
+            raise KubedrillError(
+                f"{cluster.name} already has a checkpoint '{self.name}'; nothing was changed",
+                todo=[f"choose another name, or: invoke checkpoint --remove {self.name} --name {cluster.name}"],
+            )
+        if running := [vm.name for vm in cluster.vms if hypervisor.state(vm.domain) != "stopped"]:
+            raise KubedrillError(
+                f"{cluster.name} cannot be saved while nodes are running",
+                evidence=running,
+                todo=[f"run: invoke stop --name {cluster.name}"],
+            )
+        self.remove()  # the remains of a killed run
+        self.directory.mkdir()
+        try:
+            for vm in cluster.vms:
+                hypervisor.save_disk(vm.domain, self.disk(vm))
+                _copy_host_key(vm, self.folder, self.directory)
+            index = {"kept": asdict(cluster), "taken": time.time(), "mebibytes": facts.mebibytes(self.directory)}
+            (self.directory / "index").write_text(json.dumps(index))
+            (self.directory / "index").replace(self.index)
+        except BaseException:
+            self.remove()
+            raise
+        return self.summary()
+
+    def require_restorable(self) -> None:
+        """Raise if the checkpoint is missing, or a file that its VMs need. A restore would destroy the nodes."""
+        cluster = self.folder.name
+        if not self.index.exists():
+            raise NotFound(
+                f"there is no checkpoint '{self.name}' of {cluster}",
+                evidence=[f"checkpoints: {', '.join(one.name for one in all_of(self.folder)) or 'none'}"],
+                todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
+            )
+        needed = {
+            file
+            for vm in self.cluster().vms
+            for file in (self.disk(vm), (self.folder / f"{vm.box}.box").resolve(), *map(Path, vm.stores.values()))
+        }
+        if missing := sorted(str(file) for file in needed if not file.exists()):
+            raise KubedrillError(
+                f"files of the checkpoint '{self.name}' are missing; nothing was restored",
+                evidence=missing,
+                todo=[f"see the other checkpoints: invoke checkpoint --list --name {cluster}"],
+            )
+
+    def restore_disk(self, vm: Vm, hypervisor: Hypervisor) -> None:
+        """Switch a VM off, and give it the saved disk."""
+        if hypervisor.state(vm.domain) != "stopped":
+            hypervisor.act("destroy", vm.domain)
+        hypervisor.restore_disk(vm.domain, self.disk(vm))
+        _copy_host_key(vm, self.directory, self.folder)
+        (self.folder / f"{vm.name}.offline").unlink(missing_ok=True)
+
+    def remove(self) -> bool:
+        """Remove the checkpoint, or what is left of an incomplete one. Return whether there was anything."""
+        found = self.index.exists() or self.directory.exists()
+        self.index.unlink(missing_ok=True)
+        shutil.rmtree(self.directory, ignore_errors=True)
+        return found
+
+
+def all_of(folder: Path) -> list[Checkpoint]:
+    """Return the complete checkpoints in a cluster's directory, oldest first."""
+    names = [index.stem.removeprefix(_PREFIX) for index in folder.glob(f"{_PREFIX}*.json")]
+    return sorted((Stored(folder, name).summary() for name in names), key=lambda one: one.taken)
+
+
+def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:
+    """Copy ssh's record of a VM's key. The key is on the VM's disk, so the two belong together."""
+    name = f"{vm.name}.known"
+    (target / name).unlink(missing_ok=True)
+    if (source / name).exists():
+        shutil.copy(source / name, target / name)
