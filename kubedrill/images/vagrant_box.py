@@ -245,7 +245,7 @@ def _appliance(place: Path, disk: Path) -> list[str]:
     manage("convertfromraw", str(disk), str(place / "box.vdi"), "--format", "VDI")
     manage("createvm", "--name", name, "--ostype", "Debian_64", "--register", "--basefolder", str(place))
     try:
-        manage("modifyvm", name, "--memory", "1024", "--rtcuseutc", "on", "--nic1", "nat", "--audio-driver", "none")
+        manage("modifyvm", name, "--memory", "1024", "--rtcuseutc", "on", "--nic1", "nat")
         manage("storagectl", name, "--name", "SATA Controller", "--add", "sata", "--portcount", "4")
         attach = ["storageattach", name, "--storagectl", "SATA Controller", "--port", "0", "--device", "0"]
         manage(*attach, "--type", "hdd", "--medium", str(place / "box.vdi"))

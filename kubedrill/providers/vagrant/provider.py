@@ -245,6 +245,11 @@ class VagrantProvider:
                 link.symlink_to(box)
         kept = state.load(folder)
         machines, hypervisor = Machines(folder, kept.vagrants_provider), self._hypervisor(kept)
+        if kept.driver == "virtualbox":
+            # Vagrant itself creates these one at a time. At once, each would get a host-only network of its own.
+            with FileLock(paths.state() / "virtualbox.lock"):
+                machines.up(vm.name)
+            return
         if hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
             machines.up(vm.name)
             return

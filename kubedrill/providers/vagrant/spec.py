@@ -163,18 +163,20 @@ def _machine(cluster: VmCluster, vm: Vm, folder: Path) -> dict[str, Any]:
 def _virtualbox(vm: Vm, folder: Path) -> dict[str, Any]:
     """Return the settings of a VM for VirtualBox. This project's CI never tries them.
 
-    The first network is always Vagrant's own. The second one is the cluster's.
+    The first network is always Vagrant's own. The second one is the cluster's. Both are virtio, whose driver is in
+    the initramfs: the second card must exist before the box gives it its address.
     """
+    # Not the type multiattach: VirtualBox refuses to attach such a disk again after its first VM is removed.
     attach = ["storageattach", "ID", "--storagectl", "SATA Controller", "--device", "0", "--type", "hdd"]
     stores = [
-        [*attach, "--port", str(port), "--medium", str(Path(path).with_suffix(".vdi")), "--mtype", "multiattach"]
+        [*attach, "--port", str(port), "--medium", str(Path(path).with_suffix(".vdi")), "--mtype", "immutable"]
         for port, path in enumerate(vm.stores.values(), start=1)
     ]
     console = ["--uart1", "0x3F8", "4", "--uartmode1", "file", str(folder / f"{vm.name}.console")]
     return {
         "virtualbox": {
-            "settings": {"name": vm.domain, "memory": vm.memory, "cpus": vm.cpus},
-            "customize": [["modifyvm", "ID", "--rtcuseutc", "on", *console], *stores],
+            "settings": {"name": vm.domain, "memory": vm.memory, "cpus": vm.cpus, "default_nic_type": "virtio"},
+            "customize": [["modifyvm", "ID", "--rtcuseutc", "on", "--ioapic", "on", *console], *stores],
             "network": {"ip": vm.address, "mac": mac(vm.address).replace(":", "").upper(), "auto_config": False},
         }
     }

@@ -124,6 +124,18 @@ class TestCreation:
         assert [node.name for node in nodes] == ["lab-worker-1", "lab-worker-2"]
         assert not boot.broken
 
+    def test_virtualbox_creates_one_at_a_time(self, world: World) -> None:
+        together = threading.Barrier(2)
+
+        def booting(_name: str) -> None:
+            with pytest.raises(threading.BrokenBarrierError):
+                together.wait(0.3)
+
+        world.booting, world.volume = booting, True
+        provider = world.cluster(**{vagrant.DRIVER: "virtualbox"})
+        with ThreadPoolExecutor(max_workers=2) as pool:
+            assert len(list(pool.map(lambda number: provider.create_node("lab", world.spec(number)), (1, 2)))) == 2
+
     @pytest.mark.parametrize(("driver", "expected"), [("emulation", "libvirt"), ("virtualbox", "virtualbox")])
     def test_vagrant_is_told_what_runs_it(self, world: World, driver: str, expected: str) -> None:
         world.cluster(**{vagrant.DRIVER: driver}).create_node("lab", world.spec())

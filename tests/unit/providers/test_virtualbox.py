@@ -85,3 +85,13 @@ def test_removal(state: str, switched_off: bool) -> None:
     assert manage.asked[-1] == "unregistervm kubedrill-x --delete"
     VBox(manage.run).remove("kubedrill-y")
     assert manage.asked[-1] == "list vms"
+
+
+def test_a_restored_disk_is_attached_before_the_old_one_is_deleted() -> None:
+    manage = Manage("poweroff")
+    VBox(manage.run).restore_disk("kubedrill-x", Path("/saved/x.disk"))
+    _, clone, forget, attach, delete = manage.asked
+    new = attach.split()[-1]
+    assert new.startswith("/vms/x/restored-")
+    assert clone == f"clonemedium disk /saved/x.disk {new} --format VDI"
+    assert (forget, delete) == ("closemedium disk /saved/x.disk", "closemedium disk /vms/x/box-disk001.vmdk --delete")
