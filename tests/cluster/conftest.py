@@ -12,7 +12,9 @@ from kubedrill import spec
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
+from kubedrill.host import facts
 from kubedrill.kube.client import Kube
+from kubedrill.providers import speed
 
 
 @pytest.fixture(scope="session")
@@ -23,6 +25,13 @@ def console() -> Console:
 @pytest.fixture(scope="session")
 def place(console: Console) -> Platform:
     return cluster.lab(console)
+
+
+@pytest.fixture(scope="session")
+def fast_vms() -> None:
+    """VMs that are as fast as real hardware: with KVM, or by the clock of tests/vms/slowed.py."""
+    if not (speed.clock_slowdown() or facts.kvm().works):
+        pytest.skip("emulated VMs need a slowed clock for this test: see docs/virtual-machines.md")
 
 
 @pytest.fixture(scope="module")

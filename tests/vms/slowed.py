@@ -20,7 +20,7 @@ from filelock import FileLock
 
 from kubedrill import paths, shell
 from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.host import cache
+from kubedrill.host import cache, facts
 from kubedrill.images import digest
 from kubedrill.providers import speed
 from kubedrill.providers.vagrant.provider import VagrantProvider
@@ -87,6 +87,8 @@ def main() -> None:
     parser.add_argument("factor", type=int, choices=range(2, 101), metavar="FACTOR", help="from 2 to 100")
     parser.add_argument("command", nargs=argparse.PARSER, metavar="COMMAND")
     given = parser.parse_args()
+    if facts.kvm().works:
+        sys.exit("KVM works on this machine, and its clock cannot be slowed. Run the command as it is.")
     try:
         directory = paths.cache().with_name("kubedrill-hosts")
         variables = prepare(directory, given.factor, has_vms=bool(VagrantProvider().clusters()))

@@ -103,7 +103,12 @@ def test_how_virtualbox_runs_it() -> None:
     found = machine("virtualbox", 0)
     assert "libvirt" not in found
     settings = found["virtualbox"]
-    assert settings["settings"] == {"name": "kubedrill-lab-control-plane-1", "memory": 3072, "cpus": 2, "default_nic_type": "virtio"}
+    assert settings["settings"] == {
+        "name": "kubedrill-lab-control-plane-1",
+        "memory": 3072,
+        "cpus": 2,
+        "default_nic_type": "virtio",
+    }
     assert settings["network"] == {"ip": "172.28.7.11", "mac": "524BAC1C070B", "auto_config": False}
     mediums = [words[words.index("--medium") + 1] for words in settings["customize"] if "--medium" in words]
     assert mediums == ["/pool/store-37.vdi", "/pool/store-36.vdi"]

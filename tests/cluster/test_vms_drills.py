@@ -1,0 +1,18 @@
+"""The drills of containers pass unchanged in VMs, with three control planes."""
+
+from __future__ import annotations
+
+import pytest
+from drilling import DRILLS, passes
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.console import Console
+
+pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
+SPEC = {**DRILLS["node-failure"].needs, "controlPlanes": 3, "provider": "vagrant"}
+
+
+@pytest.mark.parametrize("name", ["ha-failover", "node-failure", "drain"])
+def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
+    assert lab.slow == 1, "limits would be stretched: slow the clock more"
+    passes(lab, console, name)

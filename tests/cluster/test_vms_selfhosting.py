@@ -1,0 +1,17 @@
+"""A control plane in a VM hosts itself."""
+
+from __future__ import annotations
+
+import pytest
+from drilling import passes
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.console import Console
+
+pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
+SPEC = {"workers": 1, "provider": "vagrant"}
+
+
+def test_the_drill_passes(lab: Cluster, console: Console) -> None:
+    assert lab.slow == 1, "limits would be stretched: slow the clock more"
+    passes(lab, console, "selfhosting-single")
