@@ -1,4 +1,4 @@
-# Every drill on every cluster of kubedrill/matrix/matrix.toml, but those in VMs: ubuntu-24.04 has no package of Vagrant.
+# Every drill on every cluster of kubedrill/matrix/matrix.toml.
 # Failed drills fail it, and so do crashes and drills without a verdict; if only busy cores left none, that is a warning.
 # The page is published where the repository's settings name "GitHub Actions" as the source of Pages.
 name: nightly
@@ -158,9 +158,58 @@ jobs:
           overwrite: true
           retention-days: 30
 
+  # ubuntu-24.04 has KVM, but no package of Vagrant. So these drills run in Debian 12, as root and without systemd, like .ci/run.
+  vms:
+    name: drills in VMs
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    permissions:
+      contents: read
+    container:
+      image: debian:bookworm
+      # --init: libvirt waits until an ended QEMU is reaped. The volume: Docker cannot put its layers on overlayfs.
+      options: --privileged --init
+      volumes: [/var/lib/docker]
+    steps:
+      - name: Install Python
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git jq python3-venv
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - name: Install kubedrill, Docker and Vagrant
+        run: |
+          python3 -m venv .venv
+          .venv/bin/python -m pip install --quiet --editable .
+          # Without KVM, VMs would be emulated for hours.
+          .venv/bin/python -m kubedrill.host.kvm_probe
+          .venv/bin/invoke setup --provider vagrant
+      - name: Run drills in VMs
+        run: |
+          .venv/bin/invoke matrix --json >"$RUNNER_TEMP/matrix.json"
+          jq '.jobs |= map(select(.provider == "vagrant"))' "$RUNNER_TEMP/matrix.json" >"$RUNNER_TEMP/vms.json"
+          status=0
+          .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/vms.json" || status=$?
+          if [ "$status" = 3 ]; then
+            echo "::warning title=Inconclusive::no drill in VMs failed, but some said nothing about the cluster"
+            exit 0
+          fi
+          exit "$status"
+      - name: Upload reports
+        if: always()
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: state-vms
+          # Not vagrant/, which has ssh keys if a cluster was left behind.
+          path: |
+            /opt/kubedrill/state/kubedrill/runs
+            /opt/kubedrill/state/kubedrill/history.jsonl
+          if-no-files-found: ignore
+          overwrite: true
+          retention-days: 30
+
   page:
     name: index of reports
-    needs: [plan, drill]
+    needs: [plan, drill, vms]
     if: always() && needs.plan.result == 'success'
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -155,6 +155,14 @@ class TestAsUsersDo:
                     assert re.search(r'--kubernetes "\$|"kubernetes=\$', command), f"{file}: {name}"
 
 
+def test_the_job_in_vms_takes_only_those_and_reaches_the_page() -> None:
+    script = named(NIGHTLY["vms"]["steps"], "Run drills in VMs")["run"]
+    assert 'select(.provider == "vagrant")' in script
+    assert '--run --plan "$RUNNER_TEMP/vms.json"' in script
+    assert "vms" in NIGHTLY["page"]["needs"]
+    assert named(NIGHTLY["vms"]["steps"], "Upload reports")["with"]["name"].startswith("state-")
+
+
 class TestCaches:
     def test_drills_take_what_was_built(self) -> None:
         """By the very key under which it was kept: any other is missed, and each job builds for an hour or fails."""

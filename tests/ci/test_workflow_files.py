@@ -126,7 +126,7 @@ class TestMatrix:
         for name, job in yaml.safe_load(file.read_text())["jobs"].items():
             scripts = "\n".join(step.get("run", "") for step in job["steps"])
             runs = re.findall(r"bin/invoke (?:up|scenario|test(?! --unit)|matrix --run)", scripts)
-            assert not runs or "strategy" in job or name in ("readme", "tests"), name
+            assert not runs or "strategy" in job or name in ("readme", "tests", "vms"), name
 
     def test_builds_are_cached_by_their_content_address(self, file: Path) -> None:
         saved = [step["with"]["key"] for step in steps(file) if step.get("uses", "").startswith("actions/cache/save@")]

@@ -160,3 +160,13 @@ def test_fields_are_not_checked_where_the_schema_would_take_long() -> None:
 def test_a_join_has_the_timeouts_too() -> None:
     text = kubeadm_config.join_config(ClusterSpec(), "worker-1", ADDRESSES, SLOW, KEYS)
     assert yaml.safe_load(text)["timeouts"]["tlsBootstrap"] == "1500s"
+
+
+@pytest.mark.parametrize(
+    ("seconds", "slow", "expected"),
+    [(2, 1, 2), (600, 1, 600), (2, 25, 50), (30, 25, 300), (300, 25, 1800), (300, 4, 1200)],
+)
+def test_a_short_limit_grows_by_the_whole_factor_and_a_long_one_less(
+    seconds: float, slow: float, expected: float
+) -> None:
+    assert speed.limit(seconds, slow) == expected
