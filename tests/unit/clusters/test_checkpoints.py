@@ -25,7 +25,7 @@ from kubedrill.spec import ClusterSpec
 
 world = whole_world.world  # a fixture
 DRILL = Scenario("small", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2})
-OF_PODS = ClusterSpec(name="pods", provider="kubernetes")
+OF_PODS = ClusterSpec(name="pods", provider="kubernetes", hostCluster={"context": "big"})
 
 
 class TestCheckpoints:
@@ -84,7 +84,7 @@ class TestCheckpoints:
 
     def test_pods_keep_running(self, world: World) -> None:
         known = metadata.metadata(world.provider, "lab")
-        spec = ClusterSpec.from_json(known["spec"]).model_copy(update={"provider": "kubernetes"})
+        spec = OF_PODS.model_copy(update={"name": "lab"})
         world.provider.change("lab", {**known, "spec": spec.to_json()})
         with pytest.raises(KubedrillError, match="are pods, which have no checkpoints"):
             operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
