@@ -58,7 +58,7 @@ class Kubelets:
                 if not found.unschedulable:
                     node.write([File(CORDONED, "")])
                 with self.console.step(f"{node.name}: drained"):
-                    drain.drain(self.first, node.name, self.flags, within=self._limit(DRAIN), again=self.again)
+                    drain.drain(self.first, node.name, self.flags, within=round(self._limit(DRAIN)), again=self.again)
             with self.console.step(f"{node.name}: kubelet {cargo.version}"):
                 before = {pod.name: _hash(pod) for pod in self._pods() if pod.owner == f"Node/{node.name}"}
                 install(node, cargo, "kubelet", "kubectl")

@@ -83,7 +83,7 @@ def writer() -> FakeWriter:
 def monitor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, writer: FakeWriter) -> Monitor:
     seconds = itertools.count()
     cluster = SimpleNamespace(
-        slow=1.0, admin_conf=lambda: "", spec=ClusterSpec(), nodes=(), proxy="", shares_kernel=True
+        slow=1.0, limit=float, admin_conf=lambda: "", spec=ClusterSpec(), nodes=(), proxy="", shares_kernel=True
     )
     made = Monitor(cast(Cluster, cluster), "a-run", lambda: float(next(seconds)), 0.0, tmp_path, lambda *_, **__: None)
     made.cores = CpuLog(lambda: 0.0, lambda: None)
