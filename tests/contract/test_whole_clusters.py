@@ -244,6 +244,8 @@ class TestCheckpoints:
         assert len(whole.nodes) == 3
 
     def test_one_whose_nodes_and_network_are_gone_comes_back(self, place: Place, whole: Home) -> None:
+        if place.kind == "vagrant":
+            pytest.skip("`docker system prune` removes neither VMs nor their network")
         whole.write("kept")
         whole.stopped()
         whole.keeper.save(whole.name, "pruned")
