@@ -197,8 +197,9 @@ class Console:
         began = time.monotonic()
         try:
             yield
-        except BaseException:
-            self.say(f"{what}: FAILED after {time.monotonic() - began:.1f} s")
+        except BaseException as error:
+            ending = "interrupted" if isinstance(error, KeyboardInterrupt) else "FAILED"
+            self.say(f"{what}: {ending} after {time.monotonic() - began:.1f} s")
             raise
         self.say(f"{what} ({time.monotonic() - began:.1f} s)")
 

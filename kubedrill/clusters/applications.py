@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import tempfile
 from collections.abc import Sequence
-from pathlib import Path
 
 import yaml
 
@@ -13,7 +11,7 @@ from kubedrill import parts, paths
 from kubedrill.clusters import deferred_manifests, load, upstream
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Reporter
-from kubedrill.host import processor
+from kubedrill.host import cache, processor
 from kubedrill.images import build, components, essentials, metallb, oci, rootfs, store
 from kubedrill.images import node_image as node_images
 from kubedrill.kube.client import ApiUnavailable, Kube
@@ -157,9 +155,9 @@ def _send_essentials(engine: Engine, nodes: Sequence[Node], images: Sequence[str
     firewall = store.collect(engine, base, store.FIREWALL)
     with (
         console.step("images for volumes and network policies"),
-        tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".load-") as folder,
+        cache.workplace(paths.cache()) as folder,
     ):
         for image in essentials.images(volumes, policies, firewall):
-            oci.archive(image, processor.of_nodes(), Path(folder) / "image.tar")
-            load.archive(Path(folder) / "image.tar", lacking)
+            oci.archive(image, processor.of_nodes(), folder / "image.tar")
+            load.archive(folder / "image.tar", lacking)
     return True

@@ -175,7 +175,10 @@ def attach(provider: Provider, name: str) -> Cluster:
         raise NotFound(
             f"there is no cluster '{name}'",
             evidence=[f"clusters: {', '.join(others) or 'none'}"],
-            todo=[*(f"did you mean: --name {one}" for one in meant), f"or create it: invoke up --name {name}"],
+            todo=[
+                *(f"did you mean: --name {one}" for one in meant),
+                f"{'or ' if meant else ''}create it: invoke up --name {name}",
+            ],
         )
     known = read(found.metadata, name)
     return Cluster(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import tempfile
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +13,7 @@ from pathlib import Path
 from kubedrill import paths
 from kubedrill.console import several
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
-from kubedrill.host import processor
+from kubedrill.host import cache, processor
 from kubedrill.images import archives
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.engine import Engine
@@ -92,8 +91,8 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
         raise InvalidSpec(f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"])
     # Whoever types an ID gets the image's first name.
     typed = archives.full_name(image)
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".load-") as folder:
-        saved = Path(folder) / "image.tar"
+    with cache.workplace(paths.cache()) as folder:
+        saved = folder / "image.tar"
         with saved.open("wb") as sink:
             for piece in engine.export_image(image):
                 sink.write(piece)
@@ -117,8 +116,8 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
 
 @contextlib.contextmanager
 def _converted(source: Path, name: str = "") -> Iterator[Archive]:
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".load-") as folder:
-        target = Path(folder) / "image.tar"
+    with cache.workplace(paths.cache()) as folder:
+        target = folder / "image.tar"
         yield Archive(target, archives.convert(source, target, platform(), name))
 
 

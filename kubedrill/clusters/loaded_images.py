@@ -9,16 +9,15 @@ from __future__ import annotations
 import contextlib
 import re
 import shlex
-import tempfile
 import uuid
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from kubedrill import paths
 from kubedrill.clusters import load, logs
 from kubedrill.console import Reporter
 from kubedrill.errors import KubedrillError
+from kubedrill.host import cache
 from kubedrill.providers.base import KUBERNETES, Node, names
 from kubedrill.providers.nodes import of_role
 
@@ -79,13 +78,13 @@ def _copy(image: str, source: Node, targets: Sequence[Node]) -> None:
     script = f"set -eo pipefail; mkdir {pieces}; {export} | split --bytes={_PIECE} - {pieces}/; ls {pieces}"
     try:
         listed = source.run(["bash", "-c", script, "bash", image], show=False, timeout=600).stdout.split()
-        with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".load-") as folder:
-            archive = Path(folder, "image.tar")
+        with cache.workplace(paths.cache()) as folder:
+            archive = folder / "image.tar"
             with archive.open("wb") as sink:
                 for name in listed:
-                    logs.unpack(source.read_tree(f"{pieces}/{name}"), Path(folder))
-                    sink.write(Path(folder, name).read_bytes())
-                    Path(folder, name).unlink()
+                    logs.unpack(source.read_tree(f"{pieces}/{name}"), folder)
+                    sink.write((folder / name).read_bytes())
+                    (folder / name).unlink()
             load.distribute(load.Archive(archive, (image,)), targets)
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone

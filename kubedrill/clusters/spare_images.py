@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import tempfile
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -12,7 +11,7 @@ from pathlib import Path
 from kubedrill import paths, shell
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.host import go_toolchain, processor
+from kubedrill.host import cache, go_toolchain, processor
 from kubedrill.images import kubernetes_modules, loaded, oci, store
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.engine import Engine
@@ -44,9 +43,9 @@ def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[P
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
     program = loaded.program(component, say) / spare
     image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": program}, [f"/{spare}"])
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".spare-") as folder:
-        oci.archive(image, processor.of_nodes(), Path(folder, "image.tar"))
-        yield Path(folder, "image.tar")
+    with cache.workplace(paths.cache()) as folder:
+        oci.archive(image, processor.of_nodes(), folder / "image.tar")
+        yield folder / "image.tar"
 
 
 def full_name(spare: str, kubernetes: str) -> str:

@@ -101,6 +101,7 @@ def finish(
         if not built:
             system_errors.require_writable(paths.cache())
             surroundings.require_willing_engine(place.engine, place.missing)
+            console.say("nodes must be built first. If you have a saved build, press Ctrl-C: invoke build --load FILE")
         surroundings.require_room(place.engine, spec, built=built)
         spec = surroundings.with_free_subnets(spec, console, surroundings.computer(place.engine, spec))
     else:

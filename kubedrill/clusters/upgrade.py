@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import contextlib
 import re
-import tempfile
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -31,6 +30,7 @@ from kubedrill.clusters.upgrade_kubelet import SERVES, Kubelets, install
 from kubedrill.clusters.upgrade_kubelet import settled as settled
 from kubedrill.console import Reporter
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
+from kubedrill.host import cache
 from kubedrill.images import build
 from kubedrill.images.bundle import Bundle
 from kubedrill.images.store import CONTROL_PLANE
@@ -224,10 +224,10 @@ class _Steps:
     def run(self, cargo: Bundle, done: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""
         mark = DONE.format(version=cargo.version)
-        with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".upgrade-") as folder:
+        with cache.workplace(paths.cache()) as folder:
             for node in (*self._planes, *self._workers):
                 with self._console.step(f"{node.name}: kubeadm {cargo.version} and its images"):
-                    self._carry(node, cargo, Path(folder))
+                    self._carry(node, cargo, folder)
         own_dns = kubeadm_config.own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
         if self._to_drain():
             drain.protect_dns(self._first, BUDGET)

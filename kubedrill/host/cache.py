@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
+import os
 import shutil
 import tempfile
 import time
@@ -10,6 +12,39 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from filelock import FileLock
+
+# `invoke prune` finds what killed commands left by the dot.
+_LOCKED = ".work"
+
+
+@contextlib.contextmanager
+def workplace(parent: Path) -> Iterator[Path]:
+    """Create a temporary directory. It is locked, so that `is_abandoned` knows at once if this process is killed."""
+    place = Path(tempfile.mkdtemp(dir=parent, prefix=".new-"))
+    opened = os.open(place, os.O_RDONLY)
+    try:
+        with contextlib.suppress(OSError):  # a file system without locks
+            fcntl.flock(opened, fcntl.LOCK_SH)
+            place = place.rename(parent / f"{_LOCKED}{place.name}")
+        yield place
+    finally:
+        shutil.rmtree(place, ignore_errors=True)
+        os.close(opened)
+
+
+def is_abandoned(place: Path) -> bool:
+    """Return whether a directory is a `workplace` whose process has ended."""
+    if not place.name.startswith(_LOCKED):
+        return False
+    try:
+        opened = os.open(place, os.O_RDONLY)
+        try:
+            fcntl.flock(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        finally:
+            os.close(opened)
+    except OSError:
+        return False
+    return True
 
 
 def ensure(
@@ -27,17 +62,13 @@ def ensure(
     with FileLock(f"{target}.lock"):
         if target.exists():
             return target
-        # `invoke prune` finds what killed builds left by the dot.
-        workplace = Path(tempfile.mkdtemp(dir=target.parent, prefix=".new-"))
-        try:
-            unfinished = workplace / target.name
+        with workplace(target.parent) as place:
+            unfinished = place / target.name
             with report or contextlib.nullcontext():
                 make(unfinished)
             if unfinished.is_dir():
                 unfinished.chmod(0o755)
             unfinished.rename(target)
-        finally:
-            shutil.rmtree(workplace, ignore_errors=True)
     return target
 
 

@@ -14,6 +14,7 @@ import json
 import lzma
 import posixpath
 import re
+import shlex
 import tarfile
 import tempfile
 import zlib
@@ -24,7 +25,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.images import oci
+from kubedrill.images import oci, saved_build
 from kubedrill.images.push import Reference
 
 SAVE = "create one with: docker save IMAGE:TAG --output FILE.tar"
@@ -257,7 +258,13 @@ def _json(read: _Open, name: str) -> Any:
 
 def _no_archive(source: Path, why: str) -> InvalidSpec:
     with contextlib.suppress(OSError), source.open("rb") as file:
-        if file.read(4) == _ZSTD and "zst" not in tarfile.TarFile.OPEN_METH:  # Python 3.14 has it
+        start = file.read(100)
+        if start.startswith(f"{saved_build.DIRECTORY}/".encode()):  # a tar begins with the name of its first entry
+            return InvalidSpec(
+                f"{source} is a saved build, not an image",
+                todo=[f"install it: invoke build --load {shlex.quote(str(source))}"],
+            )
+        if start.startswith(_ZSTD) and "zst" not in tarfile.TarFile.OPEN_METH:  # Python 3.14 has it
             return InvalidSpec(
                 f"{source} is compressed with zstd, which this Python cannot read",
                 todo=[f"unpack it first: zstd -d {source}"],

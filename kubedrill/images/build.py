@@ -135,14 +135,14 @@ def ensure(
         MissingPrerequisite: the source needs a Go toolchain, and none is usable.
         BuildFailed: a build failed. The evidence is the end of its output.
     """
-    if kubernetes == DEFAULT:
-        newest = f"for the newest, {versions.newest_minor()}: invoke up --kubernetes latest"
-        say(f"Kubernetes {versions.FIXED[DEFAULT]} is the default; {newest}")
     here = _Sources(engine, missing, say, reachable)
     found = loaded.find(engine, kubernetes, source)
     if found and (prefer in ("", found.source) or not here.built(kubernetes, prefer)):
         say(f"nodes are made from a loaded build: Kubernetes {found.store.kubernetes}, from {found.source}")
         return found
+    if kubernetes == DEFAULT:
+        newest = f"for the newest, {versions.newest_minor()}: invoke up --kubernetes latest"
+        say(f"Kubernetes {versions.FIXED[DEFAULT]} is the default; {newest}")
     if loaded.is_outdated(kubernetes):
         say("the loaded build is not used: images/ has changed since. Load a new one, or remove it: invoke prune")
     return here.make(kubernetes, source, prefer, _built)

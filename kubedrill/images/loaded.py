@@ -7,7 +7,7 @@ last, so a load that was interrupted is never found.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -114,6 +114,11 @@ def program(component: str, say: Callable[[str], None], *, here: bool = False) -
     if (found := programs_of(component)) and (not here or processor.is_the_same()):
         return found
     return components.build(component, components.go_version_here() if here else components.go_version(), say)
+
+
+def needed_by(in_use: Collection[str]) -> list[str]:
+    """Return the directories of the loaded builds whose stores have one of these content addresses."""
+    return [one.directory.name for one in builds() if one.built().store.volume.rpartition("-")[2] in in_use]
 
 
 def names() -> list[str]:

@@ -10,11 +10,9 @@ import functools
 import json
 import shlex
 import tarfile
-import tempfile
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, replace
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -52,8 +50,7 @@ def load(engine: Engine, origin: File | InRegistry, wanted: str, say: Callable[[
         KubedrillError: the build is missing, damaged, or does not fit. Nothing was changed.
         BuildFailed: the store could not be unpacked.
     """
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".load-") as temporary:
-        directory = Path(temporary)
+    with cache.workplace(paths.cache()) as directory:
         file = origin if isinstance(origin, File) else File(_pull(engine, origin, directory / "pulled.tar", say))
         description, sums = _read(file, directory, str(origin))
         if wanted != versions.DEFAULT and not loaded.is_wanted(wanted, description.kubernetes):
@@ -91,7 +88,8 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
     config = {
         "architecture": description.architecture,
         "os": "linux",
-        "created": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        # Docker finishes an import after Ctrl-C. With another time, the next one would leave that image without a name.
+        "created": "1970-01-01T00:00:00Z",
         "config": configuration(),
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{description.node_layer}"]},
         "history": [{"created_by": "invoke build --load"}],
@@ -122,7 +120,7 @@ def _read(file: File, directory: Path, name: str) -> tuple[Description, Mapping[
             raise KubedrillError(
                 f"{name} does not have the digest that you gave; nothing was changed",
                 evidence=[f"expected {file.digest}", f"found    {found}"],
-                todo=["download or copy it again"],
+                todo=["check that the digest is that of this file", "if it is, download or copy the file again"],
             )
         opened.seek(0)
         return saved_build.read(opened, directory, name)

@@ -17,7 +17,7 @@ from typing import Protocol
 
 from kubedrill import paths
 from kubedrill.errors import KubedrillError
-from kubedrill.host import facts
+from kubedrill.host import cache, facts
 from kubedrill.images import pod_image, store, workshop
 from kubedrill.providers.docker import engine_host
 from kubedrill.providers.docker.engine import Engine
@@ -29,7 +29,7 @@ _OWN = tuple(f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "ki
 _IMAGES = (*_OWN, pod_image.IMAGE, workshop.IMAGE)
 # Folders of the cache. Each entry in them is a complete file or folder.
 _FOLDERS = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
-# No build takes a day on any computer. So a killed build left what nobody has written to for that long.
+# Earlier releases did not lock their working folders. No build takes a day, so a killed one left what is older.
 _DAY = 24 * 3600
 
 
@@ -160,9 +160,10 @@ class Unfinished(Files):
     """Working folders that killed builds left in one folder."""
 
     def builds(self) -> Sequence[Build]:
-        """Return the working folders that nobody has written to for a day."""
+        """Return the working folders whose process has ended, or that nobody has written to for a day."""
         before = time.time() - _DAY
-        found = [path for path in self.folder.glob(".*") if path.is_dir() and _written(path) < before]
+        places = [path for path in self.folder.glob(".*") if path.is_dir()]
+        found = [path for path in places if cache.is_abandoned(path) or _written(path) < before]
         return [Build(self.kind, path.name, facts.mebibytes(path), finished=False) for path in found]
 
 

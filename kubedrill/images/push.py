@@ -14,6 +14,7 @@ from typing import Any
 
 from kubedrill import paths, shell
 from kubedrill.errors import InvalidSpec
+from kubedrill.host import cache
 from kubedrill.images import loaded, new_file
 from kubedrill.providers import files
 
@@ -129,8 +130,8 @@ def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], Non
             write(file)
         return None
     name = Reference.of(target)
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".image-") as folder:
-        archive = Path(folder) / "image.tar"
+    with cache.workplace(paths.cache()) as folder:
+        archive = folder / "image.tar"
         write(archive)
         push(archive, f"https://{name.host}", name.path, name.tag, say)
     return name

@@ -12,6 +12,8 @@ from kubedrill.host import processor
 from kubedrill.images import push, saved_build
 
 SCHEME = "oci://"
+# PowerShell prints digests in capitals.
+_DIGITS = r"[0-9a-fA-F]{64}"
 _REGISTRY = f"for a registry, write {SCHEME}REGISTRY/PATH or {SCHEME}REGISTRY/PATH:TAG"
 
 
@@ -64,7 +66,12 @@ def to_load(text: str, kubernetes: str) -> File | InRegistry:
     """
     found = _parse(text, kubernetes)
     if isinstance(found, File) and not found.path.is_file():
-        raise InvalidSpec(f"there is no file '{found}'", todo=["check the name", _REGISTRY])
+        name, _, digits = text.rpartition("@")
+        if name and re.fullmatch(_DIGITS, digits):
+            raise InvalidSpec("the digest lacks its 'sha256:'", todo=[f"write: {name}@sha256:{digits}"])
+        if text and found.path.is_dir():
+            raise InvalidSpec(f"'{text}' is a directory", todo=["name the file that `invoke build --save` wrote"])
+        raise InvalidSpec(f"there is no file '{found if text else ''}'", todo=["check the name", _REGISTRY])
     return found
 
 
@@ -76,11 +83,11 @@ def usual_tag(kubernetes: str) -> str:
 
 def _parse(text: str, kubernetes: str) -> File | InRegistry:
     name, marker, digits = text.partition("@sha256:")
-    if marker and not re.fullmatch(r"[0-9a-f]{64}", digits):
+    if marker and not re.fullmatch(_DIGITS, digits):
         raise InvalidSpec(
             f"'sha256:{digits}' is not a digest", todo=["copy all 64 digits that `invoke build --save` printed"]
         )
-    digest = f"sha256:{digits}" if marker else ""
+    digest = f"sha256:{digits.lower()}" if marker else ""
     if not name.startswith(SCHEME):
         if "://" in name:
             raise InvalidSpec(

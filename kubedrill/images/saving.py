@@ -6,7 +6,6 @@ import gzip
 import json
 import re
 import tarfile
-import tempfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
@@ -15,7 +14,7 @@ from pydantic import TypeAdapter
 
 from kubedrill import paths
 from kubedrill.errors import BuildFailed, KubedrillError, NotFound
-from kubedrill.host import processor
+from kubedrill.host import cache, processor
 from kubedrill.images import build, components, loaded, metallb, new_file, saved_build, store
 from kubedrill.images.saved_location import File, InRegistry
 from kubedrill.providers.docker.engine import BUILDER, Engine
@@ -84,8 +83,7 @@ def save(
     Raises:
         KubedrillError: the target exists or refuses the build, or the build contains a login.
     """
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".save-") as temporary:
-        directory = Path(temporary)
+    with cache.workplace(paths.cache()) as directory:
         description = _pack(engine, built, directory)
         if isinstance(target, File):
             with new_file.written(target.path, overwrite=overwrite) as file, file.open("w+b") as sink:

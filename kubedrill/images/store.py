@@ -6,7 +6,6 @@ import contextlib
 import io
 import json
 import tarfile
-import tempfile
 import time
 import uuid
 from collections.abc import Callable, Mapping, Sequence
@@ -18,7 +17,7 @@ from filelock import FileLock
 from kubedrill import parts as node_parts
 from kubedrill import paths, versions
 from kubedrill.errors import BuildFailed
-from kubedrill.host import processor
+from kubedrill.host import cache, processor
 from kubedrill.images import bootstrap_objects, components, digest, essentials, oci, rootfs, sources, workshop
 from kubedrill.parts import Part
 from kubedrill.providers.docker import engine_host, isolation
@@ -206,14 +205,14 @@ def fill(
     engine.remove_builders(store.volume)
     engine.remove_volume(store.volume)
     engine.create_volume(store.volume, {LABEL: build})
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".store-") as folder:
-        load = Path(folder) / "load.tar"
+    with cache.workplace(paths.cache()) as folder:
+        load = folder / "load.tar"
         texts = {
             "sandbox-image": store.sandbox_image,
             "pull": "".join(f"{image}\n" for image in pull),
             "bootstrap-objects": objects,
         }
-        _pack(load, images, binaries, texts, Path(folder))
+        _pack(load, images, binaries, texts, folder)
         online = isolation.ONLINE if pull else {}
         host = {**engine_host.rights(engine, missing), **online, "binds": [f"{store.volume}:/store"]}
         with load.open("rb") as opened:

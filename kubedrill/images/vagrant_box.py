@@ -6,7 +6,6 @@ import json
 import platform
 import shutil
 import tarfile
-import tempfile
 import time
 import uuid
 from collections.abc import Callable
@@ -18,7 +17,7 @@ from filelock import FileLock
 
 from kubedrill import paths, shell
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
-from kubedrill.host import facts
+from kubedrill.host import cache, facts
 from kubedrill.images import components, digest, node_image, rootfs
 
 # Size that the disk of a VM can grow to. The file system has this size from the start, so that nothing must grow at
@@ -136,15 +135,15 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
         plugins = components.build(node_image.CNI, compiler, say)
         say("building the box")
         began = time.monotonic()
-        with tempfile.TemporaryDirectory(dir=folder, prefix=".box-") as place:
+        with cache.workplace(folder) as place:
             try:
-                _build(Path(place), base, programs, plugins, kind)
+                _build(place, base, programs, plugins, kind)
             except CommandFailed as error:
                 raise BuildFailed(
                     "the box could not be built", evidence=error.evidence, todo=["see images/box.sh and images/box/"]
                 ) from error
-            (Path(place) / "key").rename(folder / f"{name}.key")
-            (Path(place) / "box").rename(folder / f"{name}.box")
+            (place / "key").rename(folder / f"{name}.key")
+            (place / "box").rename(folder / f"{name}.box")
         size = (folder / f"{name}.box").stat().st_size >> 20
         say(f"built the box ({size} MiB) in {time.monotonic() - began:.0f} s")
     return Box(name, folder / f"{name}.box", folder / f"{name}.key")

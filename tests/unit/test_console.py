@@ -19,11 +19,14 @@ def test_a_step_and_its_time(capsys: Capture) -> None:
     assert re.fullmatch(r" +\d+\.\d s  lab-worker-1: kubeadm join \(\d+\.\d s\)\n", capsys.readouterr().out)
 
 
-@pytest.mark.parametrize("error", [KubedrillError("no"), KeyboardInterrupt(), ValueError()])
-def test_a_step_that_fails(capsys: Capture, error: BaseException) -> None:
+@pytest.mark.parametrize(
+    ("error", "ending"),
+    [(KubedrillError("no"), "FAILED"), (KeyboardInterrupt(), "interrupted"), (ValueError(), "FAILED")],
+)
+def test_a_step_that_fails(capsys: Capture, error: BaseException, ending: str) -> None:
     with pytest.raises(type(error)), Console().step("the step"):
         raise error
-    assert re.search(r"the step: FAILED after \d+\.\d s\n$", capsys.readouterr().out)
+    assert re.search(rf"the step: {ending} after \d+\.\d s\n$", capsys.readouterr().out)
 
 
 def test_what_is_said_is_printed_as_it_is(capsys: Capture) -> None:

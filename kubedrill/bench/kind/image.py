@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import tarfile
-import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path, PurePosixPath
@@ -14,7 +13,7 @@ from typing import IO
 from kubedrill import paths, shell, versions
 from kubedrill.bench.kind import storage
 from kubedrill.errors import BuildFailed
-from kubedrill.host import go_toolchain, processor
+from kubedrill.host import cache, go_toolchain, processor
 from kubedrill.images import components, digest, essentials, node_image, oci, rootfs, store
 from kubedrill.images.bundle import Bundle
 from kubedrill.providers.docker.engine import Engine
@@ -90,12 +89,12 @@ def ensure(
         *(image for image in cargo.images.values() if wanted(image.name)),
         *storage.images(driver, volumes, store.collect(engine, base, storage.SCRIPTED)),
     ]
-    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".kind-") as folder:
-        context = Path(folder) / "context.tar"
+    with cache.workplace(paths.cache()) as folder:
+        context = folder / "context.tar"
         with tarfile.open(context, "w") as tar:
             _add_files(tar, programs, plugins, cargo.programs, planned.kubernetes)
             _add_text(tar, f"own/{storage.MANIFEST}", driver.manifest)
-            _add_images(tar, chosen, planned.sandbox_image, Path(folder))
+            _add_images(tar, chosen, planned.sandbox_image, folder)
         with context.open("rb") as opened:
             engine.build_image(opened, tag, {"ROOTFS": base})
     for left in engine.images(_STAGE):

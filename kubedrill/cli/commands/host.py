@@ -157,6 +157,8 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     """
     engine = cluster.lab(console).engine
     kept = pruning.in_use(engine, paths.state() / "vagrant")
+    # Without its loaded build, a cluster could be repaired or grow only by building.
+    kept |= pruning.addresses(" ".join(loaded.needed_by(kept)))
     if not everything:
         kept |= pruning.addresses(" ".join(_wanted(engine)))
     places = pruning.shelves(engine, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh)

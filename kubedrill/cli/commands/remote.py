@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import shutil
-import tempfile
 from pathlib import Path
 
 from kubedrill import paths, versions
 from kubedrill.clusters import cluster
 from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
+from kubedrill.host import cache
 from kubedrill.images import build, push
 from kubedrill.images.store import HELLO
 from kubedrill.kube.kubeconfig import PREFIX
@@ -36,8 +36,8 @@ def image(console: Console, target: str) -> None:
     def write(file: Path) -> None:
         place = cluster.lab(console)
         _, bundle = build.cargo(place.engine, versions.DEFAULT, place.missing, console.say)
-        with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=".image-") as folder:
-            shutil.copyfile(bundle.archive(HELLO, Path(folder)), file)
+        with cache.workplace(paths.cache()) as folder:
+            shutil.copyfile(bundle.archive(HELLO, folder), file)
 
     if name := push.deliver(target, write, console.say):
         console.say(f"pushed {name}; use it with: invoke measure --context NAME --image {name}")

@@ -54,4 +54,5 @@ def _wanted(kubernetes: str | None) -> str:
 def _say_contents(console: Console, done: str, description: Description) -> None:
     console.say(f"{done} Kubernetes {description.kubernetes} for {description.architecture}, from {description.source}")
     if lacking := [name for name in saving.AT_FIRST_USE if name not in description.programs]:
-        console.say(f"not included, and built at first use: {', '.join(lacking)} (--save with --extras includes them)")
+        advice = " (to include all, add --extras)" if done == "saved" else ""
+        console.say(f"not included, and built at first use: {', '.join(lacking)}{advice}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -11,9 +12,11 @@ from typing import Any, cast
 
 import pytest
 
+from kubedrill import shell
 from kubedrill.cli.commands import host
 from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
+from kubedrill.host import cache
 from kubedrill.images import build as building
 from kubedrill.images import prune, rootfs
 from kubedrill.images.prune import Build, Files, Images, Stores
@@ -175,6 +178,19 @@ class TestShelves:
         assert [one.name for one in shelf.builds()] == [".etcd-1a"]
         monkeypatch.setattr(Path, "rglob", lambda self, _: [self / "gone"])
         assert shelf.builds() == []
+
+    def test_a_working_folder_goes_as_soon_as_its_process_is_killed(self, tmp_path: Path) -> None:
+        script = (
+            "import os, pathlib; from kubedrill.host import cache\n"
+            "with cache.workplace(pathlib.Path()): os.kill(os.getpid(), 9)"
+        )
+        shell.run([sys.executable, "-c", script], cwd=tmp_path, check=False)
+        [left] = tmp_path.iterdir()
+        with cache.workplace(tmp_path) as in_use:
+            gone, _ = prune.prune([prune.Unfinished(tmp_path, "left")], (), dry=False)
+            assert [one.name for one in gone] == [left.name]
+            assert list(tmp_path.iterdir()) == [in_use]
+        assert list(tmp_path.iterdir()) == []
 
     def test_a_folder_that_is_not_there_is_empty(self, tmp_path: Path) -> None:
         assert Files(tmp_path / "none", "file").builds() == []

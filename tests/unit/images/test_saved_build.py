@@ -21,7 +21,18 @@ from kubedrill.cli.commands import host
 from kubedrill.clusters import upstream
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import go_toolchain, processor
-from kubedrill.images import build, loaded, loading, metallb, new_file, push, saved_build, saved_location, store
+from kubedrill.images import (
+    archives,
+    build,
+    loaded,
+    loading,
+    metallb,
+    new_file,
+    push,
+    saved_build,
+    saved_location,
+    store,
+)
 from kubedrill.images.saved_location import File, InRegistry
 
 DIGEST = f"sha256:{'ab' * 32}"
@@ -68,8 +79,17 @@ class TestLocations:
             saved_location.to_load("oci://me:hunter2@r.example/b", versions.DEFAULT)
         assert "hunter2" not in str(raised.value)
 
+    @pytest.mark.parametrize(
+        ("text", "told"),
+        [(f"b.tar@{'ab' * 32}", f"write: b.tar@{DIGEST}"), (".", "is a directory"), ("", "there is no file ''")],
+    )
+    def test_usual_mistakes_are_named(self, text: str, told: str) -> None:
+        with pytest.raises(InvalidSpec, match=told):
+            saved_location.to_load(text, versions.DEFAULT)
+
     def test_digests(self) -> None:
         Path("a@b").touch()
+        assert saved_location.to_load(f"a@b@sha256:{'AB' * 32}", versions.DEFAULT).digest == DIGEST
         assert saved_location.to_load(f"a@b@{DIGEST}", versions.DEFAULT) == File(Path("a@b"), DIGEST)
         found = saved_location.to_load(f"oci://r.example:5000/Me/Builds:V1@{DIGEST}", versions.DEFAULT)
         assert found == InRegistry("r.example:5000/me/builds", "V1", DIGEST)
@@ -174,6 +194,19 @@ def test_a_loaded_node_image_gets_all_settings_of_the_dockerfile() -> None:
     assert "container=docker" in loading.configuration()["Env"]
 
 
+def test_each_import_of_a_node_image_gives_the_same_image() -> None:
+    """Otherwise an import that Docker finishes after Ctrl-C would stay, without a name."""
+    Path("layer").touch()
+    archive = b"".join(loading._node_archive(saved_builds.description(), "a:1", Path("layer")))
+    assert b'"created": "1970-01-01T00:00:00Z"' in archive
+
+
+def test_the_command_for_images_names_the_one_for_saved_builds() -> None:
+    file = saved_builds.write(Path("my class.tar"), saved_builds.description())
+    with pytest.raises(InvalidSpec, match=r"invoke build --load 'my class\.tar'"):
+        archives.convert(file, Path("converted.tar"), "linux/amd64")
+
+
 class TestLoaded:
     @pytest.fixture(autouse=True)
     def _without_go(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -193,6 +226,11 @@ class TestLoaded:
         self.add("a")
         assert build.is_built(NO_DOCKER, versions.DEFAULT)
         assert build.ensure(NO_DOCKER, "1.34", frozenset(), print, reachable=never).node_image == "a"
+
+    def test_prune_all_keeps_it_for_a_cluster(self) -> None:
+        used = self.add(f"store-{'1' * 16}")
+        self.add(f"store-{'2' * 16}", "v1.33.4")
+        assert loaded.needed_by({"1" * 16, "3" * 16}) == [used.name]
 
     def test_versions_and_sources(self) -> None:
         self.add("a", "v1.34.1")
