@@ -236,7 +236,10 @@ class Kube:
 
 
 def _refused(path: str, answer: Any) -> ApiUnavailable:
-    return ApiUnavailable(f"{path} answered {answer.status}", evidence=[answer.data.decode(errors="replace")[-300:]])
+    body = answer.data.decode(errors="replace")
+    # /readyz prints a line for each of its checks, and marks the failed ones.
+    failed = "; ".join(line for line in body.splitlines() if line.startswith("[-]"))
+    return ApiUnavailable(f"{path} answered {answer.status}", evidence=[failed[:300] or body[-300:]])
 
 
 def unready(servers: Mapping[str, Kube]) -> list[str]:

@@ -323,9 +323,10 @@ class TestNoAnswer:
     def test_ready_is_its_own_word(self, api: Api, kube: Kube) -> None:
         api.answers["/readyz"] = (200, b"ok")
         assert kube.readyz() == "ok"
-        api.answers["/readyz"] = (500, b"[-]etcd failed: reason withheld")
-        with pytest.raises(ApiUnavailable, match=r"(?s)/readyz answered 500.*etcd failed"):
+        api.answers["/readyz"] = (500, b"[+]ping ok\n[-]etcd failed: reason withheld\n" + b"[+]a later check ok\n" * 30)
+        with pytest.raises(ApiUnavailable, match="/readyz answered 500") as raised:
             kube.readyz()
+        assert list(raised.value.evidence) == ["[-]etcd failed: reason withheld"]
 
     def test_a_refusal_with_its_reason(self, api: Api, kube: Kube) -> None:
         api.answers["/api/v1/nodes"] = (403, b'{"message": "nodes is forbidden"}')
