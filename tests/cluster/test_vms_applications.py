@@ -19,7 +19,7 @@ from kubedrill.providers.docker.provider import STORES
 from kubedrill.wait import until
 
 pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
-SPEC = {"workers": 1, "provider": "vagrant", "kubernetes": versions.PREVIOUS}
+SPEC = {"workers": 1, "provider": "vagrant", "kubernetes": versions.FIXED[versions.PREVIOUS]}
 OLD, NEW = (f"v{versions.FIXED[one]}" for one in (versions.PREVIOUS, versions.DEFAULT))
 LOADED = "kubedrill.local/loaded:1"
 DATABASE = f"""
