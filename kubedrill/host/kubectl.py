@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kubedrill import paths
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import processor
+from kubedrill.host import facts, processor
 from kubedrill.shell import Result
 
 # Where the sources of nodes leave their kubectl, below the cache.
@@ -21,6 +21,7 @@ _BUILT = (
     "packages/conda-forge-*/kubectl",
     "loaded/v*/kubectl",
 )
+_ELF_MACHINES = {b"\x3e\0": "amd64", b"\xb7\0": "arm64"}
 
 
 def program() -> str:
@@ -33,12 +34,21 @@ def program() -> str:
         return found
     # Nodes may have another processor or system than this computer.
     built = [found for pattern in _BUILT for found in paths.cache().glob(pattern)] if processor.is_the_same() else []
+    # The cache may also hold a build for the nodes of another Docker host.
+    built = [one for one in built if _architecture(one) in (None, facts.architecture())]
     if not built:
         raise MissingPrerequisite(
             "there is no program 'kubectl' on this machine",
             todo=["install it: https://kubernetes.io/docs/tasks/tools/", "or build one with the nodes: invoke build"],
         )
     return str(max(built, key=lambda one: one.stat().st_mtime))
+
+
+def _architecture(binary: Path) -> str | None:
+    """Return the architecture in a binary's ELF header. None if it is not one that nodes can have."""
+    with contextlib.suppress(OSError), binary.open("rb") as opened:
+        return _ELF_MACHINES.get(opened.read(20)[18:])
+    return None
 
 
 def offer(prefix: Path = Path(sys.prefix)) -> None:

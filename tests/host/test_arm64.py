@@ -5,13 +5,16 @@ from __future__ import annotations
 import pytest
 from host.cross_build import KUBERNETES
 from host.machine import Host
-from host.using import kubectl, require_passed
+from host.using import require_passed
 
 pytestmark = pytest.mark.host
 
 
 def test_hello(host: Host) -> None:
     host.invoke("up", "--kubernetes", KUBERNETES, "--workers", "1")
-    architectures = kubectl(host, "get", "nodes", "--output=jsonpath={.items[*].status.nodeInfo.architecture}")
-    assert architectures.stdout == "arm64 arm64"
+    # The host has no kubectl of its own: the build was made outside.
+    architectures = host.invoke(
+        "exec", "control-plane-1", "kubectl get nodes --output='jsonpath={.items[*].status.nodeInfo.architecture}'"
+    )
+    assert architectures.stdout.split() == ["arm64", "arm64"]
     require_passed(host.invoke("scenario", "hello", "--name", "lab", check=False))

@@ -39,6 +39,14 @@ def test_each_source_of_nodes_has_one(tmp_path: Path, folder: str) -> None:
     assert (tmp_path / "bin" / "kubectl").resolve() == newest
 
 
+def test_a_build_for_another_architecture_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(kubectl.facts, "architecture", lambda: "amd64")
+    monkeypatch.setattr(kubectl.processor, "is_the_same", lambda: True)
+    own = build("packages/conda-forge-1", age=9)
+    build("components/kubernetes-1.37-0b").write_bytes(b"\x7fELF".ljust(18, b"\0") + b"\xb7\0")
+    assert kubectl.program() == str(own)
+
+
 def test_a_link_to_a_build_that_is_gone_is_replaced(tmp_path: Path) -> None:
     (tmp_path / "bin" / "kubectl").symlink_to(tmp_path / "gone")
     newest = build("packages/conda-forge-1")
