@@ -13,7 +13,7 @@ from pathlib import Path
 
 from filelock import FileLock
 
-# `invoke prune` finds what killed commands left by the dot.
+# Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin with a dot.
 _LOCKED = ".work"
 
 

@@ -88,7 +88,7 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
     config = {
         "architecture": description.architecture,
         "os": "linux",
-        # Docker finishes an import after Ctrl-C. With another time, the next one would leave that image without a name.
+        # A fixed date gives each import the same ID. Otherwise a repeated import leaves the first image nameless.
         "created": "1970-01-01T00:00:00Z",
         "config": configuration(),
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{description.node_layer}"]},
