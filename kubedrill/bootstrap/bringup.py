@@ -277,6 +277,8 @@ class BringUp:
                 node = self.provider.create_node(self.spec.name, made_of)
                 if role == "load-balancer":
                     node.write([node_specs.haproxy(self.spec, self.addresses)])
+                    # The boot may have started HAProxy already, with the distribution's file, which opens no port.
+                    start = ["systemctl", "restart", service]
                 elif settings := node_specs.containerd_proxy(self.spec, self.addresses, self.made.proxy):
                     node.write([settings])
                     # systemd may have read its units and started containerd before the file existed.

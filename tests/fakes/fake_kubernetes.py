@@ -71,7 +71,7 @@ class FakeKubernetes:
         if "addon/coredns" in done:
             self.dns.set()
         match call.argv:
-            case ("systemctl", "start", service):
+            case ("systemctl", "start", service) | ("systemctl", "restart", "haproxy" as service):
                 assert service == ("haproxy" if node.role == "load-balancer" else "containerd")
                 return OK
             case ("kubeadm", "init", *_) if "control-plane/apiserver" in done:

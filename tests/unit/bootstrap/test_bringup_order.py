@@ -47,11 +47,12 @@ class TestOrder:
         assert ended[-1] < run.at("write", "lab-control-plane-1", JOINED), "half an init is none"
 
     def test_the_balancer_is_there_and_configured_before_init(self, run: Run) -> None:
+        """`start` would keep an HAProxy that has read the distribution's configuration."""
         run.up(spec_of(3, 1))
         balancer = run.node("lab-load-balancer")
         assert balancer.text("/etc/haproxy/haproxy.cfg").count(":6443 check ") == 3
         written = run.at("write", "lab-load-balancer", "/etc/haproxy/haproxy.cfg")
-        checked = run.at("ran", "lab-load-balancer", "systemctl start haproxy")
+        checked = run.at("ran", "lab-load-balancer", "systemctl restart haproxy")
         assert written < checked < run.at("run", "lab-control-plane-1", "kubeadm init")
 
     def test_a_balancer_that_is_late_is_waited_for(self, run: Run) -> None:
@@ -62,8 +63,8 @@ class TestOrder:
 
         run.kubernetes.answers = answer
         run.up(spec_of(3, 0))
-        assert run.ran("systemctl start haproxy") == ["lab-load-balancer"] * 6
-        started = ("ran", "lab-load-balancer", "systemctl start haproxy")
+        assert run.ran("systemctl restart haproxy") == ["lab-load-balancer"] * 6
+        started = ("ran", "lab-load-balancer", "systemctl restart haproxy")
         last = max(number for number, event in enumerate(run.provider.events) if event == started)
         assert last < run.at("run", "lab-control-plane-1", "kubeadm init")
 
