@@ -56,6 +56,11 @@ def require_plain(spec: ClusterSpec) -> None:
     Raises:
         InvalidSpec: the error names these settings.
     """
+    if spec.provider != ClusterSpec().provider:
+        raise InvalidSpec(
+            f"--bare does not go with the provider {spec.provider}: only containers can be bare nodes",
+            todo=["leave out either --bare or the provider"],
+        )
     usual = ClusterSpec().model_dump(by_alias=True)
     more = [key for key, value in spec.model_dump(by_alias=True).items() if key not in _PLAIN and value != usual[key]]
     if more:

@@ -176,13 +176,19 @@ def metadata(kind: Kind = "libvirt") -> str:
 
 
 def _check(kind: Kind) -> None:
+    if kind == "virtualbox" and not _which("VBoxManage"):
+        raise MissingPrerequisite(
+            "VirtualBox is not installed",
+            evidence=["there is no VBoxManage"],
+            todo=["install it: https://www.virtualbox.org/wiki/Linux_Downloads", "or use libvirt: vm: {driver: auto}"],
+        )
     if not facts.is_root():
         raise MissingPrerequisite(
             "only root can build a box",
             evidence=["files of all owners are written into its file system"],
             todo=[f"run: {paths.as_root('invoke build --box')}"],
         )
-    tools = ["grub-mkimage", "sfdisk", "mke2fs", "ssh-keygen", "VBoxManage" if kind == "virtualbox" else "qemu-img"]
+    tools = ["grub-mkimage", "sfdisk", "mke2fs", "ssh-keygen", *(["qemu-img"] if kind == "libvirt" else [])]
     lacking = [name for name in tools if not _which(name)]
     if lacking or not (GRUB / "boot.img").exists():
         raise MissingPrerequisite(

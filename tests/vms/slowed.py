@@ -84,9 +84,13 @@ def _write(file: Path, text: str) -> None:
 def main() -> None:
     """Replace this process by the command."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("factor", type=int, choices=range(2, 101), metavar="FACTOR", help="from 2 to 100")
+    parser.add_argument("factor", type=int, metavar="FACTOR", help="from 2 to 100")
     parser.add_argument("command", nargs=argparse.PARSER, metavar="COMMAND")
     given = parser.parse_args()
+    if not 2 <= given.factor <= 100:
+        parser.error(f"FACTOR must be from 2 to 100, not {given.factor}")
+    if not shutil.which(given.command[0]):
+        parser.error(f"there is no command '{given.command[0]}'")
     if facts.kvm().works:
         sys.exit("KVM works on this machine, and its clock cannot be slowed. Run the command as it is.")
     try:

@@ -88,9 +88,9 @@ def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: 
         raise InvalidSpec(
             "name a new checkpoint, or use one of --list and --remove",
             todo=[
-                "create one: invoke checkpoint NAME",
-                "list them: invoke checkpoint --list",
-                "remove one: invoke checkpoint --remove NAME",
+                f"create one: invoke checkpoint NAME --name {name}",
+                f"list them: invoke checkpoint --list --name {name}",
+                f"remove one: invoke checkpoint --remove NAME --name {name}",
             ],
         )
     if listing:

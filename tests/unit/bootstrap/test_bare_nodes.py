@@ -74,6 +74,12 @@ def test_settings_that_kubeadm_would_not_get(more: dict[str, object]) -> None:
     bare_nodes.require_plain(ClusterSpec(name="mine", control_planes=3, workers=0, kubernetes="1.36"))
 
 
+def test_bare_vms_are_refused_with_the_provider_that_works() -> None:
+    with pytest.raises(InvalidSpec, match="provider vagrant: only containers") as refused:
+        bare_nodes.require_plain(ClusterSpec(provider="vagrant"))
+    assert "kubeadm.yaml" not in str(refused.value)
+
+
 @pytest.mark.parametrize(
     ("etcd", "named"),
     [

@@ -48,6 +48,14 @@ def test_none_is_made_where_computers_are_no_pcs() -> None:
         vagrant_box.packages(SUITE, "aarch64")
 
 
+def test_a_missing_virtualbox_is_not_left_to_setup(monkeypatch: pytest.MonkeyPatch) -> None:
+    """`setup` installs only libvirt."""
+    monkeypatch.setattr(vagrant_box, "_which", lambda name: None)
+    with pytest.raises(MissingPrerequisite, match="VirtualBox is not installed") as refused:
+        vagrant_box._check("virtualbox")
+    assert "invoke setup" not in str(refused.value)
+
+
 def test_vagrant_is_told_what_it_is() -> None:
     assert json.loads(vagrant_box.metadata()) == {"provider": "libvirt", "format": "qcow2", "virtual_size": 20}
 
