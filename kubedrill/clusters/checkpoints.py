@@ -70,7 +70,7 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
             saved = keeper.save(whose, name)
     finally:
         if found != {"stopped"}:
-            lifecycle.whole(cluster, console)
+            _start(cluster, console)
     return saved
 
 
@@ -106,10 +106,20 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
         publishing.republish(restored)
     except KubedrillError as error:  # no reason to leave the cluster stopped, or to call a drill's fault not undone
         problem = publishing.not_updated(whose, error)
-    lifecycle.whole(restored, console)
+    _start(restored, console)
     if problem is not None:
         console.say(str(problem))
     return restored
+
+
+def _start(cluster: Cluster, console: Reporter) -> None:
+    """Start a cluster. If that is interrupted, say how to finish: VMs boot for minutes."""
+    try:
+        lifecycle.whole(cluster, console)
+    except KeyboardInterrupt:
+        name = cluster.spec.name
+        console.say(f"interrupted while {name} was starting; to finish: invoke start --name {name}")
+        raise
 
 
 def restore_network(provider: Provider, whose: str, name: str) -> None:

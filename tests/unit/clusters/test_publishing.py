@@ -157,6 +157,18 @@ class TestRestore:
         assert kubeconfig.server(config, "lab") == there.server
         assert read(config.read_text())["current-context"] == "work"
 
+    @pytest.mark.usefixtures("config")
+    def test_an_interrupted_start_says_how_to_finish(
+        self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        def interrupt(*_: object, **__: object) -> None:
+            raise KeyboardInterrupt
+
+        monkeypatch.setattr(lifecycle, "wait_until_whole", interrupt)
+        with pytest.raises(KeyboardInterrupt):
+            checkpoints.restore(world.provider, "lab", "clean", world.console)
+        assert "to finish: invoke start --name lab" in capsys.readouterr().out
+
     def test_a_locked_kubeconfig_stops_no_cluster(
         self, world: World, config: Path, lock: Path, capsys: pytest.CaptureFixture[str]
     ) -> None:
