@@ -28,8 +28,8 @@ _WORDS = {
         "well": "well",
         "not yet": "not yet",
         "done": "solved after {}; hints used: {}",
-        "unsolved": "not solved yet. If you have just repaired it: what failed often is tried again only after "
-        "minutes. To end that wait, restart the kubelet of its node",
+        "unsolved": "not solved. If you have just fixed the cause, check again in two minutes: crashed containers, and "
+        "kubelets that lost the API, wait that long before they retry",
         "felt": "the shop was away for {:.1f} s meanwhile (at most {:.1f} s)",
         "spared": "no customer of the shop noticed anything",
         "hurt": "its customers felt the fault itself, so each second of the repair counted",
@@ -54,7 +54,7 @@ _WORDS = {
         "well": "正常",
         "not yet": "还不行",
         "done": "已解决，用时 {}，看了 {} 条提示",
-        "unsolved": "还没有解决。如果你刚刚修好：多次失败的容器要过几分钟才会重试。重启该节点的 kubelet 就不用等",
+        "unsolved": "尚未解决。如果你刚刚修复了根因，请两分钟后再检查：崩溃的容器和与 API 断开的 kubelet 要退避这么久才会重试",
         "felt": "在此期间商店有 {:.1f} 秒无法访问（最多 {:.1f} 秒）",
         "spared": "商店的顾客什么也没有察觉",
         "hurt": "顾客会感受到这个故障本身，所以修复的每一秒都很重要",

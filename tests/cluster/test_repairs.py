@@ -19,6 +19,9 @@ from kubedrill.wait import until
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
 REPAIRS = catalogue.repairs()
+# Seconds until a right repair shows. After an outage of the API, each kubelet and the scheduler back off twice for up
+# to 60 s: once until their watch connects, and once more until they list again. Containers may back off, too.
+REPAIRED = 240
 
 
 @pytest.fixture(autouse=True)
@@ -37,8 +40,7 @@ def wrong(lab: Cluster, repair: Repair) -> list[str]:
 def repaired(lab: Cluster, repair: Repair, commands: tuple[str, ...]) -> None:
     for line in commands:
         practice.typed(lab, line)
-    # A container that has just been repaired may wait in a back-off.
-    until(lambda: wrong(lab, repair), lambda left: (not left, "; ".join(left)), within=90, what="the repair")
+    until(lambda: wrong(lab, repair), lambda left: (not left, "; ".join(left)), within=REPAIRED, what="the repair")
 
 
 def as_before(lab: Cluster, repair: Repair) -> None:
