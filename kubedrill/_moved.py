@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
+from functools import wraps
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
 from types import ModuleType
+from typing import Any, TypeVar
 
+_Class = TypeVar("_Class", bound=type)
+
+_LAB = ("kubedrill.scenario.lab", "kubedrill.scenario.excuses")
 # From the old name to the modules that now hold what it held.
 # kubedrill.trends held only modules.
 MOVED: dict[str, tuple[str, ...]] = {
@@ -149,13 +155,15 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.run_kubeadm": ("kubedrill.bootstrap.kubeadm",),
     "kubedrill.scaling": ("kubedrill.clusters.scaling",),
     "kubedrill.scenario.back": ("kubedrill.scenario.recovery",),
-    "kubedrill.scenario.demands": ("kubedrill.scenario.lab_requirements",),
+    "kubedrill.scenario.demands": _LAB,
     "kubedrill.scenario.etcd": ("kubedrill.kube.etcd",),
     "kubedrill.scenario.judge": ("kubedrill.scenario.run_verdict",),
     "kubedrill.scenario.node_lab": ("kubedrill.scenario.remote_lab",),
     "kubedrill.scenario.orders": ("kubedrill.kube.retry",),
     "kubedrill.scenario.registry": ("kubedrill.scenario.discovery",),
-    "kubedrill.scenario.requirements": ("kubedrill.scenario.lab_requirements",),
+    "kubedrill.scenario.requirements": _LAB,
+    "kubedrill.scenario.lab_requirements": _LAB,
+    "kubedrill.scenario.lab_expectations": _LAB,
     "kubedrill.scenario.resolving": ("kubedrill.scenario.dns",),
     "kubedrill.scenario.rules": ("kubedrill.scenario.requirement_rules",),
     "kubedrill.scenario.verdict": ("kubedrill.scenario.requirement_rules",),
@@ -199,7 +207,10 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.operations": {"need_checkpoint": "require_checkpoint"},
     "kubedrill.providers.places": {"Places": "AllProviders"},
     "kubedrill.registries": {"found": "registries_on"},
-    "kubedrill.scenario.demands": {"Demands": "Requirements"},
+    "kubedrill.scenario.demands": {"Demands": "Lab"},
+    "kubedrill.scenario.lab_expectations": {"Expectations": "Lab"},
+    "kubedrill.scenario.lab_requirements": {"Requirements": "Lab"},
+    "kubedrill.scenario.requirements": {"Requirements": "Lab"},
     "kubedrill.scenario.node_lab": {"NodeCaretaker": "RemoteCaretaker", "NodeLab": "RemoteLab"},
     "kubedrill.scenario.orders": {"take": "retry_until_answered"},
     "kubedrill.status": {"of": "cluster_status"},
@@ -239,6 +250,39 @@ def look_in(package: str, module: str, name: str) -> object:
     if name.startswith("__") or find_spec(f"{package}.{name}"):
         raise AttributeError(f"module {package!r} has no attribute {name!r}")
     return getattr(import_module(module), name)
+
+
+def kept_in(module: str, **names: str) -> Callable[[str], object]:
+    """Return a module's `__getattr__` for released names that another module now holds, each under the given name.
+
+    The other module may import this one, so it is imported only when a program asks.
+    """
+
+    def find(name: str) -> object:
+        if name not in names:
+            raise AttributeError(name)
+        return getattr(import_module(module), names[name])
+
+    return find
+
+
+def renamed_field(old: str, new: str) -> Callable[[_Class], _Class]:
+    """Let a dataclass accept and show one of its fields under its released name, too."""
+
+    def decorate(cls: _Class) -> _Class:
+        create = vars(cls)["__init__"]
+
+        @wraps(create)
+        def init(self: object, *values: Any, **named: Any) -> None:
+            if old in named:
+                named[new] = named.pop(old)
+            create(self, *values, **named)
+
+        for name, member in (("__init__", init), (old, property(lambda self: getattr(self, new)))):
+            setattr(cls, name, member)
+        return cls
+
+    return decorate
 
 
 # First, or Python would find the old name of a submodule in its renamed package, and load it a second time.

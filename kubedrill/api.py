@@ -1,10 +1,28 @@
-"""Stable names for drills to import. Everything else in kubedrill may move."""
+"""What kubedrill offers to drills and other programs. Everything else may move.
+
+The names of `__all__` are stable. Of the modules among them, the members that a shipped drill uses are stable.
+"""
 
 from __future__ import annotations
 
+from kubedrill import inspect, versions
+from kubedrill.addons import manager as addon_manager
+from kubedrill.addons import manifests as addon_manifests
+from kubedrill.addons import metrics_server
 from kubedrill.addons.fault import ManageAddOns
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound
-from kubedrill.faults import targets
+from kubedrill.bootstrap import kubeadm_config
+from kubedrill.bootstrap.slow_nodes import NODE_GRACE
+from kubedrill.clusters import checkpoints, cluster, lifecycle, load, logs, registry, scaling, status, usage
+from kubedrill.clusters import upgrade as upgrades
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.registry import Registry
+from kubedrill.console import Console
+from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite, NotFound
+from kubedrill.faults import certificates as certificate_faults
+from kubedrill.faults import config as config_faults
+from kubedrill.faults import etcd as etcd_faults
+from kubedrill.faults import perform, selfhosting_manifests, targets, user_data, whole_cluster
+from kubedrill.faults import pods as pod_faults
 from kubedrill.faults.certificates import JoinToken, RenewCertificates, ShortKubeletCertificate
 from kubedrill.faults.changes import ChangeFile, ChangeObject, Objects, Script
 from kubedrill.faults.config import ChangeConfigMap, Reconfigure, Scale
@@ -20,23 +38,35 @@ from kubedrill.faults.model import (
     Map,
     OnNode,
     Plan,
+    PutBack,
+    ShrinkBack,
     Target,
     Text,
     node_name,
 )
-from kubedrill.faults.network import DropForward, PacketLoss, Partition
+from kubedrill.faults.network import Direction, DropForward, PacketLoss, Partition
 from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
 from kubedrill.faults.pods import KillPod, RemoveStaticPod, StaticPod
 from kubedrill.faults.processes import DisableUnit, KillProcess, StopUnit
 from kubedrill.faults.scheduling import Cordon, Drain, Taint
 from kubedrill.faults.selfhosting import SelfHosted
 from kubedrill.faults.temporary import PutFolder, VisitingImage, VisitingRegistry
+from kubedrill.faults.temporary import listed as listed_image
 from kubedrill.faults.vms import FillDisk, KernelPanic, PowerCut, SkewClock
-from kubedrill.kube import checks, etcd
+from kubedrill.host import dockerd
+from kubedrill.images import build, oci, push
+from kubedrill.images.store import HELLO as HELLO_IMAGE
+from kubedrill.kube import checks, etcd, loadbalancer, metallb, network, retry
+from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
+from kubedrill.kube.kubeconfig import pem_of
+from kubedrill.kube.network import API_PORT, to_yaml
+from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
+from kubedrill.providers.docker.engine import Engine
 from kubedrill.results.availability import Restored
 from kubedrill.scenario import bystanders, recovery, scenario, workload
+from kubedrill.scenario.containers import Container, containers
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.shell import Result
@@ -44,18 +74,27 @@ from kubedrill.wait import CheckResult, until
 
 __all__ = [
     "ANY_CONTROL_PLANE",
+    "API_PORT",
+    "HELLO_IMAGE",
+    "HOLLOW_LABEL",
+    "NODE_GRACE",
     "ApiUnavailable",
     "BrokenJournal",
     "ChangeConfigMap",
     "ChangeFile",
     "ChangeObject",
     "CheckResult",
+    "Cluster",
     "Command",
     "CommandFailed",
+    "Console",
+    "Container",
     "Cordon",
+    "Direction",
     "DisableUnit",
     "Drain",
     "DropForward",
+    "Engine",
     "EngineOff",
     "EtcdSnapshot",
     "Fault",
@@ -63,6 +102,7 @@ __all__ = [
     "File",
     "FillDisk",
     "HealFailed",
+    "InvalidSpec",
     "JoinToken",
     "KernelPanic",
     "KillNode",
@@ -75,6 +115,7 @@ __all__ = [
     "LoseQuorum",
     "ManageAddOns",
     "Map",
+    "MissingPrerequisite",
     "Node",
     "NodeSnapshot",
     "NotFound",
@@ -87,8 +128,10 @@ __all__ = [
     "PodSnapshot",
     "PowerCut",
     "PowerOff",
+    "PutBack",
     "PutFolder",
     "Reconfigure",
+    "Registry",
     "RemoveStaticPod",
     "RenewCertificates",
     "Restored",
@@ -97,6 +140,7 @@ __all__ = [
     "Script",
     "SelfHosted",
     "ShortKubeletCertificate",
+    "ShrinkBack",
     "SilenceHollowNodes",
     "SkewClock",
     "StaticPod",
@@ -109,16 +153,53 @@ __all__ = [
     "VisitingImage",
     "VisitingRegistry",
     "WorkloadSnapshot",
+    "addon_manager",
+    "addon_manifests",
+    "build",
     "bystanders",
+    "certificate_faults",
+    "checkpoints",
     "checks",
+    "cluster",
+    "config_faults",
+    "containers",
+    "dockerd",
     "etcd",
+    "etcd_faults",
     "heal",
     "inject",
+    "inspect",
+    "kubeadm_config",
+    "ledger",
+    "lifecycle",
+    "listed_image",
+    "load",
+    "loadbalancer",
+    "logs",
+    "metallb",
+    "metrics_server",
     "names",
+    "network",
     "node_name",
+    "oci",
+    "pem_of",
+    "perform",
+    "pod_faults",
+    "push",
     "recovery",
+    "registry",
+    "retry",
+    "scaling",
     "scenario",
+    "selfhosting_manifests",
+    "status",
     "targets",
+    "to_yaml",
     "until",
+    "upgrades",
+    "usage",
+    "user_data",
+    "versions",
+    "whole_cluster",
     "workload",
 ]

@@ -10,12 +10,22 @@ from typing import Any
 
 import yaml
 
-from kubedrill.api import CheckResult, Lab, Node, PutFolder, Reconfigure, checks, scenario, workload
-from kubedrill.bootstrap import kubeadm_config
-from kubedrill.faults.config import as_written
-from kubedrill.faults.perform import holds
-from kubedrill.images.store import HELLO
-from kubedrill.kube.network import API_PORT, to_yaml
+from kubedrill.api import (
+    API_PORT,
+    HELLO_IMAGE,
+    CheckResult,
+    Lab,
+    Node,
+    PutFolder,
+    Reconfigure,
+    checks,
+    config_faults,
+    kubeadm_config,
+    perform,
+    scenario,
+    to_yaml,
+    workload,
+)
 
 COMPONENT = "kube-apiserver"
 FOLDER = "/etc/kubernetes/kubedrill-audit"
@@ -183,7 +193,7 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
     ):
         lab.expect(
             f"the API server of {plane.name} runs with an audit log",
-            partial(holds, lab.cluster, as_written(plane.name, COMPONENT)),
+            partial(perform.holds, lab.cluster, config_faults.as_written(plane.name, COMPONENT)),
             lambda verdict: (verdict[0], verdict[1].rpartition("exit status ")[2]),
             within=120,
             predicted=RESTART,
@@ -370,7 +380,7 @@ def loose() -> dict[str, Any]:
 def _pod(name: str, node: str, more: Mapping[str, Any]) -> dict[str, Any]:
     container = {
         "name": "hello",
-        "image": HELLO,
+        "image": HELLO_IMAGE,
         "imagePullPolicy": "IfNotPresent",
         "resources": {"requests": workload.REQUESTS},
     }

@@ -10,12 +10,23 @@ from typing import Any
 
 import yaml
 
-from kubedrill.addons import manager, manifests, metrics_server
-from kubedrill.api import CheckResult, Lab, ManageAddOns, Unmet, WorkloadSnapshot, scenario, targets, workload
+from kubedrill.api import (
+    CheckResult,
+    Lab,
+    ManageAddOns,
+    Unmet,
+    WorkloadSnapshot,
+    addon_manifests,
+    metrics_server,
+    scenario,
+    targets,
+    workload,
+)
+from kubedrill.api import addon_manager as manager
 
 # Seconds: the manager checks every 5 s, and its calls of kubectl take one more. On average a restore takes half of
 # that.
-PUT_BACK = manifests.PERIOD + 1
+PUT_BACK = addon_manifests.PERIOD + 1
 # Seconds. A manager that takes ten times as long is not slow: it does not work.
 AT_MOST = 10 * PUT_BACK
 # Seconds. metrics-server starts, and needs two samples of each kubelet.
@@ -139,8 +150,8 @@ def _settings_are_the_users(lab: Lab, change: ManageAddOns) -> None:
 def _files_come_and_go(lab: Lab) -> None:
     lab.change("add a manifest without the label, and remove the manifest of metrics-server")
     for node in lab.control_planes():
-        node.run(["sh", "-c", f"cat >{manifests.DIRECTORY}/unlabelled.yaml"], stdin=UNLABELLED)
-        node.run(["rm", f"{manifests.DIRECTORY}/{metrics_server.FILE}"])
+        node.run(["sh", "-c", f"cat >{addon_manifests.DIRECTORY}/unlabelled.yaml"], stdin=UNLABELLED)
+        node.run(["rm", f"{addon_manifests.DIRECTORY}/{metrics_server.FILE}"])
     for kind, name in (("deployment", metrics_server.NAME), ("apiservice", metrics_server.API_SERVICE)):
         lab.expect(
             f"the {kind} {name} is pruned",
@@ -168,7 +179,7 @@ def _the_manager_itself(lab: Lab) -> None:
     The manager is a static pod, so kubectl can delete only its mirror pod.
     """
     holder = lab.target(targets.lease_holder(lab.cluster, "kube-controller-manager"))
-    pod = f"{manifests.NAME}-{holder.node}"
+    pod = f"{addon_manifests.NAME}-{holder.node}"
     log = _logs(lab)
     for wanted in (
         "put back: deployment.apps/coredns",
@@ -209,7 +220,7 @@ def _the_log(lab: Lab) -> Iterator[None]:
 
 def _logs(lab: Lab) -> str:
     """Return the logs of the managers on all control planes."""
-    folder = f"/var/log/pods/kube-system_{manifests.NAME}-*/{manifests.NAME}"
+    folder = f"/var/log/pods/kube-system_{addon_manifests.NAME}-*/{addon_manifests.NAME}"
     nodes = lab.control_planes()
     return "".join(node.run(["sh", "-c", f"cat {folder}/*.log"], check=False).stdout for node in nodes)
 
@@ -240,7 +251,9 @@ def _same(change: ManageAddOns) -> Callable[[str], CheckResult]:
 
 def _unlabelled(lab: Lab) -> tuple[bool, str]:
     kinds = "deployments,daemonsets,services,configmaps,clusterroles,apiservices"
-    left = lab.kubectl("get", kinds, "--all-namespaces", "--selector", manifests.MODE, "-o", "name").stdout.split()
+    left = lab.kubectl(
+        "get", kinds, "--all-namespaces", "--selector", addon_manifests.MODE, "-o", "name"
+    ).stdout.split()
     return not left, ", ".join(left) or "none"
 
 

@@ -10,6 +10,7 @@ from pathlib import PurePosixPath
 import yaml
 
 from kubedrill.api import (
+    API_PORT,
     CheckResult,
     File,
     JoinToken,
@@ -17,17 +18,18 @@ from kubedrill.api import (
     Node,
     RenewCertificates,
     ShortKubeletCertificate,
+    certificate_faults,
     checks,
+    kubeadm_config,
+    loadbalancer,
+    pem_of,
     recovery,
     scenario,
+    to_yaml,
     workload,
 )
-from kubedrill.bootstrap import kubeadm_config
-from kubedrill.faults.certificates import CURRENT, JOIN, SHORT, STATIC_PODS, serving, stop, tokens_of
-from kubedrill.kube import loadbalancer
-from kubedrill.kube.kubeconfig import pem_of
-from kubedrill.kube.network import API_PORT, to_yaml
 
+CURRENT, SHORT = certificate_faults.CURRENT, certificate_faults.SHORT
 BALANCER = "load-balancer"
 # Seconds for which the short certificates are valid. They are so short that the drill can watch them expire in real
 # time.
@@ -79,7 +81,9 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
         lab.command(f"curl --cacert {PKI}/ca.crt https://{victim.address}:{API_PORT}/readyz     (on {victim.name})")
         lab.expect(
             f"clients refuse the API server of {victim.name}: its certificate has expired",
-            lambda: victim.run(["sh", "-c", serving(victim.address)], check=False, show=False).stderr,
+            lambda: (
+                victim.run(["sh", "-c", certificate_faults.serving(victim.address)], check=False, show=False).stderr
+            ),
             lambda said: ("expired" in said, said.partition("\n")[0] or "it answers"),
             within=VALID + 60,
             predicted=ends - lab.now(),
@@ -152,14 +156,18 @@ def _pinned(lab: Lab, worker: Node) -> None:
     lab.say(f"{worker.name} tries to join with the hash of another CA, which has the same name and another key")
     with lab.fault(JoinToken(worker.name)):
         secret = '(.data."token-id" | @base64d) + "." + (.data."token-secret" | @base64d)'
-        token = lab.control_planes()[0].run(["sh", "-c", tokens_of("kubedrill-", secret)], show=False).stdout.split()[0]
+        token = (
+            lab.control_planes()[0]
+            .run(["sh", "-c", certificate_faults.tokens_of("kubedrill-", secret)], show=False)
+            .stdout.split()[0]
+        )
         before, nodes = _output(worker, STATE), lab.kubectl("get", "nodes,csr", "-o", "name").stdout
         lab.command(
             f"kubeadm join {endpoint.removeprefix('https://')} --token ... --discovery-token-ca-cert-hash "
             f"sha256:{false[:12]}...     (on {worker.name})"
         )
-        worker.write([File(JOIN, join_file(worker.name, endpoint, token, false), 0o600)])
-        refused = worker.run(["kubeadm", "join", "--config", JOIN], check=False, timeout=120)
+        worker.write([File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, false), 0o600)])
+        refused = worker.run(["kubeadm", "join", "--config", certificate_faults.JOIN], check=False, timeout=120)
         said = refused.output.replace(token, "...").strip().splitlines()
         why = next((line for line in said if "pinned" in line), said[-1] if said else "nothing")
         lab.require("kubeadm join refuses a CA with another hash", refused.status != 0 and "pinned" in why, why[-160:])
@@ -169,11 +177,13 @@ def _pinned(lab: Lab, worker: Node) -> None:
             same,
             "all as before" if same else "something differs",
         )
-        worker.write([File(JOIN, join_file(worker.name, endpoint, token, true), 0o600)])
+        worker.write([File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, true), 0o600)])
         lab.command(
             f"kubeadm join phase preflight ... sha256:{true[:12]}...     (the hash of this cluster's CA; checks only)"
         )
-        right = worker.run(["kubeadm", "join", "phase", "preflight", "--config", JOIN], check=False, timeout=120)
+        right = worker.run(
+            ["kubeadm", "join", "phase", "preflight", "--config", certificate_faults.JOIN], check=False, timeout=120
+        )
         lab.require("kubeadm join accepts the hash of this cluster's CA", right.status == 0, f"status {right.status}")
 
 
@@ -205,7 +215,13 @@ def _rotation(lab: Lab, worker: Node) -> None:
             show=False,
         ).stdout
         worker.write([File(SHORT, pem_of(made), 0o600)])
-        worker.run(["sh", "-c", f"ln -sfn {SHORT} {CURRENT} && systemctl restart kubelet"])
+        worker.run(
+            [
+                "sh",
+                "-c",
+                f"ln -sfn {SHORT} {CURRENT} && systemctl restart kubelet",
+            ]
+        )
         lab.from_now()
         lab.command(f"ls -l {CURRENT}; kubectl get csr")
         look = f"openssl x509 -noout -checkend 86400 -in {CURRENT} || true; readlink -f {CURRENT}"
@@ -220,7 +236,9 @@ def _rotation(lab: Lab, worker: Node) -> None:
             "the old certificate has expired",
             lambda: (
                 worker.run(
-                    ["openssl", "x509", "-checkend", "0", "-noout", "-in", SHORT], check=False, show=False
+                    ["openssl", "x509", "-checkend", "0", "-noout", "-in", SHORT],
+                    check=False,
+                    show=False,
                 ).status
             ),
             lambda status: (status == 1, "not yet"),
@@ -239,12 +257,12 @@ def _rotation(lab: Lab, worker: Node) -> None:
 
 def _restarted(lab: Lab, node: Node) -> None:
     """Stop the container of each static pod: only a new process reads the new certificates."""
-    for component in STATIC_PODS:
+    for component in certificate_faults.STATIC_PODS:
         before = _output(node, f'crictl ps --quiet --name "^{component}$"')
-        lab.command(f"{stop(f'$(crictl ps --quiet --name {component})')}     (on {node.name})")
+        lab.command(f"{certificate_faults.stop(f'$(crictl ps --quiet --name {component})')}     (on {node.name})")
         lab.from_now()
         if before:  # otherwise it is waiting for its next start, and will read them then
-            node.run(["sh", "-c", stop(before)], timeout=30)
+            node.run(["sh", "-c", certificate_faults.stop(before)], timeout=30)
         lab.expect(
             f"{component} of {node.name} runs in a new container, and is healthy",
             partial(_healthy, node, component, before),
@@ -263,7 +281,9 @@ HEALTHY = {
 
 def _healthy(node: Node, component: str, before: str) -> CheckResult:
     now = _output(node, f'crictl ps --quiet --name "^{component}$"')
-    answer = node.run(["sh", "-c", HEALTHY.get(component) or serving(node.address)], check=False, show=False)
+    answer = node.run(
+        ["sh", "-c", HEALTHY.get(component) or certificate_faults.serving(node.address)], check=False, show=False
+    )
     return bool(now) and now != before and answer.status == 0, f"container {now[:12] or 'none'}, {answer.output[-120:]}"
 
 
@@ -271,7 +291,7 @@ def _in_again(lab: Lab, node: Node, several: bool) -> None:
     lab.from_now()
     lab.expect(
         f"the certificate of the API server of {node.name} is trusted",
-        lambda: node.run(["sh", "-c", serving(node.address)], check=False, show=False),
+        lambda: node.run(["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False),
         lambda answer: (answer.status == 0, answer.output.strip().partition("\n")[0]),
         within=30,
         predicted=1,

@@ -10,12 +10,22 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from kubedrill.api import DisableUnit, EngineOff, Lab, PowerOff, checks, names, recovery, scenario, workload
-from kubedrill.clusters import lifecycle
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import dockerd
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.api import (
+    Cluster,
+    DisableUnit,
+    Engine,
+    EngineOff,
+    Lab,
+    MissingPrerequisite,
+    PowerOff,
+    checks,
+    dockerd,
+    lifecycle,
+    names,
+    recovery,
+    scenario,
+    workload,
+)
 
 CONFIG, KEY = "cold-restart", "word"
 # Seconds after the start of the nodes in which the API must be back, however they were switched off. On two slow

@@ -13,19 +13,20 @@ from kubedrill.api import (
     Lab,
     Node,
     Reconfigure,
+    config_faults,
     etcd,
+    kubeadm_config,
+    loadbalancer,
     names,
+    perform,
+    pod_faults,
     recovery,
     scenario,
     targets,
     workload,
 )
-from kubedrill.bootstrap import kubeadm_config
-from kubedrill.faults.config import as_written
-from kubedrill.faults.perform import holds
-from kubedrill.faults.pods import MANIFESTS, REMOVED
-from kubedrill.kube import loadbalancer
 
+MANIFESTS = pod_faults.MANIFESTS
 COMPONENT = "kube-apiserver"
 BALANCER = "load-balancer"
 NAMESPACE, CONFIG_MAP, KEY = "kube-system", "kubeadm-config", "ClusterConfiguration"
@@ -106,7 +107,7 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
 
 def _change(node: Node, wanted: str) -> Reconfigure:
     config = kubeadm_config.phase_config(wanted, node.name, node.address)
-    return Reconfigure(node.name, COMPONENT, config, entrance=BALANCER)
+    return Reconfigure(node.name, COMPONENT, config, load_balancer=BALANCER)
 
 
 def _tell(lab: Lab, node: Node) -> None:
@@ -128,7 +129,7 @@ def _healthy(lab: Lab, changed: list[Node], planes: list[Node]) -> None:
     for node in changed:
         lab.expect(
             f"the API server of {node.name} runs with the flags of its manifest, and its /readyz says ok",
-            partial(holds, lab.cluster, as_written(node.name, COMPONENT)),
+            partial(perform.holds, lab.cluster, config_faults.as_written(node.name, COMPONENT)),
             _itself,
             within=PATIENCE,
             predicted=RESTART,
@@ -182,7 +183,7 @@ def _wrong(lab: Lab, good: str) -> None:
             lab.require("the log names the flag", "--no-such-flag" in said, said.strip().splitlines()[-1][:160])
             lab.require(
                 "the health check of the rollout fails, so the rollout stops here",
-                *_not(holds(lab.cluster, as_written(first.name, COMPONENT))),
+                *_not(perform.holds(lab.cluster, config_faults.as_written(first.name, COMPONENT))),
             )
             behind = lab.expect(
                 "the load balancer uses the other control planes",
@@ -256,7 +257,9 @@ def _sum(node: Node) -> str:
 
 def _diff(node: Node) -> list[str]:
     """Compare the manifest with the copy that was saved first."""
-    saved = node.run(["sh", "-c", f"ls -t {REMOVED}/{COMPONENT}.*.yaml | tail -1"], show=False).stdout.strip()
+    saved = node.run(
+        ["sh", "-c", f"ls -t {pod_faults.REMOVED}/{COMPONENT}.*.yaml | tail -1"], show=False
+    ).stdout.strip()
     return node.run(["diff", saved, f"{MANIFESTS}/{COMPONENT}.yaml"], check=False, show=False).stdout.splitlines()
 
 

@@ -17,17 +17,17 @@ from kubedrill.api import (
     Node,
     Restored,
     etcd,
+    etcd_faults,
+    ledger,
     names,
+    network,
+    perform,
     recovery,
     scenario,
     workload,
 )
-from kubedrill.faults.etcd import BUMP, SNAPSHOT, rejoin, restore
-from kubedrill.faults.perform import mend
-from kubedrill.kube.etcd import ETCDCTL, ETCDUTL
-from kubedrill.kube.network import etcd_client, etcd_peer
-from kubedrill.probes.write import ledger
 
+BUMP = etcd_faults.BUMP
 MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
 # Seconds until a member that does not answer counts as gone. It is asked before it is replaced.
 GONE = 3
@@ -84,25 +84,26 @@ def _member_lost(lab: Lab, victim: Node) -> None:
         )
         lab.say("a member without its data cannot return under its old ID: remove it, and add a new member")
         lab.command(
-            f"etcdctl member remove ID; etcdctl member add {victim.name} --peer-urls={etcd_peer(victim.address)}"
+            f"etcdctl member remove ID; etcdctl member add {victim.name} "
+            f"--peer-urls={network.etcd_peer(victim.address)}"
         )
         lab.command(_start(victim))
         lab.from_now()
-        for action in rejoin(lab.cluster, victim.name):
-            mend(lab.cluster, action)
+        for action in etcd_faults.rejoin(lab.cluster, victim.name):
+            perform.mend(lab.cluster, action)
         _whole(lab, JOINS)
 
 
 def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
     survivor, others = members[0], members[1:]
-    lab.command(f"etcdctl snapshot save {SNAPSHOT}     (on {survivor.name})")
+    lab.command(f"etcdctl snapshot save {etcd_faults.SNAPSHOT}     (on {survivor.name})")
     with lab.fault(EtcdSnapshot(survivor.name)):
-        saved = json.loads(_etcd(survivor, ETCDUTL, f"snapshot status {SNAPSHOT} -w json"))
+        saved = json.loads(_etcd(survivor, etcd.ETCDUTL, f"snapshot status {etcd_faults.SNAPSHOT} -w json"))
         revision = int(saved["revision"])
         lab.say(f"the snapshot holds revision {revision}; {saved['totalSize'] / 1e6:.1f} MB")
         lab.hold(5)
         if stale:
-            status: list[dict[str, Any]] = json.loads(_etcd(survivor, ETCDCTL, "endpoint status -w json"))
+            status: list[dict[str, Any]] = json.loads(_etcd(survivor, etcd.ETCDCTL, "endpoint status -w json"))
             revision = int(status[0]["Status"]["header"]["revision"])
             lab.say(f"its owner believes that it holds revision {revision}")
             lab.hold(2)
@@ -110,14 +111,14 @@ def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
             lab.expect("writes stop", _silent(lab, "api-write"), _at_least(3), within=30, predicted=3)
             lab.say(f"{survivor.name} has all data, but alone it is no majority: nothing can be read or written")
             lab.command(
-                f"etcdutl snapshot restore {SNAPSHOT} --data-dir /var/lib/etcd/new --name {survivor.name} "
-                f"--initial-cluster {survivor.name}={etcd_peer(survivor.address)} --bump-revision {BUMP} "
+                f"etcdutl snapshot restore {etcd_faults.SNAPSHOT} --data-dir /var/lib/etcd/new --name {survivor.name} "
+                f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} --bump-revision {BUMP} "
                 "--mark-compacted"
             )
             lab.command(f"mv /var/lib/etcd/new/member /var/lib/etcd/     (on {survivor.name}, with etcd stopped)")
             restored = Restored(revision, lab.from_now())
-            for action in restore(lab.cluster, survivor.name, names(others)):
-                mend(lab.cluster, action)
+            for action in etcd_faults.restore(lab.cluster, survivor.name, names(others)):
+                perform.mend(lab.cluster, action)
             recovery.await_answer(
                 lab,
                 f"writes succeed: {survivor.name} is a cluster with one member",
@@ -126,15 +127,15 @@ def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
                 predicted=len(others) * GONE + API_SERVER + 2,
             )
             for node in others:
-                lab.command(f"etcdctl member add {node.name} --peer-urls={etcd_peer(node.address)}")
+                lab.command(f"etcdctl member add {node.name} --peer-urls={network.etcd_peer(node.address)}")
                 lab.command(_start(node))
                 lab.from_now()
-                for action in rejoin(lab.cluster, node.name):
-                    mend(lab.cluster, action)
+                for action in etcd_faults.rejoin(lab.cluster, node.name):
+                    perform.mend(lab.cluster, action)
                 lab.expect(
                     f"{node.name} is a healthy member",
                     lambda: etcd.healthy(lab.cluster),
-                    partial(_has, etcd_client(node.address)),
+                    partial(_has, network.etcd_client(node.address)),
                     within=60,
                     predicted=JOINS,
                 )

@@ -14,12 +14,23 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill.api import CheckResult, Lab, Node, VisitingImage, VisitingRegistry, names, scenario, workload
-from kubedrill.clusters import load, registry
-from kubedrill.clusters.registry import Registry
-from kubedrill.faults.temporary import listed
-from kubedrill.images import oci, push
-from kubedrill.images.store import HELLO
+from kubedrill.api import (
+    HELLO_IMAGE,
+    CheckResult,
+    Lab,
+    Node,
+    Registry,
+    VisitingImage,
+    VisitingRegistry,
+    listed_image,
+    load,
+    names,
+    oci,
+    push,
+    registry,
+    scenario,
+    workload,
+)
 
 # An image of a registry that does not exist (RFC 6762 keeps .local out of the DNS).
 NEW = "kubedrill.local/hello:2"
@@ -84,7 +95,7 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
         )
         serving = [one for one in _pods(lab) if one.ready]
         old = [one.image for one in serving]
-        lab.require("the old version serves with all its pods", old == [HELLO] * 2, ", ".join(old) or "none")
+        lab.require("the old version serves with all its pods", old == [HELLO_IMAGE] * 2, ", ".join(old) or "none")
         status = lab.kubectl(
             "rollout", "status", "--namespace", workload.NAMESPACE, "deployment/hello", "--timeout=3s", check=False
         )
@@ -112,9 +123,13 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
         lab.require("every node has the image", having == names(nodes), ", ".join(having) or "none")
         lab.command("kubectl rollout undo deployment/hello")
         lab.from_now()
-        _set(lab, HELLO)
+        _set(lab, HELLO_IMAGE)
         lab.expect(
-            "the old version is back", lambda: _pods(lab), _all_ready(HELLO, 2), within=90, predicted=2 * START + 4
+            "the old version is back",
+            lambda: _pods(lab),
+            _all_ready(HELLO_IMAGE, 2),
+            within=90,
+            predicted=2 * START + 4,
         )
     _pulled_through(lab, nodes, pointed=pointed)
     lab.hold(3)
@@ -178,11 +193,11 @@ def _pulled_through(lab: Lab, nodes: Sequence[Node], *, pointed: bool) -> None:
         )
         lab.command("kubectl rollout undo deployment/hello")
         lab.from_now()
-        _set(lab, HELLO)
+        _set(lab, HELLO_IMAGE)
         lab.expect(
             "the old version is back once more",
             lambda: _pods(lab),
-            _all_ready(HELLO, 2),
+            _all_ready(HELLO_IMAGE, 2),
             within=90,
             predicted=2 * START + 4,
         )
@@ -238,7 +253,7 @@ def _set(lab: Lab, image: str) -> None:
 
 
 def _has(node: Node, image: str = NEW) -> bool:
-    return bool(node.run(listed(image).split(), show=False).stdout.strip())
+    return bool(node.run(listed_image(image).split(), show=False).stdout.strip())
 
 
 def _failed(lab: Lab, pod: Pod) -> str:

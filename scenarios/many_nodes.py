@@ -5,10 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from kubedrill.api import CheckResult, Lab, PodSnapshot, SilenceHollowNodes, scenario, workload
-from kubedrill.bootstrap.slow_nodes import NODE_GRACE
-from kubedrill.clusters import usage
-from kubedrill.kube.client import HOLLOW
+from kubedrill.api import (
+    HOLLOW_LABEL,
+    NODE_GRACE,
+    CheckResult,
+    Lab,
+    PodSnapshot,
+    SilenceHollowNodes,
+    scenario,
+    usage,
+    workload,
+)
 
 # Requests per second of the ReplicaSet controller, each of which creates a pod (kube-controller-manager,
 # --kube-api-qps).
@@ -92,8 +99,8 @@ def many(count: int, tolerate: int) -> dict[str, Any]:
     """Return a Deployment with one pod per hollow node."""
     made = workload.deployment("many", count, tolerate=tolerate, spread=False)
     spec = made["spec"]["template"]["spec"]
-    spec["nodeSelector"] = {HOLLOW: "true"}
-    spec["tolerations"].append({"key": HOLLOW, "operator": "Exists", "effect": "NoSchedule"})
+    spec["nodeSelector"] = {HOLLOW_LABEL: "true"}
+    spec["tolerations"].append({"key": HOLLOW_LABEL, "operator": "Exists", "effect": "NoSchedule"})
     return made
 
 

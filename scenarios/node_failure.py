@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.api import (
+    NODE_GRACE,
     CheckResult,
     KillNode,
     Lab,
@@ -13,12 +14,11 @@ from kubedrill.api import (
     Target,
     bystanders,
     checks,
+    metallb,
     recovery,
     scenario,
     workload,
 )
-from kubedrill.bootstrap.slow_nodes import NODE_GRACE
-from kubedrill.kube import metallb
 
 # Seconds. A kubelet renews its lease every 10 s. The controller manager checks every 5 s, and calls a node NotReady if
 # the last renewal is older than the grace period (https://kubernetes.io/docs/concepts/architecture/nodes/#heartbeats).

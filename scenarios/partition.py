@@ -7,10 +7,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from kubedrill.api import Fault, Lab, LeftOut, Node, Partition, Target, etcd, recovery, scenario, targets, workload
-from kubedrill.faults.network import Direction
-from kubedrill.kube.etcd import ETCDCTL
-from kubedrill.kube.network import API_PORT
+from kubedrill.api import (
+    API_PORT,
+    Direction,
+    Fault,
+    Lab,
+    LeftOut,
+    Node,
+    Partition,
+    Target,
+    etcd,
+    recovery,
+    scenario,
+    targets,
+    workload,
+)
 
 # Seconds. Each follower waits for 1 to 2 s before it becomes a candidate (--election-timeout 1000 ms, at random up to
 # twice that).
@@ -186,7 +197,7 @@ def _reads(lab: Lab, node: Node) -> None:
     """Check that the minority still returns its old data on request, but refuses a linearizable read."""
     key = "/registry/namespaces/default --keys-only --command-timeout=3s"
     old, new = (
-        node.run(["sh", "-c", f"{ETCDCTL} get {key} --consistency={which}"], check=False, timeout=20, show=False)
+        node.run(["sh", "-c", f"{etcd.ETCDCTL} get {key} --consistency={which}"], check=False, timeout=20, show=False)
         for which in ("s", "l")
     )
     lab.command(f"etcdctl get /registry/namespaces/default --consistency=s; the same with =l     (on {node.name})")

@@ -12,20 +12,21 @@ from functools import partial
 
 from kubedrill.api import (
     CheckResult,
+    Console,
     Lab,
     NodeSnapshot,
     Partition,
     PodSnapshot,
+    ShrinkBack,
     checks,
+    cluster,
     etcd,
     names,
+    scaling,
     scenario,
+    whole_cluster,
     workload,
 )
-from kubedrill.clusters import cluster, scaling
-from kubedrill.console import Console
-from kubedrill.faults import whole_cluster
-from kubedrill.faults.model import ShrinkBack
 
 MOST = 3
 LATE = workload.NODE_PORT + 1

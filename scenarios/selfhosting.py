@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 
-from kubedrill import inspect
 from kubedrill.api import (
     CheckResult,
     KillNode,
@@ -18,26 +17,18 @@ from kubedrill.api import (
     Result,
     SelfHosted,
     StopNode,
+    inspect,
+    loadbalancer,
     names,
     recovery,
+    retry,
     scenario,
+    to_yaml,
     workload,
 )
-from kubedrill.faults.selfhosting_manifests import (
-    COMPONENTS,
-    HOME,
-    LABEL,
-    MANIFESTS,
-    SHARE,
-    TIMER,
-    daemon_set,
-    daemon_set_name,
-    flags,
-    node_label,
-)
-from kubedrill.kube import loadbalancer, retry
-from kubedrill.kube.network import to_yaml
+from kubedrill.api import selfhosting_manifests as hosted
 
+HOME, MANIFESTS, TIMER = hosted.HOME, hosted.MANIFESTS, hosted.TIMER
 AGENT = "kubedrill-selfhosted"
 # The flag that the drill changes. By default, Events live for an hour.
 FLAG = "--event-ttl=55m0s"
@@ -85,12 +76,12 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
         )
         for name in planes:
             lab.node(name).run(["systemctl", "enable", "--quiet", "--now", TIMER])
-        for component in COMPONENTS:
+        for component in hosted.COMPONENTS:
             _pivot(lab, component, planes)
         lab.fact("the pivot of all three components took", f"{lab.now() - began:.0f} s")
-        for component in COMPONENTS:
+        for component in hosted.COMPONENTS:
             _roll(lab, component, planes)
-        for component in COMPONENTS:
+        for component in hosted.COMPONENTS:
             _delete(lab, component, planes)
         _change(lab, planes)
         _found_as(lab, "DaemonSet", planes)
@@ -100,7 +91,13 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
         if not checkpoint:
             lab.say("remove the checkpoint")
             for name in planes:
-                lab.node(name).run(["sh", "-c", f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint"])
+                lab.node(name).run(
+                    [
+                        "sh",
+                        "-c",
+                        f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint",
+                    ]
+                )
         recovered = _cold_boot(lab, planes)
     back = lab.now()
     _static_again(lab, planes)
@@ -134,7 +131,10 @@ def _pivot(lab: Lab, component: str, planes: Sequence[str]) -> None:
         f"{component} is a static pod on each control plane", static, ", ".join(pod.owner for pod in mirror)
     )
     shared = f"{HOME}/as-found/{component}.shared"
-    step(2, f"add {' '.join(flags(component))} to {MANIFESTS}/{component}.yaml: a second process can share its port")
+    step(
+        2,
+        f"add {' '.join(hosted.flags(component))} to {MANIFESTS}/{component}.yaml: a second process can share its port",
+    )
     # API servers are changed one after another: each change takes its node's API down for a moment.
     several = component == "kube-apiserver" and len(planes) > 1
     groups = [[name] for name in planes] if component == "kube-apiserver" else [list(planes)]
@@ -147,27 +147,27 @@ def _pivot(lab: Lab, component: str, planes: Sequence[str]) -> None:
             for name in group:
                 lab.expect(
                     f"{component} 3/9: the static pod on {name} serves again, with the new flags",
-                    partial(_serves_with, lab, name, component, SHARE),
+                    partial(_serves_with, lab, name, component, hosted.SHARE),
                     _yes,
                     within=180,
                     every=LOOK_EACH,
                     predicted=START + (GRACE + RETRY / 2 if component == "kube-apiserver" else RETRY),
                 )
-    manifest = to_yaml([daemon_set(lab.node(first).run(["cat", shared], show=False).stdout)])
+    manifest = to_yaml([hosted.daemon_set(lab.node(first).run(["cat", shared], show=False).stdout)])
     step(
         4,
         "build a DaemonSet from the pod: no ports (they would keep a second pod off the node), the node's address "
         "from status.hostIP, only control planes with a label, all taints tolerated, no token",
     )
     step(5, "kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet")
-    lab.order("apply", "-f", "-", stdin=manifest)
+    lab.kubectl_retrying("apply", "-f", "-", stdin=manifest)
     done: list[str] = []
     for group in groups:
         done += group
         with _out_of_the_balancer(lab, group if several else []):
             lab.from_now()
-            step(6, f"kubectl label node {' '.join(group)} {node_label(component)}=")
-            lab.order("label", "node", *group, f"{node_label(component)}=", "--overwrite")
+            step(6, f"kubectl label node {' '.join(group)} {hosted.node_label(component)}=")
+            lab.kubectl_retrying("label", "node", *group, f"{hosted.node_label(component)}=", "--overwrite")
             lab.expect(
                 f"{component} 6/9: the DaemonSet's own pod serves on {', '.join(group)}",
                 partial(_own_pods, lab, component),
@@ -212,7 +212,7 @@ def _out_of_the_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
 
 
 def _roll(lab: Lab, component: str, planes: Sequence[str]) -> None:
-    restart = ("rollout", "restart", "daemonset", daemon_set_name(component))
+    restart = ("rollout", "restart", "daemonset", hosted.daemon_set_name(component))
     _roll_out(lab, component, planes, "the cluster restarts a part of itself", restart)
 
 
@@ -221,7 +221,7 @@ def _roll_out(lab: Lab, component: str, planes: Sequence[str], what: str, change
     before = {pod.uid for pod in lab.read(lambda: _own_pods(lab, component))}
     lab.from_now()
     lab.say(f"{what}: kubectl -n kube-system {shlex.join(change)}")
-    _change_once(lab, daemon_set_name(component), *change)
+    _change_once(lab, hosted.daemon_set_name(component), *change)
     lab.expect(
         f"every pod of {component} is new, and serves",
         partial(_own_pods, lab, component),
@@ -235,7 +235,9 @@ def _delete(lab: Lab, component: str, planes: Sequence[str]) -> None:
     victim = lab.read(lambda: _own_pods(lab, component))[0]
     lab.from_now()
     lab.say(f"kubectl -n kube-system delete pod {victim.name}: unlike a static pod, it ends, and another replaces it")
-    lab.order("--namespace", "kube-system", "delete", "pod", victim.name, "--wait=false", "--ignore-not-found")
+    lab.kubectl_retrying(
+        "--namespace", "kube-system", "delete", "pod", victim.name, "--wait=false", "--ignore-not-found"
+    )
     lab.expect(
         f"{component} has a new pod on {victim.node}, and serves everywhere",
         partial(_own_pods, lab, component),
@@ -248,7 +250,7 @@ def _delete(lab: Lab, component: str, planes: Sequence[str]) -> None:
 
 def _change(lab: Lab, planes: Sequence[str]) -> None:
     flag = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
-    patch = ("patch", "daemonset", daemon_set_name("kube-apiserver"), "--type=json", "-p", flag)
+    patch = ("patch", "daemonset", hosted.daemon_set_name("kube-apiserver"), "--type=json", "-p", flag)
     _roll_out(lab, "kube-apiserver", planes, "a changed flag rolls out", patch)
     running = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in planes]
     having = sum(FLAG in text for text in running)
@@ -262,11 +264,11 @@ def _found_as(lab: Lab, kind: str, planes: Sequence[str]) -> None:
     for 15 s, and its users waited up to 7 s for an answer.
     """
     seen = [one for node in planes for one in inspect.components_of(lab.cluster, node)]
-    found = [one.started.kind for one in seen if one.name in COMPONENTS and one.state != "absent"]
+    found = [one.started.kind for one in seen if one.name in hosted.COMPONENTS and one.state != "absent"]
     right = found.count(kind)
     lab.require(
         f"`invoke components` finds each started by a {kind}",
-        right == len(found) == len(planes) * len(COMPONENTS),
+        right == len(found) == len(planes) * len(hosted.COMPONENTS),
         f"{right} of {len(found)}",
     )
 
@@ -299,7 +301,7 @@ def _cold_boot(lab: Lab, planes: Sequence[str]) -> float:
 
 
 def _static_again(lab: Lab, planes: Sequence[str]) -> None:
-    for component in COMPONENTS:
+    for component in hosted.COMPONENTS:
         lab.expect(
             f"{component} is kubeadm's static pod again",
             partial(_mirrors, lab, component, planes),
@@ -332,8 +334,16 @@ def _change_once(lab: Lab, daemon_set: str, *arguments: str) -> None:
     The command would make another change each time. So it is repeated only if the DaemonSet's generation is unchanged.
     """
 
-    look = ("--namespace", "kube-system", "get", "daemonset", daemon_set, "-o", "jsonpath={.metadata.generation}")
-    before = lab.order(*look).stdout
+    look = (
+        "--namespace",
+        "kube-system",
+        "get",
+        "daemonset",
+        daemon_set,
+        "-o",
+        "jsonpath={.metadata.generation}",
+    )
+    before = lab.kubectl_retrying(*look).stdout
 
     def change() -> Result:
         now = lab.kubectl(*look)
@@ -348,7 +358,7 @@ def _mirrors(lab: Lab, component: str, nodes: Sequence[str]) -> list[PodSnapshot
 
 
 def _own_pods(lab: Lab, component: str) -> Sequence[PodSnapshot]:
-    return lab.api.pods("kube-system", f"{LABEL}={component}" if component else LABEL)
+    return lab.api.pods("kube-system", f"{hosted.LABEL}={component}" if component else hosted.LABEL)
 
 
 def _served(nodes: Sequence[str], without: Collection[str] = ()) -> Callable[[Sequence[PodSnapshot]], CheckResult]:
@@ -371,7 +381,7 @@ def _serves_with(lab: Lab, node: str, component: str, flag: str) -> CheckResult:
 
 def _await_own(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
     """Wait until the DaemonSets' pods serve on these nodes."""
-    for component in COMPONENTS:
+    for component in hosted.COMPONENTS:
         for node in nodes:
             lab.expect(
                 f"the DaemonSet's {component} serves on {node}",

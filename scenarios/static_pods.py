@@ -10,6 +10,7 @@ from typing import Any
 from kubedrill.api import (
     ApiUnavailable,
     CheckResult,
+    Container,
     Cordon,
     Lab,
     Node,
@@ -19,13 +20,14 @@ from kubedrill.api import (
     Taint,
     bystanders,
     checks,
+    containers,
+    pod_faults,
     scenario,
+    to_yaml,
     workload,
 )
-from kubedrill.faults.pods import MANIFESTS, write_manifest
-from kubedrill.kube.network import to_yaml
-from kubedrill.scenario.containers import Container, containers
 
+MANIFESTS = pod_faults.MANIFESTS
 # Seconds. The kubelet is notified of changes in its folder (inotify), and also lists the folder every 20 s
 # (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). If the folder did not
 # exist before, the kubelet only lists it. kubeadm creates none on workers.
@@ -55,7 +57,11 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
     known = worker.run(["test", "-d", MANIFESTS], check=False).status == 0
     if lab.shared:
         said = worker.run(["grep", "-s", "^staticPodPath:", "/var/lib/kubelet/config.yaml"], check=False).stdout.strip()
-        lab.assume_true(f"the kubelet runs the manifests in {MANIFESTS}", said.endswith(f" {MANIFESTS}"), said or "no")
+        lab.assume_true(
+            f"the kubelet runs the manifests in {MANIFESTS}",
+            said.endswith(f" {MANIFESTS}"),
+            said or "no",
+        )
     with lab.fault(StaticPod(worker.name, NAME, manifest(NAME), lab.namespace)) if static else lab.fault():
         if not static:
             lab.apply(_pod(f"{NAME}-{worker.name}", nodeName=worker.name))
@@ -357,7 +363,7 @@ def _removed(lab: Lab, worker: Node) -> None:
 
 
 def _put(worker: Node, name: str, text: str) -> None:
-    command = write_manifest(worker.name, name, text)
+    command = pod_faults.write_manifest(worker.name, name, text)
     worker.run(list(command.argv), stdin=command.stdin)
 
 

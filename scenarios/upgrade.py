@@ -6,17 +6,31 @@ import contextlib
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from kubedrill import versions
-from kubedrill.api import CheckResult, KubedrillError, Lab, Node, NodeSnapshot, checks, names, scenario, workload
-from kubedrill.bootstrap.kubeadm_config import upgrade_config
-from kubedrill.clusters import checkpoints, cluster, logs, status
-from kubedrill.clusters import upgrade as upgrades
-from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
-from kubedrill.errors import InvalidSpec
-from kubedrill.faults import user_data, whole_cluster
-from kubedrill.faults.model import PutBack
-from kubedrill.images import build
+from kubedrill.api import (
+    CheckResult,
+    Cluster,
+    Console,
+    InvalidSpec,
+    KubedrillError,
+    Lab,
+    Node,
+    NodeSnapshot,
+    PutBack,
+    build,
+    checkpoints,
+    checks,
+    cluster,
+    kubeadm_config,
+    logs,
+    names,
+    scenario,
+    status,
+    upgrades,
+    user_data,
+    versions,
+    whole_cluster,
+    workload,
+)
 
 CHECKPOINT = "before-upgrade"
 # Seconds. An API server that is told to terminate keeps running for 30 s while clients watch through it. The kubelet
@@ -171,7 +185,7 @@ def _refused(lab: Lab, place: cluster.Platform, old: str) -> None:
     lab.require(f"invoke upgrade refuses to go from {old} to {far}", "more than one minor version" in said, said)
     # The checks of CoreDNS are left out, because they would refuse first.
     lab.command(f"kubeadm upgrade apply v{far}.0     (on {first.name})")
-    config = upgrade_config(f"v{far}.0", own_dns=True, plane=True)
+    config = kubeadm_config.upgrade_config(f"v{far}.0", own_dns=True, plane=True)
     refused = first.run(
         ["sh", "-c", f"cat >{_TRY}; kubeadm upgrade apply --yes --config {_TRY}; s=$?; rm {_TRY}; exit $s"],
         stdin=config,

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from kubedrill.addons import manifests, metrics_server
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, Place, Plan, StateIs, named, node_name
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, HasWays, Map, Place, Plan, StateIs, named, node_name
 from kubedrill.kube import kubeconfig
 from kubedrill.kube.network import to_yaml
 
@@ -19,7 +19,7 @@ _KINDS = (
 
 
 @dataclass(frozen=True)
-class ManageAddOns:
+class ManageAddOns(HasWays):
     """The add-on manager on all control planes, with its directory of manifests.
 
     The undo stops the manager everywhere, and removes what the manager created. Then the undo restores every object
@@ -51,7 +51,7 @@ class ManageAddOns:
         how = "run the add-on manager on" if self.managed else "apply add-ons once, without a manager, from"
         return f"{how} {self.subject}"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.control_planes]
         free = (
             f"test ! -e {manifests.DIRECTORY} && found=$({_KUBECTL} get deployment --namespace kube-system "

@@ -208,7 +208,7 @@ def _control_planes(cluster: Cluster) -> list[Node]:
 
 
 def _plan(cluster: Cluster, done: ManageAddOns) -> Plan:
-    return done.ways(cluster, "")[0]
+    return done.plans(cluster, "")[0]
 
 
 def _object(cluster: Cluster, kind: str, name: str) -> dict[str, Any] | None:

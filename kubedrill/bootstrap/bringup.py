@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from kubedrill.bootstrap import bare_nodes, before_joins, init_phases, kubeadm_config, losses, node_specs
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
-from kubedrill.bootstrap.first_control_plane import FirstControlPlane, Start, why
+from kubedrill.bootstrap.first_control_plane import FirstControlPlane, Start, prefer_init_error
 from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
 from kubedrill.bootstrap.host_name import HostName
 from kubedrill.bootstrap.joins import Joins
@@ -33,6 +33,28 @@ _BOOT = 60
 _READY = 300
 # Seconds after the last join in which only the last components to appear are checked. They usually take 3 s.
 _SOON = 60
+
+
+@dataclass
+class _Run:
+    """State that the steps of one bring-up hand on. `first`, `others` (control planes) and `workers` are node keys."""
+
+    pool: ThreadPoolExecutor
+    first: str
+    others: list[str]
+    workers: list[str]
+    preload: Future[None]
+    nodes: dict[str, Future[Node]] = field(default_factory=dict)
+    init_begun: threading.Event = field(default_factory=threading.Event)
+    start: Start | None = None
+    discovery: str = ""
+    plane_joins: list[Future[None]] = field(default_factory=list)
+    worker_joins: list[Future[None]] = field(default_factory=list)
+
+    @property
+    def leader(self) -> Node:
+        """The first control plane."""
+        return self.nodes[self.first].result()
 
 
 @dataclass
@@ -89,95 +111,122 @@ class BringUp:
         pool.shutdown()
 
     def _run(self, pool: ThreadPoolExecutor, publish: Callable[[str], str]) -> None:
-        preload = pool.submit(client.preload)
+        """Run steps 2 to 10 of the table in docs/how-it-works.md."""
         first, *others = self._planes_in_order()
         workers = [key for key in self.spec.node_keys() if key.startswith("worker")]
-        early = [BALANCER, first] if others else [first]
-        if self.spec.kind.virtual:  # it boots slowly, and uses no more than one processor
-            early += [*others, *workers]
-        nodes = self._boot(pool, (*self.spec.etcd_keys(), *early))
-        for made in list(nodes.values()):
+        run = _Run(pool, first, others, workers, pool.submit(client.preload))
+        self._boot_first_control_plane(run)  # 2
+        self._boot_other_nodes(run)  # 4: they wait for the beginning of 3
+        naming = self._init(run)  # 3, 5, 6, 7
+        self._join_control_planes(run)  # 8
+        self._join_workers(run)  # 9
+        self._await_cluster(run, naming, publish)  # 10
+
+    def _boot_first_control_plane(self, run: _Run) -> None:
+        early = [BALANCER, run.first] if run.others else [run.first]
+        if self.spec.kind.virtual:  # a VM boots slowly, and uses no more than one processor
+            early += [*run.others, *run.workers]
+        run.nodes = self._boot(run.pool, (*self.spec.etcd_keys(), *early))
+        for made in list(run.nodes.values()):
             made.result()
-        # Everything waits for the first control plane. Once its kubelet runs, the first control plane itself mostly
-        # waits, so the other nodes boot then. Slow nodes boot before `kubeadm init`, which needs all processors. If
-        # further control planes join, workers boot later: they have time.
-        meanwhile = others if others and self._up.slow() == 1 else [*others, *workers]
-        begun = threading.Event()
-        nodes |= self._boot(pool, [key for key in meanwhile if key not in nodes], begun)
+
+    def _boot_other_nodes(self, run: _Run) -> None:
+        """Let the other nodes boot once the first kubelet runs: from then on, the first control plane mostly waits.
+
+        Slow nodes boot before `kubeadm init`, which needs all processors. If further control planes join, workers boot
+        later: they have time.
+        """
         slow = self._up.slow()
-        if slow > 1 or self._up.joined(nodes[first].result()):
-            begun.set()
+        meanwhile = run.others if run.others and slow == 1 else [*run.others, *run.workers]
+        run.nodes |= self._boot(run.pool, [key for key in meanwhile if key not in run.nodes], run.init_begun)
+        if slow > 1 or self._up.joined(run.leader):
+            run.init_begun.set()
         if slow > 1:
-            self.console.say(
-                f"nodes are {slow:g} times slower than real hardware: settings and limits follow from that"
-            )
-            for made in nodes.values():
+            self.console.say(f"nodes are {slow:g} times slower than real hardware: timeouts are stretched")
+            for made in run.nodes.values():
                 made.result()
-        leader = nodes[first].result()
+
+    def _init(self, run: _Run) -> Future[HostName]:
+        """Begin `kubeadm init`, unless the cluster exists. Return once other nodes can join, with the host's name."""
+        leader = run.leader
         if self.spec.kind.elsewhere:
             self._up.real = node_specs.with_facts_of_host(self._up.real, leader)
-        preload.result()
-        before_joins.start_external_etcd(self._up, {key: nodes[key].result() for key in self.spec.etcd_keys()}, leader)
-        start: Start | None = None
-        naming = pool.submit(HostName, self._up, leader, away=bool(self.proxy))
+        run.preload.result()
+        members = {key: run.nodes[key].result() for key in self.spec.etcd_keys()}
+        before_joins.start_external_etcd(self._up, members, leader)
+        naming = run.pool.submit(HostName, self._up, leader, away=bool(self.proxy))
         if self._up.joined(leader):
             before_joins.readmit(self._up, self._first, leader)
+            ca = leader.run(["cat", _CA], show=False).stdout
         else:
-            start = self._first.begin(leader, begun, nodes[BALANCER].result() if others else None)
-        if start is not None:
+            balancer = run.nodes[BALANCER].result() if run.others else None
+            run.start = start = self._first.begin(leader, run.init_begun, balancer)
             if not init_phases.dns_later(self.spec):
-                pool.submit(lambda api, over: naming.result().early(api, over), start.api, start.init.done)
+                run.pool.submit(lambda: naming.result().early(start.api, start.init.done))
             self._others_may_join(start)
-        ca = start.ca if start is not None else leader.run(["cat", _CA], show=False).stdout
-        discovery = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec))
-        joining: list[Future[None]] = []
-        if others:
-            second = threading.Event()
-            planes = pool.submit(self._planes, leader, {key: nodes[key] for key in others}, discovery, second)
-            joining.append(planes)
-            if slow == 1:
-                # Further control planes take longer to join than any other node. Until etcd has its second member, they
-                # get all processors.
-                with why(start.init) if start is not None else contextlib.nullcontext():
-                    self._up.wait(
-                        lambda: second.is_set() or planes.done(),
-                        lambda yes: (yes, "not yet"),
-                        within=3 * KUBEADM,
-                        every=0.1,
-                        what="the second member of etcd",
-                    )
-                if planes.done():
-                    planes.result()  # if they failed, no worker is needed
-        nodes |= self._boot(pool, [key for key in workers if key not in nodes])
-        turn = threading.Event()
+            ca = start.ca
+        run.discovery = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec))
+        return naming
+
+    def _join_control_planes(self, run: _Run) -> None:
+        """Begin their joins, which take longest. Until etcd has its second member, they get all processors."""
+        if not run.others:
+            return
+        second = threading.Event()
+        made = {key: run.nodes[key] for key in run.others}
+        planes = run.pool.submit(self._planes, run.leader, made, run.discovery, second)
+        run.plane_joins = [planes]
+        if self._up.slow() > 1:
+            return
+        with prefer_init_error(run.start.init) if run.start else contextlib.nullcontext():
+            self._up.wait(
+                lambda: second.is_set() or planes.done(),
+                lambda yes: (yes, "still joining"),
+                within=3 * KUBEADM,
+                every=0.1,
+                what="the second member of etcd",
+            )
+        if planes.done():
+            planes.result()  # if they failed, no worker is needed
+
+    def _join_workers(self, run: _Run) -> None:
+        """Begin their joins, and wait for the end of `kubeadm init`."""
+        start, turn = run.start, threading.Event()
+        run.nodes |= self._boot(run.pool, [key for key in run.workers if key not in run.nodes])
         if start is None:
             turn.set()
-        elif others or slow > 1:
+        elif run.others or self._up.slow() > 1:
             # With several control planes, the controllers work by now. On slow nodes, joins at the same time would
             # delay them.
-            self._controllers_work(leader, start)
+            self._controllers_work(run.leader, start)
             turn.set()
-        workers_join = [pool.submit(self._joins.worker, nodes[key], key, discovery, turn) for key in workers]
-        joining += workers_join
-        if start is not None:
-            if not turn.is_set():
-                # A kubelet that asks for its certificate before the API is ready asks again only 2 s later.
-                with why(start.init):
-                    self._first.is_ready(leader, start.api)
-                turn.set()
-            start.init.result()
-        api = Kube(publish(leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout))
-        host_name = naming.result()
+        run.worker_joins = [
+            run.pool.submit(self._joins.worker, run.nodes[key], key, run.discovery, turn) for key in run.workers
+        ]
+        if start is None:
+            return
+        if not turn.is_set():
+            # A kubelet that requests its certificate before the API is ready tries again only 2 s later.
+            with prefer_init_error(start.init):
+                self._first.is_ready(run.leader, start.api)
+            turn.set()
+        start.init.result()
+
+    def _await_cluster(self, run: _Run, naming: Future[HostName], publish: Callable[[str], str]) -> None:
+        """Publish the kubeconfig, and wait until all nodes have joined and are Ready."""
+        api = Kube(publish(run.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout))
+        host_name, joining = naming.result(), [*run.plane_joins, *run.worker_joins]
         if init_phases.dns_later(self.spec):
-            joining.append(pool.submit(self._dns, api, leader, workers_join, host_name))
+            joining.append(run.pool.submit(self._dns, api, run.leader, run.worker_joins, host_name))
         for join in joining:
             join.result()
-        hosts = pool.submit(host_name.to_nodes, [nodes[key].result() for key in self.spec.node_keys()])
-        self._ready(api, leader)
+        hosts = run.pool.submit(host_name.to_nodes, [run.nodes[key].result() for key in self.spec.node_keys()])
+        self._ready(api, run.leader)
         hosts.result()
         host_name.to_coredns(api)
         # Every control plane gets the mark, because any of them may be lost.
-        losses.mark_cluster({node.name: node for node in (nodes[key].result() for key in (first, *others))})
+        planes = [run.nodes[key].result() for key in (run.first, *run.others)]
+        losses.mark_cluster({node.name: node for node in planes})
 
     def _planes_in_order(self) -> list[str]:
         """Return the keys of all control planes. The first leads the bring-up: one that has joined, if any has."""
@@ -222,7 +271,7 @@ class BringUp:
         def ready() -> bool:
             return start.init.done() or start.api.has_config_map("kube-public", "cluster-info")
 
-        with why(start.init):
+        with prefer_init_error(start.init):
             self._up.wait(
                 ready,
                 lambda yes: (yes, "kubeadm has not come so far"),
@@ -328,7 +377,7 @@ class BringUp:
 
         A kubelet that joins earlier backs off while it waits for its certificate, and is Ready 10 to 20 s later.
         """
-        with why(start.init), self._up.step("controllers running"):
+        with prefer_init_error(start.init), self._up.step("controllers running"):
             self._first.controllers_work(leader, start.api)
 
     def _ready(self, api: Kube, leader: Node) -> None:

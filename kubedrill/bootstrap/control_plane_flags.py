@@ -38,7 +38,7 @@ _RUNS, _SERVES = 60, 120
 _NEW_ETCD = "/etc/kubernetes/kubedrill-etcd.yaml"
 # Moves back the manifests that a killed run has left outside the kubelet's folder. If the run was killed after it had
 # moved them, only the empty folder is left.
-_FINISH = f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.LET_GO[-1]}; fi"
+_FINISH = f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
 
 
 def replace_flags(configuration: str, slow: float, *, alone: bool) -> str:
@@ -142,7 +142,7 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
             )
             node.run([*kubectl, "delete", "lease", "--ignore-not-found", *manifests], timeout=60)
     finally:
-        node.run(init_phases.LET_GO)
+        node.run(init_phases.START_CONTROLLERS)
     for component in manifests:
         _until_it_runs(node, component, within)
 

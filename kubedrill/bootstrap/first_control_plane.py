@@ -39,7 +39,7 @@ class Start:
 
 
 @contextlib.contextmanager
-def why(init: Future[None]) -> Iterator[None]:
+def prefer_init_error(init: Future[None]) -> Iterator[None]:
     """If `kubeadm init` has failed, raise its error instead of errors that follow from it."""
     try:
         yield
@@ -112,7 +112,7 @@ class FirstControlPlane:
                     answers.set_exception(error)
 
         init.add_done_callback(ended)
-        with why(init):
+        with prefer_init_error(init):
             api, ca = answers.result()
             if self.up.spec.network == "flannel":
                 self._flannel(leader)
@@ -172,7 +172,7 @@ class FirstControlPlane:
     def _one_after_another(self, node: Node, answers: Future[tuple[Kube, str]]) -> None:
         with self.up.step(f"{node.name}: kubeadm init: etcd and API server"):
             self.up.run_kubeadm(node, init_phases.BEGIN, part="-begin")
-            answers.set_result(self.api_answers(node, init_phases.RIGHTS))
+            answers.set_result(self.api_answers(node, init_phases.SUPER_ADMIN_CONF))
         with self.up.step(f"{node.name}: kubeadm init"):
             dns = not init_phases.dns_later(self.up.spec)
             upload = ["--upload-certs"] if self.up.spec.control_planes > 1 else []
@@ -197,7 +197,7 @@ class FirstControlPlane:
             run(init_phases.HOLD, "-controllers")
             self._has_started(node)
             run(init_phases.FINALIZE, "-kubelet")
-            api, ca = self._api(node, init_phases.RIGHTS)
+            api, ca = self._api(node, init_phases.SUPER_ADMIN_CONF)
             self._has_namespace(node, api)
             controllers = pool.submit(self._let_controllers_go, node, api)
             self.is_ready(node, api, client.ROLES, client.PRIORITIES)
@@ -294,21 +294,21 @@ class FirstControlPlane:
                 # The API server has yet to check its roles. It is done, and healthy, before the controllers' pods have
                 # started.
                 self.is_ready(node, api, client.ROLES, every=0.05)
-                node.run(init_phases.LET_GO)
+                node.run(init_phases.START_CONTROLLERS)
                 return
             if early.status != init_phases.NO_LIST and not self.up.failed.is_set():
                 said = " ".join(early.output.split())
                 self.up.console.say(f"{node.name}: roles are left to its API server, a second later ({said[-200:]})")
         with _logs_tell(node, "kube-apiserver", "etcd"):
             self.up.wait(
-                lambda: api.has_cluster_role(init_phases.HALFWAY),
+                lambda: api.has_cluster_role(init_phases.MARKER_ROLE),
                 lambda yes: (yes, "not yet"),
                 within=API,
                 every=0.1,
                 what=f"the roles of the API server on {node.name}",
                 transient=(client.ApiUnavailable,),
             )
-        node.run(init_phases.LET_GO)
+        node.run(init_phases.START_CONTROLLERS)
 
     def _flannel(self, leader: Node) -> None:
         """Apply flannel, which need not wait for the end of `kubeadm init`.
@@ -320,9 +320,13 @@ class FirstControlPlane:
             manifest += f"---\n{volumes_manifest(*essentials.volumes_images(self.parts))}"
         # The manifest is our own, so kubectl need not validate it. For that, the API server would have to describe all
         # resources that it knows: a third of a second of a core, when cores are scarcest.
-        command = ["kubectl", "--kubeconfig", init_phases.RIGHTS, "apply", "--validate=false", "-f", "-"]
+        command = ["kubectl", "--kubeconfig", init_phases.SUPER_ADMIN_CONF, "apply", "--validate=false", "-f", "-"]
         with self.up.step("flannel applied"):
             # On slow nodes, etcd may be too busy for some of the objects.
             retry.retry_until_answered(
                 lambda: leader.run(command, stdin=manifest), patience=speed.patience(self.up.slow())
             )
+
+
+# Released names.
+why = prefer_init_error

@@ -39,7 +39,7 @@ _FIRST = ("preflight", "certs", "kubeconfig", "etcd", "control-plane/apiserver",
 
 # The user of this kubeconfig belongs to system:masters, so the API server grants all rights at once. admin.conf has
 # none until the API server has created its roles, and kubeadm has bound admin.conf to one.
-RIGHTS = "/etc/kubernetes/super-admin.conf"
+SUPER_ADMIN_CONF = "/etc/kubernetes/super-admin.conf"
 
 
 def part(*phases: str) -> list[str]:
@@ -50,7 +50,7 @@ def part(*phases: str) -> list[str]:
 
 def _alone(*phase: str) -> list[str]:
     """Return the command for a single phase. It works before the API server has created its roles."""
-    return ["kubeadm", "init", "phase", *phase, "--config", INIT_CONFIG, "--kubeconfig", RIGHTS]
+    return ["kubeadm", "init", "phase", *phase, "--config", INIT_CONFIG, "--kubeconfig", SUPER_ADMIN_CONF]
 
 
 def at_once(commands: Sequence[Sequence[str]]) -> list[str]:
@@ -118,8 +118,8 @@ _OTHER_ROLES = {"feature-gates", "authorization-mode", "authorization-config", "
 # The API server is healthy only after it has checked its roles, even if BOOTSTRAP created them. It begins this check a
 # second after it serves. The check of its priority classes begins then, too, and takes no time (wait.Poll in
 # storage_rbac.go and storage_scheduling.go).
-HALFWAY = "system:controller:attachdetach-controller"
-LET_GO = ["sh", "-c", f"mv {HELD}/* {MANIFESTS} && rmdir {HELD}"]
+MARKER_ROLE = "system:controller:attachdetach-controller"
+START_CONTROLLERS = ["sh", "-c", f"mv {HELD}/* {MANIFESTS} && rmdir {HELD}"]
 _DNS = "addon/coredns"
 # This phase binds admin.conf to its role, because it is the first to use that kubeconfig.
 _MARK = "mark-control-plane"
@@ -173,3 +173,9 @@ def meanwhile(*, other_planes: bool, dns: bool) -> list[str]:
 def coredns() -> list[str]:
     """Return the command that installs CoreDNS alone, for clusters that get it later."""
     return _alone("addon", "coredns")
+
+
+# Released names.
+RIGHTS = SUPER_ADMIN_CONF
+LET_GO = START_CONTROLLERS
+HALFWAY = MARKER_ROLE

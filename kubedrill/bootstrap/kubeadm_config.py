@@ -14,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from kubedrill._moved import renamed_field
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.bootstrap.component_flags import flags as flags
 from kubedrill.bootstrap.component_flags import listed
@@ -75,6 +76,7 @@ class Secrets:
     certificate_key: str = field(repr=False)
 
 
+@renamed_field("shields", "can_lower_oom_score")
 @dataclass(frozen=True)
 class NodeFacts:
     """Facts about the nodes on which kubeadm's configuration depends.
@@ -83,7 +85,7 @@ class NodeFacts:
         etcd_tag: tag of etcd's image; None for kubeadm's own.
         dns_tag: tag of CoreDNS's image; None for kubeadm's own.
         slow: how many times slower than real hardware the nodes are.
-        shields: whether processes can be protected from the kernel's OOM killer, which takes CAP_SYS_RESOURCE.
+        can_lower_oom_score: whether processes can be protected from the OOM killer, which takes CAP_SYS_RESOURCE.
     """
 
     cgroup: int
@@ -91,7 +93,7 @@ class NodeFacts:
     dns_tag: str | None
     pull: bool = False
     slow: float = 1.0
-    shields: bool = True
+    can_lower_oom_score: bool = True
 
 
 def new_secrets() -> Secrets:
@@ -316,7 +318,7 @@ def _oom(machine: NodeFacts) -> dict[str, Any]:
     Otherwise the kubelet and kube-proxy would lose 0.2 s at each start: they try twice, 100 ms apart
     (pkg/util/oom/oom_linux.go).
     """
-    return {} if machine.shields else {"oomScoreAdj": 0}
+    return {} if machine.can_lower_oom_score else {"oomScoreAdj": 0}
 
 
 def _kube_proxy(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:

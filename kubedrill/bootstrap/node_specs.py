@@ -131,12 +131,14 @@ def of_containers(built: Built, missing: Collection[str], host: Computer | None 
     """
     host = host or Computer()
     store = built.store
-    shields = "SYS_RESOURCE" not in {*missing, *host.lacking()}
+    can_lower_oom_score = "SYS_RESOURCE" not in {*missing, *host.lacking()}
     return NodeImages(
         image=built.node_image,
         stores={store.kubernetes: store.volume},
         flannel_image=store.flannel_image,
-        machine=kubeadm_config.NodeFacts(host.cgroup_version(), store.etcd_tag, store.dns_tag, shields=shields),
+        machine=kubeadm_config.NodeFacts(
+            host.cgroup_version(), store.etcd_tag, store.dns_tag, can_lower_oom_score=can_lower_oom_score
+        ),
         nameservers=tuple(host.nameservers()),
         source=built.source,
         parts=store.parts,
@@ -201,5 +203,7 @@ def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm
     look = "stat --file-system --format=%T /sys/fs/cgroup; awk '/^CapBnd/ { print $2 }' /proc/self/status"
     kind, bounding = node.run(["sh", "-c", look], show=False).stdout.split()
     return replace(
-        machine, cgroup=2 if kind == "cgroup2fs" else 1, shields=bool(int(bounding, 16) >> _SYS_RESOURCE & 1)
+        machine,
+        cgroup=2 if kind == "cgroup2fs" else 1,
+        can_lower_oom_score=bool(int(bounding, 16) >> _SYS_RESOURCE & 1),
     )

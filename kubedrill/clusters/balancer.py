@@ -45,7 +45,7 @@ def create(place: Platform, cluster: Cluster, grown: ClusterSpec, console: Repor
     record.save(provider, before, known)
     there = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
     ahead = Cluster(grown, cluster.nodes, known.balancer_port, host, proxy=cluster.proxy)
-    balancer = up.bring_up(place, ahead, up.what_of(place, grown, console), console, there).balancer()
+    balancer = up.bring_up(place, ahead, up.ensure_node_images(place, grown, console), console, there).balancer()
     # The second control plane does not exist yet.
     _configure(balancer, {kubeadm_config.node_name(grown, "control-plane-1"): addresses.node("control-plane-1")})
     planes, workers = of_role(cluster.nodes, "control-plane"), of_role(cluster.nodes, "worker")

@@ -115,7 +115,7 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
 def _start(cluster: Cluster, console: Reporter) -> None:
     """Start a cluster. If that is interrupted, say how to finish: VMs boot for minutes."""
     try:
-        lifecycle.whole(cluster, console)
+        lifecycle.start_and_wait(cluster, console)
     except KeyboardInterrupt:
         name = cluster.spec.name
         console.say(f"interrupted while {name} was starting; to finish: invoke start --name {name}")

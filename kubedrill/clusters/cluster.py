@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import difflib
+from collections.abc import Collection
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -23,7 +24,7 @@ from kubedrill.providers.combined import AllProviders
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
-from kubedrill.providers.record import Task, again, read, require_finished, told
+from kubedrill.providers.record import Task, describe, read, require_finished, resume_command
 from kubedrill.providers.vagrant.provider import VagrantProvider
 from kubedrill.spec import ClusterSpec
 
@@ -106,15 +107,15 @@ class Cluster:
     @property
     def interrupted(self) -> str:
         """Interrupted tasks in words, with the commands that continue them; '' if there are none."""
-        return " and an ".join(told(self.spec.name, task, what) for task, what in self.unfinished.items())
+        return " and an ".join(describe(self.spec.name, task, what) for task, what in self.unfinished.items())
 
     def limit(self, seconds: float) -> float:
         """Return a time limit for these nodes, given that for real hardware."""
         return speed.limit(seconds, self.slow)
 
-    def require_finished(self, *but: Task) -> None:
-        """Raise if a task was interrupted, except those that are given."""
-        require_finished(self.spec.name, self.unfinished, but)
+    def require_finished(self, *but: Task, ignore: Collection[Task] = ()) -> None:
+        """Raise if a command was interrupted, other than those in `ignore`. Older programs name them in `but`."""
+        require_finished(self.spec.name, self.unfinished, (*but, *ignore))
 
     def node(self, name: str) -> Node:
         """Return a node by its host name, with or without the cluster's name in front."""
@@ -143,7 +144,7 @@ class Cluster:
                     text = logs.text_of(node.read_tree("/etc/kubernetes/admin.conf"))
                     return kubeconfig.standalone(self.spec.name, text, self.server, self.proxy)
         # `up` does not touch nodes on which a learner installs Kubernetes.
-        way = again(self.spec.name, "install", "") if self.installing else f"invoke up --name {self.spec.name}"
+        way = resume_command(self.spec.name, "install", "") if self.installing else f"invoke up --name {self.spec.name}"
         raise NotFound(f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {way}"])
 
 
@@ -200,12 +201,12 @@ def attach(provider: Provider, name: str) -> Cluster:
 
 def require_no_unfinished_upgrade(cluster: Cluster) -> None:
     """Raise if an upgrade was interrupted. A node that joins then could match neither version."""
-    cluster.require_finished("restore", "remove-node", "add-node")
+    cluster.require_finished(ignore=["restore", "remove-node", "add-node"])
 
 
 def require_no_unfinished_removal(cluster: Cluster) -> None:
     """Raise if the removal of the second control plane was interrupted: some nodes know the load balancer no more."""
-    cluster.require_finished("restore", "upgrade", "add-node")
+    cluster.require_finished(ignore=["restore", "upgrade", "add-node"])
 
 
 def addresses(provider: Provider, name: str) -> network.Addresses:

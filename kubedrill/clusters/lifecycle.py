@@ -149,7 +149,7 @@ def resume(cluster: Cluster, console: Steps) -> bool:
     return _tier_by_tier(cluster, UPWARDS, ("paused",), lambda node: node.resume(), "resumed", console)
 
 
-def whole(cluster: Cluster, console: Steps, *, within: float = _WHOLE) -> bool:
+def start_and_wait(cluster: Cluster, console: Steps, *, within: float = _WHOLE) -> bool:
     """Start or resume all nodes, renew expired certificates, and wait until the cluster is healthy.
 
     Nodes on which a learner still installs Kubernetes are only started.
@@ -166,7 +166,7 @@ def whole(cluster: Cluster, console: Steps, *, within: float = _WHOLE) -> bool:
     did = start(cluster, console)
     if cluster.installing:
         return did
-    cluster.require_finished("upgrade", "add-node")
+    cluster.require_finished(ignore=["upgrade", "add-node"])
     did = certificates.renew(cluster, console) or did
     planes = of_role(cluster.nodes, "control-plane")
     if not did and not outage.answers(cluster):
@@ -196,7 +196,7 @@ def whole_after_pause(cluster: Cluster, console: Steps, *, within: float = _WHOL
     require_running(cluster)
     if cluster.installing:
         return did
-    cluster.require_finished("upgrade", "add-node")
+    cluster.require_finished(ignore=["upgrade", "add-node"])
     certificates.renew(cluster, console)
     wait_until_whole(cluster, console, [], began, resumed=_in(before, "paused"), within=within)
     return did
@@ -385,3 +385,7 @@ def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
                 "see their state: invoke status",
             ],
         )
+
+
+# Released names.
+whole = start_and_wait

@@ -31,7 +31,7 @@ from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube import etcd
 from kubedrill.providers import record, speed
-from kubedrill.providers.base import Node, Particular, Provider
+from kubedrill.providers.base import Node, Provider, ProviderHooks
 from kubedrill.providers.nodes import of_role, until_api_serves
 from kubedrill.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.wait import until
@@ -41,6 +41,7 @@ __all__ = ["BALANCER_PORT", "FIRST_HOST", "FIRST_PORT", "HOST", "MAX_CONTROL_PLA
 MAX_CONTROL_PLANES = 5
 # Seconds.
 _DRAIN = 120
+_DRAIN_FLAGS = ["--ignore-daemonsets", "--delete-emptydir-data", "--force"]
 _ENDS = 90
 # An etcd that has just started, or has lost its leader, serves within a few seconds.
 _ELECTED = 15
@@ -66,7 +67,7 @@ def add(place: Platform, cluster: Cluster, console: Reporter, *, control_plane: 
         KubedrillError: a step failed. Another call continues from there.
     """
     spec = cluster.spec
-    cluster.require_finished("add-node")
+    cluster.require_finished(ignore=["add-node"])
     lifecycle.require_running(cluster)
     outage.require_api(cluster)
     if spec.name in publishing.published():
@@ -87,7 +88,7 @@ def add(place: Platform, cluster: Cluster, console: Reporter, *, control_plane: 
         )
     grown = _grown(spec, "control-plane" if control_plane else "worker")
     surroundings.require_room(place.engine, grown, built=True, beside=spec)
-    if isinstance(place.provider, Particular):
+    if isinstance(place.provider, ProviderHooks):
         place.provider.check_for(grown)
     if control_plane and spec.control_planes == 1:
         balancer.create(place, cluster, grown, console)
@@ -131,18 +132,18 @@ def remove(
     """
     spec = cluster.spec
     key = name.removeprefix(f"{spec.name}-")
-    cluster.require_finished("add-node", "remove-node" if key == cluster.removing else "add-node")
+    cluster.require_finished(ignore=["add-node", "remove-node" if key == cluster.removing else "add-node"])
     if key not in spec.node_keys():
         key = cluster.node(name).name.removeprefix(f"{spec.name}-")
     last = _removable(spec, key)
     name, plane = kubeadm_config.node_name(spec, key), key.startswith("control-plane")
     known = record.load(provider, spec.name)
     alone = balancer.without(known) if plane and last.control_planes == 1 else None
-    entrance = next(iter(of_role(cluster.nodes, "load-balancer")), None)
+    load_balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
     data = LeavingData(cluster, name, console, delete_data)
-    if alone and entrance and not delete_data:
-        balancer.require_no_registry(entrance, spec.name)
-    elif alone and not entrance:  # an interrupted removal has removed it
+    if alone and load_balancer and not delete_data:
+        balancer.require_no_registry(load_balancer, spec.name)
+    elif alone and not load_balancer:  # an interrupted removal has removed it
         cluster = replace(cluster, api_port=alone.api.port, api_host=alone.api.host)
     record.save(provider, known, known)  # fails now if it cannot be changed
     if alone and spec.name in publishing.published():
@@ -166,13 +167,7 @@ def remove(
     going = data.find(provider)
     if alive and drained and _registered(first, name):
         with console.step(f"{name}: drained"):
-            drain.drain(
-                first,
-                name,
-                ["--ignore-daemonsets", "--delete-emptydir-data", "--force"],
-                within=_DRAIN,
-                again=data.again,
-            )
+            drain.drain(first, name, _DRAIN_FLAGS, within=_DRAIN, again=data.again)
     if plane:
         if alone:
             leaving_too = replace(known, unfinished={**known.unfinished, "remove-node": key})
@@ -190,25 +185,13 @@ def remove(
         for node in leaving:
             node.remove()
         lost = lost_volumes.mark(first, spec, name, going, console)
-        # The removed kubelet can no longer report that its pods ended, and the cluster would wait a minute for that.
-        first.run(
-            [
-                "kubectl",
-                "delete",
-                "pods",
-                "--all-namespaces",
-                f"--field-selector=spec.nodeName={name}",
-                "--force",
-                "--grace-period=0",
-            ],
-            timeout=60,
-        )
+        _delete_pods(first, name)
     if alone:
         endpoint.wait_until_left(first, console, flannel=spec.network == "flannel")
         unbalanced()
-        if entrance:
-            registry.forget(others, entrance.address)
-            entrance.remove()
+        if load_balancer:
+            registry.forget(others, load_balancer.address)
+            load_balancer.remove()
     smaller = replace(balancer.without(known) if alone else known, spec=last).ended("remove-node")
     if known.unfinished.get("add-node") == key:
         smaller = smaller.ended("add-node")
@@ -221,6 +204,12 @@ def remove(
     if lost:
         lost_volumes.tell(left, console)
     return left
+
+
+def _delete_pods(first: Node, name: str) -> None:
+    """Delete the pods of a removed node. Its kubelet cannot report their end, and the cluster would wait a minute."""
+    there = ["--all-namespaces", f"--field-selector=spec.nodeName={name}"]
+    first.run(["kubectl", "delete", "pods", *there, "--force", "--grace-period=0"], timeout=60)
 
 
 def _need_planes(cluster: Cluster, last: ClusterSpec) -> None:

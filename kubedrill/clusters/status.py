@@ -15,7 +15,7 @@ from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube, NodeSnapshot
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.metadata import half_restored
-from kubedrill.providers.record import again, told
+from kubedrill.providers.record import describe, resume_command
 from kubedrill.spec import ClusterSpec
 
 # Seconds that the API may take to answer. If nodes are slow, up to six times as long.
@@ -144,9 +144,9 @@ def _version(cluster: Cluster) -> str:
     version, name = cluster.spec.version(), cluster.spec.name
     for task, what in cluster.unfinished.items():
         if task == "upgrade":
-            version += f" on its way to {what} (continue: {again(name, task, what)})"
+            version += f" on its way to {what} (continue: {resume_command(name, task, what)})"
         elif task != "restore":  # then the API does not answer, for that reason
-            version += f", {told(name, task, what)}"
+            version += f", {describe(name, task, what)}"
     return version
 
 

@@ -9,7 +9,6 @@ import contextlib
 import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from ipaddress import IPv4Network
 
 from kubedrill import paths, system_errors
 from kubedrill.bootstrap import bare_nodes, losses, node_specs
@@ -27,7 +26,7 @@ from kubedrill.kube.client import Kube
 from kubedrill.locks import in_turn, only_one
 from kubedrill.node_kinds import CONTAINERS, PODS, VMS
 from kubedrill.providers import record
-from kubedrill.providers.base import NetworkSpec, Node, Particular, Provider
+from kubedrill.providers.base import NetworkSpec, Node, Provider, ProviderHooks
 from kubedrill.providers.record import Endpoint, Task
 from kubedrill.spec import ClusterSpec
 
@@ -58,7 +57,7 @@ def up(
         KubedrillError: a step failed.
     """
     place.provider.check()
-    if isinstance(place.provider, Particular):
+    if isinstance(place.provider, ProviderHooks):
         place.provider.check_for(spec)
     system_errors.require_writable(paths.state())
     with only_one(spec.name):
@@ -95,61 +94,97 @@ def finish(
     surroundings.require_usable_engine(place.engine, spec)
     guard = functools.partial(_require_no_data, place.provider, spec, console, delete_data)
     fresh, existing = find_existing(place.provider, spec, console, guard)
-    if not existing:
-        surroundings.require_image(place.engine, spec, console)
-        built = build.is_built(place.engine, spec.wanted_kubernetes())
-        if not built:
-            system_errors.require_writable(paths.cache())
-            surroundings.require_willing_engine(place.engine, place.missing)
-            console.say("nodes must be built first. If you have a saved build, press Ctrl-C: invoke build --load FILE")
-        surroundings.require_room(place.engine, spec, built=built)
-        spec = surroundings.with_free_subnets(spec, console, surroundings.computer(place.engine, spec))
-    else:
-        spec = spec.with_version(record.load(place.provider, spec.name).spec.version())
-    made = what_of(place, spec, console, source=source)
-    if existing and isinstance(place.provider, Particular):
-        made = node_specs.with_store(made, place.provider.stores(spec.name), spec.version())
+    spec = _as_recorded(place, spec) if existing else _checked(place, spec, console)
+    images = _node_images(place, spec, console, source, existing)
     watch = cpu.Stopwatch()
     unwritten: list[KubedrillError] = []
     try:
         if fresh:
-            spec = spec.with_version(next(iter(made.stores)))
-            subnet = functools.partial(surroundings.node_subnet, place.provider, place.engine, spec)
-            _make_network(place.provider, spec, made, subnet, {"install": "by hand"} if bare else {})
+            spec = spec.with_version(next(iter(images.stores)))
+            _make_network(place, spec, images, {"install": "by hand"} if bare else {})  # step 1 of the manual's table
         cluster = attach(place.provider, spec.name)
-        if existing:
-            from kubedrill.clusters import lifecycle, lost_volumes, outage
-
-            running = len(cluster.running()) == len(existing)
-            if len(existing) == spec.computers() and not (running and outage.answers(cluster)):
-                # The cluster was stopped, or needs repair. At first its API still reports the nodes as they were
-                # before, so wait for new reports.
-                lifecycle.whole(cluster, console)
-            elif running:
-                outage.require_api(cluster)
-            before = lost_volumes.before_replacement(cluster, existing)
-        steps = bring_up(place, cluster, made, console, existing)
+        then_restore = _wake(place, cluster, existing, console) if existing else None
+        steps = bring_up(place, cluster, images, console, existing)
         if bare:
             steps.bare()
             surroundings.tell_open_ports(place.provider, place.engine, spec, console)
             return attach(place.provider, spec.name)
-        steps.run(publishing.publisher(cluster, merge, unwritten))
+        steps.run(publishing.publisher(cluster, merge, unwritten))  # steps 2 to 10
     except BaseException as error:
         _clean_up(place.provider, spec.name, console, error, keep=keep or bool(existing))
         raise
-    taken = watch.taken()
+    taken, cluster = watch.taken(), attach(place.provider, spec.name)
+    if then_restore is None:
+        _record(place, spec, cluster, taken)
+    else:
+        then_restore(cluster)
+        cluster = _equip(place.provider, cluster, existing, console, unwritten)
+    _install_add_ons(place, spec, cluster, existing, console)  # step 11
+    if cluster.upgrading:
+        console.say(f"{spec.name} has an {record.describe(spec.name, 'upgrade', cluster.upgrading)}")
+    surroundings.tell_open_ports(place.provider, place.engine, spec, console)
+    if unwritten:
+        raise publishing.not_updated(spec.name, unwritten[0])
+    return cluster
+
+
+def _as_recorded(place: Platform, spec: ClusterSpec) -> ClusterSpec:
+    """Return the spec with the Kubernetes version that the existing cluster has."""
+    return spec.with_version(record.load(place.provider, spec.name).spec.version())
+
+
+def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
+    """Raise if the host cannot run a new cluster. Return its spec with subnets that are free."""
+    surroundings.require_image(place.engine, spec, console)
+    built = build.is_built(place.engine, spec.wanted_kubernetes())
+    if not built:
+        system_errors.require_writable(paths.cache())
+        surroundings.require_willing_engine(place.engine, place.missing)
+        console.say("nodes must be built first. If you have a saved build, press Ctrl-C: invoke build --load FILE")
+    surroundings.require_room(place.engine, spec, built=built)
+    return surroundings.with_free_subnets(spec, console, surroundings.computer(place.engine, spec))
+
+
+def _node_images(
+    place: Platform, spec: ClusterSpec, console: Reporter, source: str, existing: Mapping[str, Node]
+) -> NodeImages:
+    """Return the images for new nodes. Those of an existing cluster get the image store of its other nodes."""
+    images = ensure_node_images(place, spec, console, source=source)
+    if existing and isinstance(place.provider, ProviderHooks):
+        return node_specs.with_store(images, place.provider.stores(spec.name), spec.version())
+    return images
+
+
+def _wake(place: Platform, cluster: Cluster, existing: dict[str, Node], console: Reporter) -> Callable[[Cluster], None]:
+    """Get the API of an existing cluster to respond. Return what restores volumes once missing nodes are replaced."""
+    from kubedrill.clusters import lifecycle, lost_volumes, outage
+
+    running = len(cluster.running()) == len(existing)
+    if len(existing) == cluster.spec.computers() and not (running and outage.answers(cluster)):
+        # The cluster was stopped, or needs repair. At first its API still reports the nodes as they were before, so
+        # wait for new reports.
+        lifecycle.start_and_wait(cluster, console)
+    elif running:
+        outage.require_api(cluster)
+    before = lost_volumes.before_replacement(cluster, existing)
+    return lambda repaired: lost_volumes.after_replacement(place.engine, repaired, existing, before, console)
+
+
+def _record(place: Platform, spec: ClusterSpec, cluster: Cluster, taken: cpu.Taken) -> None:
+    """Add the bring-up of a new cluster to the history, and note that the cluster was ready."""
     from kubedrill.results import history
 
-    cluster = attach(place.provider, spec.name)
     machine = surroundings.computer(place.engine, spec).words()
-    if not existing:
-        history.append(history.of_bring_up(spec, taken, machine, made=cluster.made))
-        if spec.kind.elsewhere:
-            known = record.load(place.provider, spec.name)
-            record.save(place.provider, known, replace(known, was_ready=True))
-    else:
-        lost_volumes.after_replacement(place.engine, cluster, existing, before, console)
-        cluster = _equip(place.provider, cluster, existing, console, unwritten)
+    history.append(history.of_bring_up(spec, taken, machine, made=cluster.made))
+    if spec.kind.elsewhere:
+        known = record.load(place.provider, spec.name)
+        record.save(place.provider, known, replace(known, was_ready=True))
+
+
+def _install_add_ons(
+    place: Platform, spec: ClusterSpec, cluster: Cluster, existing: Mapping[str, Node], console: Reporter
+) -> None:
+    """Install volumes and network policies, and if the spec asks for them, MetalLB and hollow nodes."""
     from kubedrill.clusters import applications
 
     applications.provide(cluster, place.engine, [one for one in cluster.nodes if one.name not in existing], console)
@@ -157,17 +192,13 @@ def finish(
         applications.provide_addresses(cluster, addresses(place.provider, spec.name), console)
     if spec.hollow:
         from kubedrill.clusters import hollow_nodes, upstream
+        from kubedrill.results import history
 
         kwok = upstream.binary(cluster, hollow_nodes.COMPONENT, console.say)
         taken = hollow_nodes.add(spec, cluster.nodes, Kube(cluster.admin_conf()), console, kwok)
         if not existing:
+            machine = surroundings.computer(place.engine, spec).words()
             history.append(history.of_bring_up(spec, taken, machine, made=cluster.made, name=history.HOLLOW))
-    if cluster.upgrading:
-        console.say(f"{spec.name} has an {record.told(spec.name, 'upgrade', cluster.upgrading)}")
-    surroundings.tell_open_ports(place.provider, place.engine, spec, console)
-    if unwritten:
-        raise publishing.not_updated(spec.name, unwritten[0])
-    return cluster
 
 
 def _require_no_data(
@@ -216,7 +247,7 @@ def _equip(
     return replace(cluster, adding="")
 
 
-def what_of(place: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto") -> NodeImages:
+def ensure_node_images(place: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto") -> NodeImages:
     """Return what the nodes of a cluster are made of. Build the parts that are missing."""
     there = place.provider.network(spec.name)
     own = there.metadata.get(record.SOURCE, "") if there else ""
@@ -250,17 +281,12 @@ def bring_up(
     )
 
 
-def _make_network(
-    provider: Provider,
-    spec: ClusterSpec,
-    made: NodeImages,
-    free_subnet: Callable[[], IPv4Network],
-    unfinished: Mapping[Task, str],
-) -> None:
-    own = provider.settings(spec, made.image) if isinstance(provider, Particular) else {}
+def _make_network(place: Platform, spec: ClusterSpec, made: NodeImages, unfinished: Mapping[Task, str]) -> None:
+    provider = place.provider
+    own = provider.settings(spec, made.image) if isinstance(provider, ProviderHooks) else {}
     # Hold the lock until the network exists: two processes at once would choose the same subnet.
     with in_turn("networks"):
-        subnet = free_subnet()
+        subnet = surroundings.node_subnet(provider, place.engine, spec)
         api = (
             Endpoint(facts.free_port())
             if spec.kind.publishes_ports and record.PROXY not in own
@@ -295,3 +321,7 @@ def _clean_up(provider: Provider, name: str, console: Reporter, error: BaseExcep
         console.say(f"the nodes of {name} were removed (to keep them, use --keep)")
     except KubedrillError as problem:
         console.say(f"could not remove all of {name}: {problem}")
+
+
+# Released names.
+what_of = ensure_node_images

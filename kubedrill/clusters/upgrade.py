@@ -55,7 +55,7 @@ _ENDS = 30
 _PULL = 600
 
 
-def aim(there: str, to: str) -> str:
+def target_version(there: str, to: str) -> str:
     """Return the Kubernetes version that a cluster is to be upgraded to.
 
     Returns:
@@ -115,7 +115,7 @@ def upgrade(
         cluster.require_finished()
     before = record.load(place.provider, name)
     there = before.spec.version()
-    wanted = aim(there, to)
+    wanted = target_version(there, to)
     if cluster.upgrading:
         if not versions.covers(wanted, cluster.upgrading):
             cluster.require_finished()
@@ -127,20 +127,20 @@ def upgrade(
     steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
     steps.need_ready()
     upgrade_parts.require_etcd_serves(cluster, wanted)
-    built, cargo = build.cargo(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
-    if versions.number(cargo.version) <= versions.number(there) and not cluster.upgrading:
+    built, bundle = build.upgrade_bundle(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
+    if versions.number(bundle.version) <= versions.number(there) and not cluster.upgrading:
         console.say(f"{name} already has Kubernetes {there}, and there is no newer {wanted}")
         return cluster
     upgrade_parts.require_official(cluster, built, steps.command)
     spec = feature_gates.require_known_gates(place.engine, built, cluster, steps.command)
-    steps.need_drainable(cargo.version)
+    steps.need_drainable(bundle.version)
     todo = ["to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"]
-    found = steps.evicted_data(cargo.version)
+    found = steps.evicted_data(bundle.version)
     node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
-    upgrading = {**before.unfinished, "upgrade": versions.parse(cargo.version)}
+    upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
     half = record.save(place.provider, before, replace(before, unfinished=upgrading))
-    steps.run(cargo, done)
-    whole = replace(half, spec=spec.with_version(cargo.version), parts=upgrade_parts.after(half.parts, built))
+    steps.run(bundle, done)
+    whole = replace(half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built))
     record.save(place.provider, half, whole.ended("upgrade"))
     upgraded = clusters.attach(place.provider, name)
     lifecycle.wait_until_whole(upgraded, console, [], 0)
@@ -221,13 +221,13 @@ class _Steps:
         survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
         return [one for node in nodes for one in node_data.existing(node, list(survey.empty_dirs(node.name)))]
 
-    def run(self, cargo: Bundle, done: Callable[[Node], None]) -> None:
+    def run(self, bundle: Bundle, done: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""
-        mark = DONE.format(version=cargo.version)
+        mark = DONE.format(version=bundle.version)
         with cache.workplace(paths.cache()) as folder:
             for node in (*self._planes, *self._workers):
-                with self._console.step(f"{node.name}: kubeadm {cargo.version} and its images"):
-                    self._carry(node, cargo, folder)
+                with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
+                    self._carry(node, bundle, folder)
         own_dns = kubeadm_config.own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
         if self._to_drain():
             drain.protect_dns(self._first, BUDGET)
@@ -237,27 +237,27 @@ class _Steps:
         for node in (*self._planes, *self._workers):
             with self._out_of_balancer(node):
                 if not has_file(node, mark):
-                    self._kubeadm(node, cargo.version, own_dns)
+                    self._kubeadm(node, bundle.version, own_dns)
                     node.write([File(mark, "")])
-                self._kubelets.upgrade(node, cargo, alone=not self._to_drain())
+                self._kubelets.upgrade(node, bundle, alone=not self._to_drain())
             done(node)
-        self._etcd.upgrade(cargo.version, lambda node: install(node, cargo, "kubeadm", "kubelet", "kubectl"))
+        self._etcd.upgrade(bundle.version, lambda node: install(node, bundle, "kubeadm", "kubelet", "kubectl"))
         manager.resume(self._cluster, self._console.say)
         if self._to_drain():
             drain.unprotect_dns(self._first, BUDGET)
 
-    def _carry(self, node: Node, cargo: Bundle, folder: Path) -> None:
+    def _carry(self, node: Node, bundle: Bundle, folder: Path) -> None:
         """Copy kubeadm and the images that a node's role needs to the node. Running programs are not changed."""
         listed = node.run(["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"], timeout=60, show=False)
         there = set(listed.stdout.split())
-        for name in cargo.names():
+        for name in bundle.names():
             if name in there or (node.role == "worker" and _of_control_plane(name)):
                 continue
-            if name in cargo.pulled:
+            if name in bundle.pulled:
                 node.run(["ctr", "--namespace", "k8s.io", "images", "pull", name], timeout=_PULL)
             else:
-                load.archive(cargo.archive(name, folder), [node])
-        install(node, cargo, "kubeadm")
+                load.archive(bundle.archive(name, folder), [node])
+        install(node, bundle, "kubeadm")
 
     def _kubeadm(self, node: Node, version: str, own_dns: bool) -> None:
         plane = node.role == "control-plane"
@@ -326,3 +326,7 @@ def planned(output: str) -> list[str]:
 
 def _of_control_plane(image: str) -> bool:
     return image.rpartition(":")[0].rpartition("/")[2] in (*CONTROL_PLANE, "etcd")
+
+
+# Released names.
+aim = target_version

@@ -46,26 +46,26 @@ class Kubelets:
     again: str
     slow: float = 1.0
 
-    def upgrade(self, node: Node, cargo: Bundle, *, alone: bool) -> None:
+    def upgrade(self, node: Node, bundle: Bundle, *, alone: bool) -> None:
         """Drain a node, install the new kubelet, and let the node take pods again.
 
         Args:
             alone: no other node could take its pods, so it is not drained.
         """
         found = self.node(node.name)
-        if found.version != cargo.version:
+        if found.version != bundle.version:
             if not alone:
                 if not found.unschedulable:
                     node.write([File(CORDONED, "")])
                 with self.console.step(f"{node.name}: drained"):
                     drain.drain(self.first, node.name, self.flags, within=round(self._limit(DRAIN)), again=self.again)
-            with self.console.step(f"{node.name}: kubelet {cargo.version}"):
+            with self.console.step(f"{node.name}: kubelet {bundle.version}"):
                 before = {pod.name: _hash(pod) for pod in self._pods() if pod.owner == f"Node/{node.name}"}
-                install(node, cargo, "kubelet", "kubectl")
+                install(node, bundle, "kubelet", "kubectl")
                 node.run(["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"], timeout=120)
                 self._until(
                     self.api.nodes,
-                    lambda nodes: _has_version(nodes, node.name, cargo.version),
+                    lambda nodes: _has_version(nodes, node.name, bundle.version),
                     f"the new kubelet of {node.name}",
                 )
                 self._settled(node, before)
@@ -113,11 +113,11 @@ class Kubelets:
         return until(read, check, within=self._limit(SERVES), every=0.5, what=what, transient=gone)
 
 
-def install(node: Node, cargo: Bundle, *programs: str) -> None:
+def install(node: Node, bundle: Bundle, *programs: str) -> None:
     """Replace programs in a node as a package manager does: each file is the old or the new one at any moment."""
     for program in programs:
-        new = f"/usr/bin/.{program}-{cargo.version}"
-        node.send(cargo.programs[program], new)
+        new = f"/usr/bin/.{program}-{bundle.version}"
+        node.send(bundle.programs[program], new)
         node.run(["sh", "-c", f"chmod 755 {new} && mv -f {new} /usr/bin/{program}"], timeout=60)
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from kubedrill._moved import renamed_field
 from kubedrill.faults.config import at_balancer
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNode, Plan, StateIs, Text, node_name
 from kubedrill.faults.pods import REMOVED
@@ -39,6 +40,7 @@ _LONG = f"""long() {{
 }}"""
 
 
+@renamed_field("entrance", "load_balancer")
 @dataclass(frozen=True)
 class RenewCertificates(OnNode):
     """The certificates of a control plane, all renewed by kubeadm with a given configuration.
@@ -48,7 +50,7 @@ class RenewCertificates(OnNode):
 
     Args:
         config: YAML with kubeadm's InitConfiguration of that node and the ClusterConfiguration.
-        entrance: the load balancer, or '' if there is none. It sends no new connections to this control plane
+        load_balancer: its name, or '' if there is none. It sends no new connections to this control plane
             meanwhile. The drill admits the control plane again once it serves (loadbalancer.set_state); the undo does
             so in any case.
     """
@@ -56,9 +58,9 @@ class RenewCertificates(OnNode):
     name = "renew certificates"
     sentence = Text("renew the certificates of {self.node}")
     config: str
-    entrance: str = ""
+    load_balancer: str = ""
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         saved, back = f"{REMOVED}/certificates.{mark}.tar", f"{REMOVED}/certificates.{mark}.back"
         save = (
@@ -80,7 +82,7 @@ class RenewCertificates(OnNode):
             Plan(
                 before=(StateIs(node, "running"), long),
                 inject=(
-                    *at_balancer(cluster, self.entrance, loadbalancer.set_state(node, "drain")),
+                    *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain")),
                     Command.shell(node, save),
                     Command(node, renew, stdin=self.config),
                 ),
@@ -88,8 +90,8 @@ class RenewCertificates(OnNode):
                     Command.shell(node, undo, timeout=120),
                     # This check is an action, because the undo repeats actions until they work. So the load balancer
                     # sends no connections to an API server that does not serve.
-                    *([serves] if self.entrance else []),
-                    *at_balancer(cluster, self.entrance, loadbalancer.set_state(node, "ready")),
+                    *([serves] if self.load_balancer else []),
+                    *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready")),
                 ),
                 healed=(Command(node, ("test", "!", "-e", saved)), long, serves),
             ),
@@ -108,7 +110,7 @@ class ShortKubeletCertificate(OnNode):
     name = "short kubelet certificate"
     sentence = Text("replace the client certificate of the kubelet of {self.node} with one that expires soon")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         noted = f"{REMOVED}/kubelet-client.{mark}"
         long = f"openssl x509 -checkend {_SOON} -noout -in {CURRENT}"
@@ -139,7 +141,7 @@ class JoinToken(OnNode):
     name = "join token"
     sentence = Text("create a token that lets {self.node} join for ten minutes")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         found = f"set -e; names=$({tokens_of(f'kubedrill-{mark}', '.metadata.name')})"
         delete = f"{found}; for n in $names; do kubectl --namespace kube-system delete secret $n --timeout=30s; done"

@@ -54,7 +54,7 @@ class ChangeFile(OnNode):
         if [bool(self.sed), bool(self.text), self.gone].count(True) != 1:
             raise ValueError("give one of: an expression of sed, a text, gone")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         saved, missing = f"{_COPIES}/{mark}", f"{_COPIES}/{mark}.none"
         # Hidden, so that the kubelet does not take the new file for another manifest.
@@ -137,7 +137,7 @@ class ChangeObject(OnNode):
             safe_name(kind, "kind")
             safe_name(name, "object")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node, saved = node_name(cluster, self.node), f"{_COPIES}/{mark}"
         kubectl = f"kubectl --request-timeout=10s --namespace {self.namespace}"
         # The API gives these anew.
@@ -207,7 +207,7 @@ class Objects(Described):
     sentence = "apply objects to the cluster"
     manifest: str
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         there = "found=$(kubectl --request-timeout=10s get --ignore-not-found -o name -f -)"
         gone = Command.shell(ANY_CONTROL_PLANE, f'{there} && test -z "$found"', stdin=self.manifest)
         delete = ("kubectl", "delete", "--ignore-not-found", "--timeout=50s", "-f", "-")

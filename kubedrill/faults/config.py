@@ -6,6 +6,7 @@ import hashlib
 import json
 from dataclasses import dataclass
 
+from kubedrill._moved import renamed_field
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Described, Map, OnNode, Plan, StateIs, Text, node_name
 from kubedrill.faults.pods import MANIFESTS, REMOVED
 from kubedrill.kube import loadbalancer
@@ -39,7 +40,7 @@ class ChangeConfigMap(Described):
     before: str
     after: str
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         field = f"jsonpath='{{.data.{self.key.replace('.', chr(92) + '.')}}}'"
         read = f"{' '.join(_KUBECTL)} get configmap --namespace {self.namespace} {self.config_map} -o {field}"
         digest = hashlib.sha256(self.before.encode()).hexdigest()
@@ -78,7 +79,7 @@ class Scale(Described):
     before: int
     after: int
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         where = ("--namespace", self.namespace, f"deployment/{self.deployment}")
         count = f"{' '.join(_KUBECTL)} get {' '.join(where)} -o jsonpath={{.spec.replicas}}"
         as_before = Command.shell(ANY_CONTROL_PLANE, f'test "$({count})" = {self.before}')
@@ -93,6 +94,7 @@ class Scale(Described):
         )
 
 
+@renamed_field("entrance", "load_balancer")
 @dataclass(frozen=True)
 class Reconfigure(OnNode):
     """A component of one control plane that runs with another kubeadm configuration.
@@ -104,7 +106,7 @@ class Reconfigure(OnNode):
     Args:
         component: kube-apiserver, kube-controller-manager or kube-scheduler.
         config: YAML with kubeadm's InitConfiguration of that node and the ClusterConfiguration.
-        entrance: the load balancer, or '' if there is none. It sends no new connections to this control plane during
+        load_balancer: its name, or '' if there is none. It sends no new connections to this control plane during
             the change. The drill admits the control plane again once the component is healthy (loadbalancer.set_state);
             the undo does so in any case.
     """
@@ -113,13 +115,13 @@ class Reconfigure(OnNode):
     sentence = Text("rewrite the manifest of {self.component} on {self.node}")
     component: str
     config: str
-    entrance: str = ""
+    load_balancer: str = ""
 
     def __post_init__(self) -> None:
         if self.component not in _HEALTH:
             raise ValueError(f"{self.component!r} is none of {', '.join(_HEALTH)}")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         here, saved = f"{MANIFESTS}/{self.component}.yaml", saved_manifest(self.component, mark)
         config = f"{REMOVED}/kubeadm.{mark}.yaml"
@@ -134,27 +136,27 @@ class Reconfigure(OnNode):
             Plan(
                 before=(StateIs(node, "running"), Command(node, ("test", "-e", here))),
                 inject=(
-                    *at_balancer(cluster, self.entrance, loadbalancer.set_state(node, "drain")),
+                    *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain")),
                     Command.shell(node, save),
                     Command.shell(node, f"umask 077 && cat > {config}", stdin=self.config),
                     Command(node, phase),
                 ),
                 undo=(
-                    *at_balancer(cluster, self.entrance, loadbalancer.set_state(node, "drain")),
+                    *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain")),
                     Command.shell(node, back),
                     # This check is an action, because the undo repeats actions until they work. So the load balancer
                     # sends no connections to a component that is not healthy.
-                    *([as_written(node, self.component)] if self.entrance else []),
-                    *at_balancer(cluster, self.entrance, loadbalancer.set_state(node, "ready")),
+                    *([as_written(node, self.component)] if self.load_balancer else []),
+                    *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready")),
                 ),
                 healed=(Command(node, ("test", "!", "-e", saved)), as_written(node, self.component)),
             ),
         )
 
 
-def at_balancer(cluster: Map, entrance: str, order: tuple[str, ...]) -> tuple[Command, ...]:
-    """Return the command that gives an order to the load balancer, or nothing if `entrance` is ''."""
-    return (Command(cluster.node(entrance).name, order, until_boot=True),) if entrance else ()
+def at_balancer(cluster: Map, load_balancer: str, order: tuple[str, ...]) -> tuple[Command, ...]:
+    """Return the command that gives an order to the load balancer, or nothing if `load_balancer` is ''."""
+    return (Command(cluster.node(load_balancer).name, order, until_boot=True),) if load_balancer else ()
 
 
 def saved_manifest(component: str, mark: str) -> str:

@@ -106,7 +106,7 @@ class LoseMember(OnNode):
     name = "lose etcd member"
     sentence = Text("destroy the data of etcd on {self.node}")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         return (
             Plan(
@@ -138,7 +138,7 @@ class LoseQuorum(Described):
         """Names of the affected nodes."""
         return named(*self.lost)
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         survivor, lost = node_name(cluster, self.survivor), [node_name(cluster, node) for node in self.lost]
         return (
             Plan(

@@ -18,7 +18,7 @@ class SilenceHollowNodes(OnNodes):
     sentence = Text("silence {self.subject}")
     nodes: tuple[str, ...]
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return a plan that removes the label by which kwok finds the nodes; the undo sets the label again."""
         label = (*_KUBECTL, "label", "--overwrite", "node", *self.nodes)
         ready = (*_KUBECTL, "wait", "--for=condition=Ready", "--timeout=90s", *(f"node/{name}" for name in self.nodes))

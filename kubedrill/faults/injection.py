@@ -25,7 +25,7 @@ from kubedrill import endings
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
 from kubedrill.faults.etcd import renewed
-from kubedrill.faults.model import Fault, Plan, Whole
+from kubedrill.faults.model import ClusterUndo, Fault, Plan, plans_of
 from kubedrill.faults.needs import lacking
 from kubedrill.faults.perform import holds, mend, perform, verify
 from kubedrill.providers.base import Computers
@@ -79,7 +79,7 @@ def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lamb
 
 
 @contextlib.contextmanager
-def going_back(whole: Whole, journal: Journal, back: Callable[[], None]) -> Iterator[Entry]:
+def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -> Iterator[Entry]:
     """Allow a change of the whole cluster for as long as the block runs, then undo the change.
 
     Args:
@@ -116,7 +116,10 @@ def going_back(whole: Whole, journal: Journal, back: Callable[[], None]) -> Iter
 
 
 def heal(
-    cluster: Computers, journal: Journal, tell: Tell = lambda _: None, whole: Callable[[Whole], None] | None = None
+    cluster: Computers,
+    journal: Journal,
+    tell: Tell = lambda _: None,
+    whole: Callable[[ClusterUndo], None] | None = None,
 ) -> list[str]:
     """Undo everything in the journal, the last fault first. If one undo fails, the others still run.
 
@@ -168,7 +171,7 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
         FaultRefused: no plan is possible, or the target is broken already.
     """
     reasons: list[str] = []
-    for plan in fault.ways(cluster, mark):
+    for plan in plans_of(fault, cluster, mark):
         try:
             verdicts = [holds(cluster, check) for check in plan.before]
         except KubedrillError as error:
@@ -214,7 +217,7 @@ def _not_healed(entry: Entry, why: Exception, ended_by: BaseException | None) ->
 
 
 def _undo(
-    entry: Entry, cluster: Computers, journal: Journal, whole: Callable[[Whole], None] | None = None
+    entry: Entry, cluster: Computers, journal: Journal, whole: Callable[[ClusterUndo], None] | None = None
 ) -> Exception | None:
     """Run an undo, check the result, and only then remove the entry. Return the error if one of these steps fails."""
     try:

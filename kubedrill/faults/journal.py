@@ -16,7 +16,7 @@ from typing import Any
 
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
-from kubedrill.faults.model import Action, Check, Whole, actions_of, checks_of, to_data, whole_of
+from kubedrill.faults.model import Action, Check, ClusterUndo, actions_of, checks_of, to_data, whole_of
 from kubedrill.locks import Owner
 
 _SUFFIX = ".json"
@@ -41,7 +41,7 @@ class Entry:
     healed: tuple[Check, ...]
     owner: Owner
     at: float
-    whole: Whole | None = None
+    whole: ClusterUndo | None = None
 
     @property
     def id(self) -> str:
@@ -98,7 +98,7 @@ class Journal:
         means: str,
         undo: tuple[Action, ...],
         healed: tuple[Check, ...],
-        whole: Whole | None = None,
+        whole: ClusterUndo | None = None,
     ) -> Entry:
         """Create an entry of this process, without writing it. Its number follows the highest one in the journal."""
         number = 1 + max((_number(path) for path in self._files()), default=0)

@@ -114,7 +114,7 @@ class ShrinkBack:
 
 
 # Undos that need more than actions on nodes. kubedrill.faults.whole_cluster runs them.
-Whole = PutBack | ShrinkBack
+ClusterUndo = PutBack | ShrinkBack
 
 
 @dataclass(frozen=True)
@@ -200,7 +200,16 @@ class Text:
         return self._template if fault is None else self._template.format(self=fault)
 
 
-class Described:
+class HasWays:
+    """Base of kubedrill's own faults. It keeps `ways`, the released name of `plans`."""
+
+    def ways(self: Any, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        """Return what `plans` returns."""
+        found: tuple[Plan, ...] = self.plans(cluster, mark)
+        return found
+
+
+class Described(HasWays):
     """Base of faults whose text is their `sentence`.
 
     Fields that commands contain are listed in `safe_fields`: their values must be plain names (see `safe_name`).
@@ -221,7 +230,7 @@ class Described:
 class OnNode(Described):
     """Base of faults that affect one node.
 
-    A fault needs a `name`, and `plan`. If it has several plans, or needs to know other nodes, it has `ways` instead.
+    A fault needs a `name`, and `plan`. If it has several plans, or needs to know other nodes, it has `plans` instead.
     """
 
     sentence = Text("{self.name} on {self.node}")
@@ -234,9 +243,9 @@ class OnNode(Described):
 
     def plan(self, node: str) -> Plan:
         """Return what to do to the node with this host name. The call changes nothing."""
-        raise NotImplementedError(f"{type(self).__name__} has neither plan() nor ways()")
+        raise NotImplementedError(f"{type(self).__name__} has neither plan() nor plans()")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return the plan for the node (see `Fault`)."""
         return (self.plan(node_name(cluster, self.node)),)
 
@@ -269,7 +278,7 @@ class Fault(Protocol):
         """Names of the affected nodes or objects."""
         ...
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return plans with the same effect, the best one first. The call changes nothing.
 
         Args:
@@ -279,6 +288,12 @@ class Fault(Protocol):
             NotFound: the cluster has no such node.
         """
         ...
+
+
+def plans_of(fault: Fault, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    """Return the plans of a fault. Users' faults may define or override them under the released name `ways`."""
+    found: tuple[Plan, ...] = (getattr(fault, "ways", None) or fault.plans)(cluster, mark)
+    return found
 
 
 def node_name(cluster: Map, place: Place) -> str:
@@ -295,7 +310,7 @@ def named(*places: Place) -> str:
     return ", ".join(place.node if isinstance(place, Target) else place for place in places)
 
 
-def to_data(action: Action | Check | Whole) -> dict[str, Any]:
+def to_data(action: Action | Check | ClusterUndo) -> dict[str, Any]:
     """Convert an action, a check or an undo of a whole cluster to data for JSON."""
     return {"kind": type(action).__name__, **asdict(action)}
 
@@ -328,7 +343,7 @@ def checks_of(data: Any) -> tuple[Check, ...]:
     return tuple(_read(one, StateIs, Command) for one in _listed(data))
 
 
-def whole_of(data: Any) -> Whole | None:
+def whole_of(data: Any) -> ClusterUndo | None:
     """Convert data from JSON to an undo of a whole cluster, or null to None.
 
     Raises:
@@ -356,7 +371,7 @@ def _listed(data: Any) -> list[Any]:
 
 
 @dataclass(frozen=True)
-class LeftOut:
+class LeftOut(HasWays):
     """A fault that is not undone at the end of its block, for a negative control.
 
     The fault stays in the journal until `invoke heal`. If the injection fails half-way, the undo runs at once, as for
@@ -378,9 +393,9 @@ class LeftOut:
     def __str__(self) -> str:
         return f"{self.fault} (not healed, on purpose)"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return the plans of the fault, without their undo at the end of the block."""
-        return tuple(replace(plan, left_out=True) for plan in self.fault.ways(cluster, mark))
+        return tuple(replace(plan, left_out=True) for plan in plans_of(self.fault, cluster, mark))
 
 
 def safe_name(name: str, what: str) -> None:
@@ -391,3 +406,7 @@ def safe_name(name: str, what: str) -> None:
     """
     if not _NAME.fullmatch(name):
         raise ValueError(f"{name!r} is no name of a {what}")
+
+
+# Released names.
+Whole = ClusterUndo

@@ -45,7 +45,7 @@ class Partition(OnNode):
         way = {"both": "", "in": " (incoming packets only)", "out": " (outgoing packets only)"}[self.direction]
         return f"cut {self.node} off from {', '.join(map(str, self.others))}{way}"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         others = [cluster.node(node_name(cluster, other)) for other in self.others]
         addresses = ", ".join(sorted({other.address for other in others if other.name != node}))
@@ -80,7 +80,7 @@ class PacketLoss(OnNode):
         if not 0 < self.percent <= 100:
             raise ValueError(f"packet loss must be more than 0 % and at most 100 %, not {self.percent}")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return two plans: netem, or an nftables rule that draws a random number for each packet."""
         node = node_name(cluster, self.node)
         rule = f'iifname != "lo" numgen random mod 10000 < {round(self.percent * 100)} drop'
@@ -139,7 +139,7 @@ class DropForward(OnNodes):
     def __str__(self) -> str:
         return f"drop all packets that {', '.join(map(str, self.nodes))} should forward"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.nodes]
         rule = f"FORWARD -m comment --comment {self.comment}-{mark} -j DROP"
         gone = f'rules=$(iptables -w -S FORWARD) && ! echo "$rules" | grep -q -- -{mark}'

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from kubedrill.faults.model import (
     Command,
     Doing,
+    HasWays,
     Map,
     OnNode,
     OnNodes,
@@ -59,7 +60,7 @@ class PauseNode(OnNode):
 
 
 @dataclass(frozen=True)
-class PowerOff:
+class PowerOff(HasWays):
     """Several nodes that are switched off. The undo starts them in reverse order.
 
     Args:
@@ -83,7 +84,7 @@ class PowerOff:
     def __str__(self) -> str:
         return f"shut {self.subject} down" if self.orderly else f"cut the power of {self.subject}"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         groups = [[node_name(cluster, place) for place in group] for group in self.groups]
         nodes = [name for group in groups for name in group]
         do: Doing = "stop" if self.orderly else "kill"
@@ -105,7 +106,7 @@ class EngineOff(OnNodes):
     name = "engine off"
     sentence = Text("stop the container engine that runs {self.subject}")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, place) for place in self.nodes]
         return (outage(nodes, [], [Power(name, "start") for name in nodes]),)
 

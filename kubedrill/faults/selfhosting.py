@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from kubedrill._moved import renamed_field
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG
 from kubedrill.faults.config import at_balancer
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNodes, Plan, Text, node_name
@@ -68,6 +69,7 @@ fi
 rm -rf {HOME}"""
 
 
+@renamed_field("entrance", "load_balancer")
 @dataclass(frozen=True)
 class SelfHosted(OnNodes):
     """A control plane that a drill may move from static pods to DaemonSets.
@@ -77,30 +79,30 @@ class SelfHosted(OnNodes):
 
     Args:
         nodes: all control planes.
-        entrance: the node through which kubelets reach the API meanwhile: the load balancer, or '' for each node's own
+        load_balancer: the node through which kubelets reach the API meanwhile, or '' for each node's own
             API server. A kubelet that must first start its own API server has to reach another one.
     """
 
     name = "selfhosting"
     sentence = Text("move the control plane of {self.subject} to DaemonSets")
-    entrance: str = ""
+    load_balancer: str = ""
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         names = [node_name(cluster, node) for node in self.nodes]
         inject = [Command.shell(name, _SAVE) for name in names]
-        if self.entrance:
-            server = f"https://{cluster.node(self.entrance).address}:6443"
+        if self.load_balancer:
+            server = f"https://{cluster.node(self.load_balancer).address}:6443"
             script = f"sed -i 's#server: .*#server: {server}#' {KUBELET_KUBECONFIG} && systemctl restart kubelet"
             inject += [Command.shell(name, script) for name in names]
 
         def unbalanced(name: str, *scripts: str) -> tuple[Command, ...]:
             """Run scripts while the load balancer sends a node no new connections: its API server answers badly."""
             return (
-                *at_balancer(cluster, self.entrance, loadbalancer.set_state(name, "drain")),
+                *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(name, "drain")),
                 *(Command.shell(name, script) for script in scripts),
                 # The service that told the load balancer this node's weight ended with the timer. So the weight must be
                 # set, too.
-                *at_balancer(cluster, self.entrance, loadbalancer.take_in(name)),
+                *at_balancer(cluster, self.load_balancer, loadbalancer.take_in(name)),
             )
 
         undo = (

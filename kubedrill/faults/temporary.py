@@ -72,7 +72,7 @@ class VisitingImage(OnNodes):
         if not _IMAGE.fullmatch(self.image):
             raise ValueError(f"{self.image!r} is not a full image name with a tag")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.nodes]
         there = f"found=$({listed(self.image)})"
         lacks = tuple(Command.shell(node, f'{there} && test -z "$found"') for node in nodes)
@@ -120,7 +120,7 @@ class VisitingRegistry(OnNode):
     def __str__(self) -> str:
         return f"let {self.subject} run the registries {', '.join(self.registries)} for a while"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         nodes = [node_name(cluster, one) for one in self.asking]
         units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)

@@ -64,7 +64,7 @@ class FillDisk(OnNode):
         if not self.folder.startswith("/") or not self.folder.replace("/", "").replace("-", "").isalnum():
             raise ValueError(f"{self.folder!r} is not a folder whose disk can be filled")
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node, file = node_name(cluster, self.node), f"{self.folder}/kubedrill-filled-{mark}"
         room = Command.shell(node, f'[ "$(stat --file-system --format %f {self.folder})" -gt 1000 ]')
         return (

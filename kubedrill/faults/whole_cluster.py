@@ -14,15 +14,15 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.node_data import DataInTheWay
 from kubedrill.console import Reporter
 from kubedrill.faults import user_data
-from kubedrill.faults.model import PutBack, Whole
+from kubedrill.faults.model import ClusterUndo, PutBack
 from kubedrill.providers.base import Provider
 from kubedrill.spec import ClusterSpec
 
 
-def cluster_undo(name: str, console: Reporter) -> Callable[[Whole], None]:
+def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:
     """Return the function that undoes changes of a whole cluster. `injection.heal` takes it."""
 
-    def go(whole: Whole) -> None:
+    def go(whole: ClusterUndo) -> None:
         place = cluster.lab(console)
         if isinstance(whole, PutBack):
             _require_nothing_newer(place.provider, name, whole.checkpoint)
@@ -66,7 +66,7 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
     else:
         there = cluster.attach(provider, name)
         cluster.require_no_unfinished_upgrade(there)  # half upgraded, and no checkpoint to restore
-        lifecycle.whole(there, console)
+        lifecycle.start_and_wait(there, console)
     keeper.forget(name, checkpoint)
 
 

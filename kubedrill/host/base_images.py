@@ -109,7 +109,7 @@ def on_loopback(settings: Mapping[str, str]) -> list[str]:
 
 def _get(request: str) -> Mapping[str, Any]:
     try:
-        status, told = docker_socket.call(docker_socket.way(), "GET", request, timeout=_REGISTRY_TIMEOUT)
+        status, told = docker_socket.call(docker_socket.local_socket(), "GET", request, timeout=_REGISTRY_TIMEOUT)
     except (OSError, EngineUnavailable):
         return {}
     return told if status == 200 else {}

@@ -54,7 +54,7 @@ def _unless_here(address: str) -> str:
     return f"{_UNIX}{DEFAULT_SOCKET}" if is_here else address
 
 
-def way() -> Path:
+def local_socket() -> Path:
     """Return a unix socket through which this process reaches the engine, wherever the engine is.
 
     Raises:
@@ -232,7 +232,7 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
 def engine_answers() -> bool:
     """Return whether the engine answers."""
     try:
-        return ask(way()) == "answers"
+        return ask(local_socket()) == "answers"
     except EngineUnavailable:
         return False
 
@@ -249,3 +249,7 @@ def peer(path: Path) -> int | None:
     except OSError:
         return None
     return int(pid) or None  # 0 is a process outside this PID namespace
+
+
+# Released names.
+way = local_socket

@@ -15,7 +15,7 @@ def of_nodes() -> str:
     If the engine does not answer, the architecture of this computer is returned.
     """
     try:
-        status, told = docker_socket.call(docker_socket.way(), "GET", "/version")
+        status, told = docker_socket.call(docker_socket.local_socket(), "GET", "/version")
     except (OSError, EngineUnavailable):
         return facts.architecture()
     return str(told["Arch"]) if status == 200 and "Arch" in told else facts.architecture()

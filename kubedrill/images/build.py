@@ -13,6 +13,7 @@ from kubedrill.host import facts, go_release, go_toolchain
 from kubedrill.images import builder, components, loaded, official_packages, releases, rootfs, sources, store, workshop
 from kubedrill.images.builder import Builder
 from kubedrill.images.bundle import Bundle
+from kubedrill.images.store import Built as Built
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.versions import DEFAULT, number
 
@@ -22,15 +23,6 @@ SOURCES = (AUTO, *sources.NAMES)
 _COMPILING = 18
 _BUILT = "built already"
 _T = TypeVar("_T")
-
-
-@dataclass(frozen=True)
-class Built:
-    """Node image and image store for the nodes of a cluster, and the source that they were made from."""
-
-    node_image: str
-    store: store.Store
-    source: str = MODULES
 
 
 class Source(Protocol):
@@ -51,7 +43,7 @@ class Source(Protocol):
         """Return the image store. Fill the store if it is missing."""
         ...
 
-    def cargo(self) -> Bundle:
+    def upgrade_bundle(self) -> Bundle:
         """Return the programs and images of this version for nodes that are running already."""
         ...
 
@@ -148,7 +140,7 @@ def ensure(
     return here.make(kubernetes, source, prefer, _built)
 
 
-def cargo(
+def upgrade_bundle(
     engine: Engine,
     kubernetes: str,
     missing: frozenset[str],
@@ -171,7 +163,7 @@ def cargo(
         BuildFailed: a build failed. The evidence is the end of its output.
     """
     found = _Sources(engine, missing, say, reachable)
-    return found.make(kubernetes, source, prefer, lambda name, one: (_built(name, one), one.cargo()))
+    return found.make(kubernetes, source, prefer, lambda name, one: (_built(name, one), one.upgrade_bundle()))
 
 
 def _built(name: str, source: Source) -> Built:
@@ -314,3 +306,7 @@ def compiler_or_none() -> str | None:
         return components.go_version() if go_toolchain.is_at_hand() else None
     except builder.FAILURES:
         return None
+
+
+# Released names.
+cargo = upgrade_bundle

@@ -90,6 +90,10 @@ class Builder:
         return store.find_or_fill(self.engine, self.store_name, self.node_image, self._fill)
 
     def cargo(self) -> Bundle:
+        """Return `upgrade_bundle`, under its released name."""
+        return self.upgrade_bundle()
+
+    def upgrade_bundle(self) -> Bundle:
         """Return the binaries and images for running nodes. Nodes pull the official images themselves."""
         made, images, binaries = self.contents()
         own = {image.name: image for image in images}

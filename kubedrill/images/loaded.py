@@ -18,9 +18,9 @@ from kubedrill import paths, versions
 from kubedrill.host import processor
 from kubedrill.images import components, saved_build
 from kubedrill.images.saved_build import Description
+from kubedrill.images.store import Built
 
 if TYPE_CHECKING:
-    from kubedrill.images.build import Built
     from kubedrill.providers.docker.engine import Engine
 
 # Directory of the cache.
@@ -45,8 +45,6 @@ def built_of(description: Description) -> Built:
     Raises:
         ValueError: the description does not have the fields of a build.
     """
-    from kubedrill.images.build import Built  # build.py asks this module first
-
     return TypeAdapter(Built).validate_python(description.built)
 
 

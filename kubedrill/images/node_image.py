@@ -6,8 +6,10 @@ import io
 import tarfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from kubedrill import parts, paths, versions
+from kubedrill._moved import kept_in
 from kubedrill.images import digest, rootfs
 from kubedrill.providers.docker.engine import Engine
 
@@ -56,16 +58,6 @@ def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
     return f"kubedrill/node:{digest.content_address(rootfs.key(suite), *programs, dockerfile, files)}"
 
 
-def ensure(engine: Engine, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
-    """Return the name of the node image of the source 'modules'. Build the image if it is missing."""
-    from kubedrill.images import builder, sources
-
-    minor = versions.newest_minor()
-    # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
-    own = tuple(part for part in sources.usual(sources.MODULES, minor, suite) if part.name in (*BINARIES, CNI))
-    return builder.Builder(engine, minor, suite, own, frozenset(), say, compiler).node_image()
-
-
 def assemble(
     engine: Engine, tag: str, base: str, programs: Sequence[Path], plugins: Path, say: Callable[[str], None]
 ) -> None:
@@ -103,3 +95,7 @@ def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     if not entry.issym():  # folders in the node get these modes, which must not depend on the umask of the checkout
         entry.mode = 0o755 if entry.isdir() or entry.mode & 0o100 else 0o644
     return entry
+
+
+if not TYPE_CHECKING:  # else type checkers would accept any name in this module
+    __getattr__ = kept_in("kubedrill.images._released", ensure="ensure_node_image")

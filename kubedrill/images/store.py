@@ -11,11 +11,13 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
 from kubedrill import parts as node_parts
 from kubedrill import paths, versions
+from kubedrill._moved import kept_in
 from kubedrill.errors import BuildFailed
 from kubedrill.host import cache, processor
 from kubedrill.images import bootstrap_objects, components, digest, essentials, oci, rootfs, sources, workshop
@@ -143,18 +145,13 @@ def is_finished(engine: Engine, volume: str, node_image: str) -> bool:
     )
 
 
-def ensure(
-    engine: Engine,
-    kubernetes: str,
-    suite: rootfs.Suite,
-    compiler: str,
-    missing: frozenset[str],
-    say: Callable[[str], None],
-) -> Store:
-    """Return the image store of the source 'modules'. Build the store if it is missing."""
-    from kubedrill.images.builder import OfSource
+@dataclass(frozen=True)
+class Built:
+    """Node image and image store for the nodes of a cluster, and the source that they were made from."""
 
-    return OfSource(engine, kubernetes, suite, compiler, missing, say).image_store()
+    node_image: str
+    store: Store
+    source: str = sources.MODULES
 
 
 def find_or_fill(engine: Engine, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]) -> Store:
@@ -166,15 +163,6 @@ def find_or_fill(engine: Engine, volume: str, node_image: Callable[[], str], new
             return found
         image = node_image()
         return adopt(engine, volume, image) or new(image)
-
-
-def contents(
-    engine: Engine, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
-) -> tuple[Store, list[oci.Image], dict[str, Path]]:
-    """Build the contents of a store of the source 'modules': its images, and kubeadm, kubelet and kubectl."""
-    from kubedrill.images.builder import OfSource
-
-    return OfSource(engine, kubernetes, suite, compiler, frozenset(), say).contents()
 
 
 def fill(
@@ -396,3 +384,7 @@ def _pack(
             if isinstance(image, oci.Image):
                 oci.archive(image, processor.of_nodes(), archive)
             tar.add(archive, f"build/{number:02d}.tar")
+
+
+if not TYPE_CHECKING:  # else type checkers would accept any name in this module
+    __getattr__ = kept_in("kubedrill.images._released", ensure="ensure_store", contents="contents")

@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Any
 
 import yaml
 
@@ -57,23 +58,7 @@ class Addresses:
         return self.balancer if spec.control_planes > 1 else self.node("control-plane-1")
 
 
-def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
-    """Return flannel's manifest.
-
-    It is the flannel project's own (Documentation/kube-flannel.yml), but without the installer of CNI files:
-    kubedrill-cni writes these on the node. KUBERNETES_SERVICE_HOST names the API endpoint, so that flannel need not
-    wait for kube-proxy.
-
-    Args:
-        endpoint: address of the API inside the cluster.
-    """
-    labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
-    account = {"name": "flannel", "namespace": FLANNEL_NAMESPACE}
-    net_conf = {
-        "Network": spec.pod_subnet,
-        "EnableNFTables": spec.proxy_mode == "nftables",
-        "Backend": {"Type": spec.flannel_backend},
-    }
+def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
     env = [
         {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
         {"name": "POD_NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
@@ -117,7 +102,7 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
             {"name": "xtables-lock", "mountPath": "/run/xtables.lock"},
         ],
     }
-    pod = {
+    return {
         "hostNetwork": True,
         "priorityClassName": "system-node-critical",
         "tolerations": [{"operator": "Exists"}],
@@ -130,6 +115,26 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
             {"name": "xtables-lock", "hostPath": {"path": "/run/xtables.lock", "type": "FileOrCreate"}},
         ],
     }
+
+
+def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
+    """Return flannel's manifest.
+
+    It is the flannel project's own (Documentation/kube-flannel.yml), but without the installer of CNI files:
+    kubedrill-cni writes these on the node. KUBERNETES_SERVICE_HOST names the API endpoint, so that flannel need not
+    wait for kube-proxy.
+
+    Args:
+        endpoint: address of the API inside the cluster.
+    """
+    labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
+    account = {"name": "flannel", "namespace": FLANNEL_NAMESPACE}
+    net_conf = {
+        "Network": spec.pod_subnet,
+        "EnableNFTables": spec.proxy_mode == "nftables",
+        "Backend": {"Type": spec.flannel_backend},
+    }
+    pod = _flannel_pod(image, endpoint)
     rules = [
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]},
         {"apiGroups": [""], "resources": ["nodes"], "verbs": ["get", "list", "watch"]},

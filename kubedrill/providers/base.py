@@ -269,7 +269,7 @@ class Provider(Protocol):
 
 
 @runtime_checkable
-class Particular(Protocol):
+class ProviderHooks(Protocol):
     """Provider that says itself what its nodes need, and what it stores with a cluster."""
 
     def check_for(self, spec: ClusterSpec) -> None:
@@ -397,3 +397,7 @@ class Computers(Protocol):
 Keeper = CheckpointStore
 Changeable = Resizable
 Saved = Checkpoint
+
+
+# Released names.
+Particular = ProviderHooks

@@ -14,8 +14,8 @@ from kubedrill.providers.base import (
     NetworkSpec,
     Node,
     NodeSpec,
-    Particular,
     Provider,
+    ProviderHooks,
     Resizable,
 )
 from kubedrill.spec import ClusterSpec
@@ -37,19 +37,19 @@ class AllProviders:
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if this machine lacks something that the nodes of a cluster need."""
-        if isinstance(provider := self._others.get(spec.provider, self._containers), Particular):
+        if isinstance(provider := self._others.get(spec.provider, self._containers), ProviderHooks):
             provider.check_for(spec)
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return what the provider of a new cluster needs, and its name. Containers are those without a name."""
         provider = self._others.get(spec.provider, self._containers)
-        own = provider.settings(spec, image) if isinstance(provider, Particular) else {}
+        own = provider.settings(spec, image) if isinstance(provider, ProviderHooks) else {}
         return own if provider is self._containers else {KIND: spec.provider, **own}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the image stores of a cluster's nodes."""
         of = self._of(cluster)
-        return of.stores(cluster) if isinstance(of, Particular) else {}
+        return of.stores(cluster) if isinstance(of, ProviderHooks) else {}
 
     def clusters(self) -> Sequence[str]:
         """Return the names of all clusters of which any part exists. Pods come before clusters that may host them."""

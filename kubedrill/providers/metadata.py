@@ -8,7 +8,7 @@ from kubedrill.providers.record import ADDING as ADDING
 from kubedrill.providers.record import REMOVING as REMOVING
 from kubedrill.providers.record import RESTORING as RESTORING
 from kubedrill.providers.record import SOURCE as SOURCE
-from kubedrill.providers.record import SPEC, again, require_finished
+from kubedrill.providers.record import SPEC, require_finished, resume_command
 from kubedrill.providers.record import UPGRADING as UPGRADING
 from kubedrill.providers.record import WAS_READY as WAS_READY
 from kubedrill.providers.record import change as change
@@ -43,7 +43,7 @@ def record(provider: Provider, spec: ClusterSpec) -> None:
 
 def half_restored(name: str, checkpoint: str) -> str:
     """Return the status of a cluster whose restore was interrupted, and the command that continues the restore."""
-    return f"being restored to the checkpoint {checkpoint} (continue: {again(name, 'restore', checkpoint)})"
+    return f"being restored to the checkpoint {checkpoint} (continue: {resume_command(name, 'restore', checkpoint)})"
 
 
 def require_no_unfinished_restore(name: str, checkpoint: str) -> None:

@@ -181,17 +181,22 @@ def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[
                 f"{name} has an unfinished {_TASKS[task][1].format(what)}",
                 evidence=["nodes may be missing, or from different points in time"] if half else [],
                 todo=[
-                    f"continue: {again(name, task, what)}",
+                    f"continue: {resume_command(name, task, what)}",
                     *([f"or remove the cluster, and its checkpoints: invoke down --name {name}"] if half else []),
                 ],
             )
 
 
-def again(name: str, task: Task, what: str) -> str:
+def resume_command(name: str, task: Task, what: str) -> str:
     """Return the command that continues an interrupted task."""
     return f"invoke {_TASKS[task][2].format(what)} --name {name}"
 
 
-def told(name: str, task: Task, what: str) -> str:
+def describe(name: str, task: Task, what: str) -> str:
     """Describe an interrupted task: 'unfinished removal of control-plane-2 (continue: invoke ...)'."""
-    return f"unfinished {_TASKS[task][1].format(what)} (continue: {again(name, task, what)})"
+    return f"unfinished {_TASKS[task][1].format(what)} (continue: {resume_command(name, task, what)})"
+
+
+# Released names.
+again = resume_command
+told = describe

@@ -40,7 +40,7 @@ class SilenceNode(OnNode):
     def __str__(self) -> str:
         return f"stop the kubelet of {self.node}"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return a plan that stops the kubelet; the undo starts it."""
         node = node_name(cluster, self.node)
         active = Command(node, ("systemctl", "is-active", self.unit))
@@ -76,7 +76,7 @@ class SilenceNode(OnNode):
         )
 
 
-def bearable(fault: Fault, cluster: ForeignCluster) -> Fault:
+def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
     """Return a fault of a drill in a form that does no harm to others.
 
     A drain evicts only the drill's own pods, and a static pod uses the user's image. Instead of killing a node, its
@@ -90,3 +90,7 @@ def bearable(fault: Fault, cluster: ForeignCluster) -> Fault:
         with contextlib.suppress(yaml.YAMLError):  # a drill may want a malformed manifest
             return replace(fault, manifest=to_yaml([adapted(yaml.safe_load(fault.manifest), cluster)]))
     return fault
+
+
+# Released names.
+bearable = for_shared_cluster

@@ -1,4 +1,4 @@
-"""`Hand`, a privileged pod on one node, which runs commands as if they were typed on the node itself.
+"""`NodeShell`, a privileged pod on one node, which runs commands as if they were typed on the node itself.
 
 Whoever deletes the pod heals the node at once, even if its kubelet is stopped.
 """
@@ -18,7 +18,8 @@ from kubedrill.remote.rights import Kubectl
 from kubedrill.shell import Result, pasteable
 from kubedrill.wait import CheckResult, until
 
-# The pod always has this name, so there is never more than one: kubedrill breaks one node at a time.
+# The pod always has this name, so there is never more than one: kubedrill breaks one node at a time. The name cannot
+# change: Roles that administrators have applied let the pod watch itself by it.
 POD = "hand"
 # Seconds after which the kubelet ends a pod that a killed drill left.
 _LIFE = 3600
@@ -63,7 +64,7 @@ exec sh -c "$3" sh sh -c "$4"
 """
 
 
-class Hand:
+class NodeShell:
     """A privileged pod on one node. It is created when the first command runs.
 
     Args:
@@ -204,3 +205,7 @@ def _runs(found: dict[str, Any]) -> CheckResult:
     waiting = [one.get("state", {}).get("waiting", {}) for one in status.get("containerStatuses", [])]
     why = "; ".join(f"{one['reason']}: {one.get('message', '')}" for one in waiting if one.get("reason"))
     return status.get("phase") == "Running", why or status.get("phase", "the pod was just created")
+
+
+# Released names.
+Hand = NodeShell

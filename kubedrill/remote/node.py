@@ -15,7 +15,7 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.providers.base import File, Node
 from kubedrill.remote.cluster import ForeignCluster, ForeignNode
-from kubedrill.remote.hand import Hand
+from kubedrill.remote.hand import NodeShell
 from kubedrill.remote.login import Login
 from kubedrill.shell import Result
 
@@ -24,7 +24,7 @@ from kubedrill.shell import Result
 class RemoteNode(ForeignNode):
     """A node that a privileged pod reaches. What only the provider's API could do is refused, such as `kill`."""
 
-    hand: Hand = field(compare=False)
+    hand: NodeShell = field(compare=False)
 
     def run(self, argv: Sequence[str], *, show: bool = True, **given: Any) -> Result:
         """Run a command on the node. See `Node.run`."""
@@ -69,7 +69,7 @@ class RemoteNode(ForeignNode):
 
 
 @dataclass(frozen=True)
-class Desk(ForeignNode):
+class LocalKubectl(ForeignNode):
     """This computer, in the role of a control plane: `kubectl` uses the user's login."""
 
     login: Login
@@ -138,10 +138,10 @@ class RemoteComputers:
             why = "use --allow nodes" if spared is None else spared.get(one.name)
             if why:
                 return SparedNode(one.name, "worker", one.address, why)
-            hand = Hand(login.kubectl, one.name, cluster.image, cluster.pull_secret)
+            hand = NodeShell(login.kubectl, one.name, cluster.image, cluster.pull_secret)
             return RemoteNode(one.name, "worker", one.address, hand)
 
-        return cls((Desk("this computer", "control-plane", "", login), *map(node, cluster.nodes)))
+        return cls((LocalKubectl("this computer", "control-plane", "", login), *map(node, cluster.nodes)))
 
     def node(self, name: str) -> Node:
         """Return a node by its name.
@@ -157,3 +157,7 @@ class RemoteComputers:
                 todo=["see: kubectl get nodes"],
             )
         return found
+
+
+# Released names.
+Desk = LocalKubectl

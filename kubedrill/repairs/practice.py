@@ -44,9 +44,9 @@ class Unnamed:
     def __str__(self) -> str:
         return f"the lab {self.lab}"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return the plans of the fault, without their undo at the end of the block."""
-        return tuple(replace(plan, left_out=True, means="") for plan in self.fault.ways(cluster, mark))
+        return tuple(replace(plan, left_out=True, means="") for plan in self.fault.plans(cluster, mark))
 
 
 @dataclass(frozen=True)

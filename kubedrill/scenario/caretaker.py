@@ -74,7 +74,7 @@ class Caretaker:
         Raises:
             KubedrillError: the user has a namespace with the name of the drill's, or the API does not respond.
         """
-        said = lab.order("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
+        said = lab.kubectl_retrying("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
         found = [one["metadata"] for one in json.loads(said)["items"]] if said.strip() else []
         others = [one["name"] for one in found if not manifest.OWNER.items() <= (one.get("labels") or {}).items()]
         if workload.NAMESPACE in others:

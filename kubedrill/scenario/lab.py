@@ -5,48 +5,67 @@ from __future__ import annotations
 import contextlib
 import math
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import CommandFailed, NotFound, TimedOut
+from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.injection import going_back, inject
 from kubedrill.faults.journal import Entry, Journal
-from kubedrill.faults.model import Fault, LeftOut, Target, Whole
+from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, Target
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
+from kubedrill.faults.perform import NoControlPlane
+from kubedrill.faults.targets import NoTarget
 from kubedrill.faults.vms import KernelPanic, PowerCut
+from kubedrill.host.clock import Jump
 from kubedrill.kube import client, kubeconfig, refusals, retry
 from kubedrill.kube.client import Kube
-from kubedrill.kube.network import API_PORT
-from kubedrill.probes import manifest as probes
+from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.probes import own_service
 from kubedrill.providers import speed
-from kubedrill.providers.base import Computers, Node
+from kubedrill.providers.base import KUBERNETES, Computers, Node
 from kubedrill.providers.base import names as names
-from kubedrill.results.run import FaultSpan
+from kubedrill.results.availability import Restored
+from kubedrill.results.run import FaultSpan, LaneFigures, Requirement
+from kubedrill.scenario import baseline, excuses, workload
 from kubedrill.scenario import dns as resolving
-from kubedrill.scenario import workload
-from kubedrill.scenario.lab_expectations import T as T
+from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab_services import Services
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
-from kubedrill.scenario.run_verdict import Inconclusive, busy
+from kubedrill.scenario.run_verdict import Excuse, Inconclusive, Unmet, busy
 from kubedrill.scenario.trial import SHORTEST
 from kubedrill.shell import Result
+from kubedrill.wait import CheckResult, until
 
+T = TypeVar("T")
 # Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
 _OFF = KillNode | StopNode | PowerOff | PowerCut | KernelPanic | EngineOff
 _CUT = Partition | PacketLoss | DropForward
-# Seconds in which each lane must succeed again if it is silent at the end of the baseline.
-AGAIN = 30
+# Errors that are expected while a cluster is broken on purpose.
+_TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
+AGAIN = baseline.AGAIN
+# Seconds between two reads of `expect`, unless a drill sets another interval.
+LOOKS = 0.2
+# Seconds after which a pod without a node begins to count as hopeless on another cluster. Together with the time for
+# which `until` lets a reason stand, that is two rounds of the cluster autoscaler, which announces a new node.
+_AUTOSCALER = 9
+_SAID = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
 
 
-class Lab(Services):
+class Lab:
     """The cluster under test, and everything that a drill may do with it.
 
-    Args:
+    Attributes:
         now: returns seconds since the start of the run.
+        shared: whether others use the cluster, too. A drill must leave their pods alone then.
+        patience: how many times less often slow nodes are polled. For time limits, use `cluster.limit`.
+        doubts: reasons why the run says nothing about the cluster, whatever was measured.
+        excuses: missed time limits for which the host may be at fault. Their requirements are undecided.
     """
+
+    namespace, shared = workload.NAMESPACE, False
 
     def __init__(
         self,
@@ -58,16 +77,28 @@ class Lab(Services):
         *,
         slow: bool = False,
     ) -> None:
-        super().__init__(cluster, monitor, narrator, now)
-        self.api = Kube(cluster.admin_conf(), timeout=self.cluster.limit(2))
-        self.slow = slow
+        self.cluster, self.monitor, self.now, self.slow = cluster, monitor, now, slow
+        self._journal, self._narrator = journal, narrator
+        self.api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
         self.computers: Computers = cluster
-        self._journal = journal
+        self.patience = speed.patience(cluster.slow)
+        self.services = Services(self)
+        self.requirements: list[Requirement] = []
+        self.spans: list[FaultSpan] = []
+        self.doubts: list[str] = []
+        self.excuses: list[str] = []
+        self.notes: list[str] = []
+        self.facts: dict[str, str] = {}
         self.targets: dict[str, str] = {}
+        # The moment from which expectations are timed, and the one at which the newest wait began.
+        self._reference = self._since = 0.0
+        self._awaited: set[str] = set()
         if cluster.slow > 1:
             self.fact("nodes are slower than real hardware", f"{cluster.slow:g} times")
         if slowdown := speed.clock_slowdown():
             self.fact("the clock was slowed, so no figure is that of real hardware", f"{slowdown} times")
+
+    # The cluster
 
     def node(self, name: str) -> Node:
         """Return a node by its name."""
@@ -82,37 +113,27 @@ class Lab(Services):
         return [node for node in self.cluster.nodes if node.role == "control-plane"]
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
-        """Run kubectl on a running control plane.
-
-        Raises:
-            CommandFailed: kubectl's exit status was not 0 (only with `check`).
-            NotFound: no control plane is running.
-        """
+        """Run kubectl on a running control plane. With `check`, raise CommandFailed unless its exit status is 0."""
         running = next((node for node in self.control_planes() if node.state() == "running"), None)
         if running is None:
             raise NotFound("no control plane is running")
         return running.run(["kubectl", *arguments], stdin=stdin, check=check, timeout=self.cluster.limit(timeout))
 
-    def order(self, *arguments: str, stdin: str | None = None) -> Result:
-        """Run a kubectl command that may be repeated, until the API answers.
-
-        The API may be busy, or its servers may be restarting one after another.
-
-        Raises:
-            CommandFailed: the API refused the command.
-            TimedOut: the API did not answer for a minute.
-        """
+    def kubectl_retrying(self, *arguments: str, stdin: str | None = None) -> Result:
+        """Run a kubectl command that may be repeated, for up to a minute while the API is busy or restarts."""
         return retry.retry_until_answered(lambda: self.kubectl(*arguments, stdin=stdin), patience=self.patience)
 
-    def apply(self, *objects: dict[str, Any]) -> None:
-        """Apply objects in the drill's namespace, which is removed at the end of the run.
+    order = kubectl_retrying  # the released name
 
-        Raises:
-            CommandFailed: the API refused an object. The error suggests what to do.
-        """
+    def context(self) -> str:
+        """Return the name of the cluster's context in the user's kubeconfig."""
+        return f"{kubeconfig.PREFIX}{self.cluster.spec.name}"
+
+    def apply(self, *objects: dict[str, Any]) -> None:
+        """Apply objects in the drill's namespace, which is removed at the end of the run."""
         manifest = workload.manifest(*(workload.patient(one, self.cluster.slow) for one in objects))
         try:
-            self.order(*slow_nodes.apply(self.cluster.slow), "-f", "-", stdin=manifest)
+            self.kubectl_retrying(*slow_nodes.apply(self.cluster.slow), "-f", "-", stdin=manifest)
         except CommandFailed as error:
             if refusals.PORT_TAKEN in error.output and (others := workload.on_any_port(objects)) != objects:
                 self.apply(*others)
@@ -122,10 +143,7 @@ class Lab(Services):
             raise CommandFailed(error.command, error.status, error.output, error.where, todo=todo) from error
 
     def node_port(self, service: str) -> int | None:
-        """Return the port at which every node serves a Service of the drill.
-
-        It is not the one that the drill asked for if a user's Service has that one.
-        """
+        """Return the node port of a Service of the drill. It differs from the manifest's if a user has that one."""
         found = self.read(lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services"))
         ports = [one["spec"]["ports"][0].get("nodePort") for one in found if one["metadata"]["name"] == service]
         return ports[0] if ports else None
@@ -139,104 +157,89 @@ class Lab(Services):
         self._awaited.add(name)
         return self.api.pods(self.namespace, f"app={name}")
 
+    # The event log and the report
+
+    def say(self, text: str) -> None:
+        """Add a line to the story."""
+        self._narrator.step(text)
+
+    def command(self, line: str) -> None:
+        """Add to the story the command that a person would type for the next step."""
+        self._narrator.step(f"$ {line}")
+
+    def fact(self, name: str, value: object) -> None:
+        """Add a named fact to the report."""
+        self.facts[name] = str(value)
+
+    def note(self, text: str) -> None:
+        """Add a line to the story that the verdict repeats: what the run has left out, or has not hit."""
+        if text not in self.notes:
+            self.notes.append(text)
+            self.say(text)
+
     def target(self, found: Target) -> Target:
         """Record which node was chosen as a target, and why."""
         self.targets[found.node] = f"{found.role}{f' ({found.why})' if found.why else ''}"
         self.say(f"{found.role}: {found.node}{f' ({found.why})' if found.why else ''}")
         return found
 
+    # Sampling
+
+    def watch(self, what: str, *, good: str = "", headers: Sequence[str] = (), host: str = "") -> str:
+        """Sample a service of the user's, too, and return the name of its probe. Call this before `baseline`.
+
+        The arguments are those of the flags: a URL or NAMESPACE/NAME:PORT/PATH, '200-299,401', 'NAME: VALUE'.
+        """
+        make = own_service.of_url if "://" in what.partition("?")[0] else own_service.of_service
+        return self.add_service(make(what, good, headers, host))
+
+    def add_service(self, service: own_service.OwnService) -> str:
+        """Sample a service as `watch` does. Raise if it does not exist, or does not respond even now."""
+        return self.services.add(service)
+
+    def aim(self, nodes: Sequence[str]) -> Target | None:
+        """Return the one of these nodes whose loss the watched Services would feel most; None if none has their pods.
+
+        If a drill calls this and then hits none of their pods, limits for these Services are undecided.
+        """
+        return self.services.watched.aim(self.api, nodes)
+
+    def await_watched(self) -> None:
+        """Wait until the watched Services have all their pods again, so that the run measures their whole outage."""
+        self.services.await_pods()
+
     def baseline(self, seconds: float, *, inside: str | None = "", every: float = SHORTEST) -> None:
         """Sample the healthy cluster for a while, before any fault.
 
         Args:
-            seconds: how long to sample, once every lane has answered.
-            inside: the node of the pod that samples from inside the cluster; '' for the last worker (or control plane,
-                if there are no workers), None for no such pod.
-            every: seconds between two requests of a lane, at least. Take a longer one for a drill that keeps this
-                computer busy by itself: requests that wait for a core look like an outage.
-
-        Raises:
-            Inconclusive: the cluster does not work even before any fault.
-            Unmet: a watched Service has no ready pod.
+            inside: the node of the pod that samples from inside the cluster; '' for the last node, None for no pod.
+            every: seconds between two requests of a probe, at least. Take more for a drill that keeps the host busy:
+                requests that wait for a core look like an outage.
         """
         self._narrator.enter("baseline")
         self.from_now()
-        servers = self._servers()
-        self.expect(
-            "every API server is ready",
-            lambda: client.unready(servers),
-            lambda bad: (not bad, "; ".join(bad)),
-            within=120,
-        )
-        if self._has_names():
-            self.expect("every pod of CoreDNS knows the Service of this drill", self._names, resolving.right, within=90)
+        baseline.await_cluster(self)
         if inside == "":
             inside = (self.workers() or self.control_planes())[-1].name
-        self._narrator.waiting("sampling", "waits until this computer is idle and each lane answers")
+        self._narrator.waiting("sampling", "waits until the host is idle and each probe gets a response")
         if pace := self.monitor.start(inside or "", every):
-            self.fact("each lane is asked", pace)
-            self.say(f"each lane is sampled {pace}")
+            self.fact("each probe is sampled", pace)
+            self.say(f"each probe is sampled {pace}")
         self.say(f"sampling {', '.join(self.monitor.names())} for {seconds:g} s before anything is broken")
         if inside:
             self._await_probes()
         began = self.now()
         self.hold(seconds)
-        self._watched.begin(self.api)
-        for pod in self.read(lambda: self.api.pods(probes.NAMESPACE)):
-            if pod.phase == "Failed":  # it has a node already, so nobody would schedule it elsewhere
-                raise Inconclusive(f"{pod.node} does not run the pod that samples from inside: {pod.why}")
-        if inside and any(service.inside for service in self.monitor.own):
-            self._hear_services()
-        try:
-            self.expect_quietly(self._silent, lambda names: (not names, ", ".join(names)), within=AGAIN)
-        except TimedOut as error:
-            if not (silent := self._silent()):  # they answer by now
-                return
-            why = f"before any fault, all requests failed on: {', '.join(silent)}"
-            # Busy cores may explain a lane that stopped answering. If a lane has never answered, only cores that the
-            # host took away may explain it.
-            worked = all(map(self.monitor.has_worked, silent))
-            excuse = self.excuse() if worked else busy(self.monitor.cores.taken([(began, self.now())]))
-            raise Inconclusive(why, excuse) from error
+        baseline.require_good(self, began, inside=bool(inside))
 
     def _await_probes(self) -> None:
         """Wait until pods sample, if the scheduler has to place them."""
 
-    def verify(self) -> None:
-        """Stop sampling, and begin to check requirements. Call this once all faults are undone and all is settled."""
-        super().verify()
-        self._watched.look(self.api)  # the drill may go on to restore a checkpoint
-
-    def _servers(self) -> dict[str, Kube]:
-        """Return the API of each control plane, bypassing the load balancer.
-
-        Through the load balancer, a failed API server would go unnoticed while others answer.
-        """
-        planes, admin = self.control_planes(), self.cluster.admin_conf()
-        if len(planes) == 1:
-            return {planes[0].name: self.api}
-        urls = {node.name: f"https://{node.address}:{API_PORT}" for node in planes}
-        return {
-            name: Kube(kubeconfig.standalone(name, admin, url, self.cluster.proxy), timeout=self.cluster.limit(2))
-            for name, url in urls.items()
-        }
-
-    def _has_names(self) -> bool:
-        """Return whether the drill has a Service whose name CoreDNS must know, and may ask CoreDNS."""
-        return any(not pod.deleting for pod in self.read(lambda: self.pods(resolving.SERVICE)))
-
-    def _names(self) -> resolving.Told:
-        dns = self.api.pods("kube-system", "k8s-app=kube-dns")
-        return resolving.ask(self.kubectl, workload.NAMESPACE, self.pods(resolving.SERVICE), dns)
+    # Faults
 
     @contextlib.contextmanager
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults for the duration of the block, and undo them at its end, whatever happens.
-
-        Raises:
-            FaultRefused: a fault cannot be injected here.
-            HealFailed: a fault could not be undone.
-        """
+        """Inject faults for the duration of the block, and undo them at its end, whatever happens."""
         self._narrator.enter("fault")
         began: list[tuple[Fault, Entry, float]] = []
         try:
@@ -256,25 +259,16 @@ class Lab(Services):
         self._narrator.enter("converge")
 
     @contextlib.contextmanager
-    def way_back(self, whole: Whole, back: Callable[[], None]) -> Iterator[None]:
-        """Change the cluster as a whole in the block, and undo the change at its end, whatever happens.
+    def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
+        """Change the cluster as a whole in the block, and undo the change with `back` at its end, whatever happens.
 
-        Args:
-            whole: the undo that `invoke heal` runs if this process is killed.
-            back: runs the same undo here, as a part of the story.
-
-        Raises:
-            FaultRefused: the cluster still carries a fault of a killed run.
-            HealFailed: the change could not be undone.
+        If this process is killed, `invoke heal` runs the same undo from `whole`.
         """
         with going_back(whole, self._journal, back):
             yield
 
     def _ended(self, began: Sequence[tuple[Fault, Entry, float]], role: str) -> None:
-        """Record the faults of a block.
-
-        A fault that is still in the journal has not been undone: its undo failed, or was left out.
-        """
+        """Record the faults of a block. One that is still in the journal has not been undone."""
         self._reference = self.now()
         for fault, entry, start in began:
             healed = None if self._journal.has(entry) else self._reference
@@ -284,7 +278,282 @@ class Lab(Services):
                 self.monitor.was_down(done.subject, *lasted)
             if isinstance(done, _OFF | PauseNode | _CUT):
                 nodes = [self.node(name).name for name in done.subject.replace(",", " ").split()]
-                self._watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
+                self.services.watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed))
         if undone := [span.name for span in self.spans[len(self.spans) - len(began) :] if span.healed is not None]:
             self._narrator.step("undone: " + ", ".join(undone), "heal")
+
+    # Waiting
+
+    def change(self, text: str) -> None:
+        """Announce a change that the drill makes now. The next expectations are timed from this moment."""
+        self._narrator.step(text)
+        self.from_now()
+
+    def from_now(self) -> float:
+        """Time the next expectations from now instead of from the last fault or undo. Return the run's time."""
+        self._reference = self.now()
+        return self._reference
+
+    def hold(self, seconds: float) -> None:
+        """Let time pass while sampling goes on. Slow nodes are sampled less often, so they get more time."""
+        seconds *= self.cluster.slow
+        began = self.now()
+        until(
+            lambda: self.now() - began,
+            lambda passed: (passed >= seconds, f"{passed:.0f} s"),
+            within=seconds + 30,
+            every=0.1,
+            what="the end of a pause",
+        )
+
+    def expect(
+        self,
+        what: str,
+        read: Callable[[], T],
+        check: Callable[[T], CheckResult],
+        *,
+        within: float,
+        predicted: float | None = None,
+        every: float = 0.2,
+    ) -> T:
+        """Wait until a check holds, and report how long that took since the last fault or undo.
+
+        Args:
+            what: the expected state, as the beginning of a sentence: 'the API answers'.
+            read: returns the present state. An API that does not answer counts as "not yet".
+            check: returns (True, why) once the state is as expected.
+            within: seconds from now; more on slow nodes.
+            predicted: seconds after the fault or undo at which the check should hold, calculated from settings.
+            every: seconds between two reads.
+
+        Raises:
+            Unmet: the check did not hold in time.
+            Inconclusive: the check did not hold in time, but that says nothing about the cluster: nothing was broken
+                yet, the nodes are slow, or the host had taken this computer's cores. If the drill waits for pods that
+                the API refuses before anything is broken, the wait ends early.
+        """
+        began, early = self.now(), self._narrator.phase in ("assumptions", "baseline")
+        self._awaited.clear()
+        told, reasons = [began], set[str]()
+        self._since = began
+
+        def waiting(seen: str) -> None:
+            # One line every few seconds shows that the drill is alive. One line per change would be too many.
+            if self.now() - told[0] > 5:
+                told[0] = self.now()
+                self._narrator.waiting(what, seen)
+
+        def because() -> KubedrillError | None:
+            found = self._missing(early)
+            # Before any fault, Kubernetes' reason is news. The wait itself may go on for minutes.
+            if early and found is not None and found.what.partition(":")[0] not in reasons:
+                reasons.add(found.what.partition(":")[0])
+                self._narrator.waiting(what, found.what)
+            return found
+
+        try:
+            state = until(
+                read,
+                check,
+                within=self.cluster.limit(within),
+                every=every * self.patience,
+                what=what,
+                transient=_TRANSIENT,
+                seen=waiting,
+                because=because,
+            )
+        except Hopeless as error:
+            self._narrator.step(f"{what}: {error.what}", "fail")
+            raise Inconclusive("; ".join([error.what, *error.todo])) from error
+        except TimedOut as error:
+            self._narrator.step(f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}", "fail")
+            reason = "; ".join([error.what, *error.evidence, *error.todo])
+            excuse = self.too_slow() or busy(self.monitor.cores.taken([(began, self.now())]))
+            raise (Inconclusive(reason, excuse) if early or excuse else Unmet(reason)) from error
+        self._narrator.step(what, "wait", predicted, self.now() - self._reference)
+        return state
+
+    def _missing(self, early: bool) -> KubedrillError | None:
+        """Return why the pods are missing that were read last. While something is broken, that may change any time."""
+        nodes = [node.name for node in self.cluster.nodes if node.role in KUBERNETES]
+        starting = math.inf if self.shared and self.now() - self._since < _AUTOSCALER else 0
+        name, spaces = self.cluster.spec.name, [self.namespace]
+        find = MissingPods(self.api, name, nodes, spaces, since=0, starting=starting, foreign=self.shared)
+        found = find.why(self._awaited) if self._awaited else None
+        return found if early or found is None else KubedrillError(found.what, todo=found.todo)
+
+    def assume(self, what: str, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float = 60) -> T:
+        """Wait for a precondition of the drill. If it does not hold in time, the run is inconclusive."""
+        try:
+            return self.expect(what, read, check, within=within)
+        except Unmet as error:
+            raise Inconclusive(str(error)) from error
+
+    def assume_true(self, what: str, ok: bool, measured: object) -> None:
+        """Report a precondition that is already known. If it does not hold, the run is inconclusive."""
+        self._narrator.step(f"{what}: {measured}", "say" if ok else "fail")
+        if not ok:
+            raise Inconclusive(f"{what}: {measured}")
+
+    def expect_quietly(
+        self,
+        read: Callable[[], T],
+        check: Callable[[T], CheckResult],
+        *,
+        within: float,
+        what: str = "a settled cluster",
+    ) -> T:
+        """Wait until a check holds, without a line in the event log. Raise TimedOut if it does not."""
+        return until(
+            read,
+            check,
+            within=self.cluster.limit(within),
+            every=0.5 * self.patience,
+            what=what,
+            transient=_TRANSIENT,
+        )
+
+    def read(self, read: Callable[[], T], *, within: float = 30) -> T:
+        """Read something now. Repeat the read while the API is slow to respond, or raise TimedOut."""
+        return self.expect_quietly(read, lambda _: (True, "read"), within=within, what="an answer")
+
+    # Requirements
+
+    def verify(self) -> None:
+        """Stop sampling, and begin to check requirements. Call this once all faults are undone and all is settled."""
+        self._narrator.enter("verify")
+        self.monitor.stop()
+        self.monitor.complete()
+        self.services.watched.look(self.api)  # the drill may go on to restore a checkpoint
+
+    def require(self, text: str, ok: bool, measured: object) -> None:
+        """Require something of the run, such as 'no acknowledged write is lost'. The verdict depends on it."""
+        self.add_requirement(Requirement(text, str(measured), ok))
+
+    def has_lane(self, name: str) -> bool:
+        """Return whether a lane is sampled on this kind of cluster. If not, nothing can be required of it."""
+        return True
+
+    def figures(self, lane: str) -> LaneFigures:
+        """Return the figures of a lane. They are available once sampling has ended."""
+        return self.monitor.figures(lane, self.windows())
+
+    def span(self) -> tuple[float, float]:
+        """Return the start and end of the newest fault: just before its injection, and once it was undone."""
+        return self.windows()[-1]
+
+    def windows(self) -> list[tuple[float, float]]:
+        """Return the (start, end) of each fault, in seconds of the run."""
+        return [(span.injected, span.healed if span.healed is not None else self.now()) for span in self.spans]
+
+    def require_downtime(
+        self,
+        lane: str,
+        at_most: float,
+        *,
+        between: tuple[float, float] | None = None,
+        when: str = "",
+        by_chance: bool = False,
+    ) -> None:
+        """Require that a lane had no gap longer than a limit.
+
+        Args:
+            at_most: the limit in seconds; with 0, every request of the lane must have succeeded.
+            between: count only gaps that began, or may have begun, in this part of the run.
+            when: describes that part, for the report; '' names its start and end.
+            by_chance: single requests fail by chance, as long as some of them still go to a dead pod. On a busy
+                computer requests are rare, and many in a row may fail without an outage.
+        """
+        if not self.has_lane(lane):
+            return
+        figures = self.figures(lane)
+        moments = rules.gaps(figures, between, at_most)
+        title, in_a_row = self.monitor.lane(lane).title, rules.IN_A_ROW if by_chance else 0
+        self.add_requirement(
+            rules.gap(title, figures, at_most, between, when, self._unseen(), in_a_row), moments, at_most
+        )
+
+    def require_no_failure(self, lane: str) -> None:
+        """Require that every request of a lane succeeded."""
+        if not self.has_lane(lane):
+            return
+        figures = self.figures(lane)
+        self.add_requirement(rules.no_failure(self.monitor.lane(lane).title, figures, self._unseen()), figures.windows)
+
+    def require_within(self, text: str, began: float, ended: float, at_most: float, every: float = LOOKS) -> None:
+        """Require that something, such as 'the API is back', took no longer than `at_most` seconds.
+
+        `every` is the time between two reads of the state; 0 if `ended` is exact.
+        """
+        self.add_requirement(rules.within(text, ended - began, at_most, every), [(began, ended)], at_most)
+
+    def require_never_together(self, lanes: Sequence[str], what: str) -> None:
+        """Require that no two of these probes were refused a connection at once. `what` names their targets.
+
+        Only the order of events matters here, so a slow host is no excuse.
+        """
+        self.add_requirement(rules.never_together(what, [self.figures(lane) for lane in lanes]))
+
+    def require_writes(self, restored: Restored | None = None) -> None:
+        """Require that every acknowledged write is stored, in order, but for those after a restored snapshot."""
+        self.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
+
+    def require_linearizable(self, restored: Restored | None = None) -> None:
+        """Require that one order explains all reads and writes. Call it last: it may build the checker first."""
+        self.add_requirement(rules.linearizable(self.monitor.linearizable(self.say, restored), restored))
+
+    def require_seen(
+        self, text: str, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float
+    ) -> bool:
+        """Require that a check holds in time, and return whether it did. The drill goes on in any case."""
+        try:
+            self.expect_quietly(read, check, within=within)
+        except TimedOut as error:
+            self.require(text, False, "; ".join(error.evidence))
+            return False
+        self.require(text, True, f"after {self.now() - self._reference:.1f} s")
+        return True
+
+    def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
+        """Add what the run itself lacks: the computer slept, or a lane never had a good answer."""
+        if steps := [f"by {one.stepped:+.1f} s, {one.at:.0f} s after the start" for one in jumps if one.stepped]:
+            self.fact("the wall clock was set", "; ".join(steps))
+            self.say(f"the wall clock was set {'; '.join(steps)}: the run has a clock of its own")
+        lacks = [rules.awake([(one.at, one.slept) for one in jumps if one.slept])]
+        figures = [self.figures(name) for name in self.monitor.samples()]
+        lacks.append(rules.answered({self.monitor.lane(one.lane).title: one for one in figures}))
+        for one in lacks:
+            if one is not None:
+                self.add_requirement(one)
+
+    def _unseen(self) -> float:
+        """Return for how many seconds requests may be late if none may fail. Slow nodes get fewer requests."""
+        return rules.UNSEEN * self.cluster.slow
+
+    def too_slow(self) -> Excuse | None:
+        """Return the excuse for a time limit that slow nodes missed; None if the nodes are not slow."""
+        return excuses.of_nodes(self.cluster.slow)
+
+    def excuse(self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0) -> Excuse | None:
+        """Return why the host may have caused these delays, each (start, end); None if the cluster caused them."""
+        return self.too_slow() or excuses.of_cpu(self.monitor, moments, at_most)
+
+    def add_requirement(
+        self, one: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0
+    ) -> None:
+        """Record a requirement. A missed one is undecided if the host may have caused the delays at `moments`."""
+        lane = one.rule.get("lane", "")
+        if untested := self.services.untested.get(lane):
+            one = rules.excused(one, untested)
+        if one.state == "undecided" and (why := self.monitor.unasked(lane)):
+            one = rules.excused(one, why)
+        timed = not one.ok and not one.excuse and one.kind in rules.TIMED
+        if timed and one.state == "not met" and lane and not self.too_slow():
+            timed = not self.services.had_no_pod(lane, moments)
+        if timed and (excuse := self.excuse(moments, at_most) or excuses.of_samplers(self.monitor, self.figures)):
+            self.excuses.append(f"{one.text}: {one.measured} ({excuse})")
+            one = rules.excused(one, excuse.reason, excuse.cause)
+        self.requirements.append(one)
+        kind = "fail" if one.state == "not met" else "say"
+        self._narrator.step(f"{_SAID[one.state]}: {one.text} ({one.measured})", kind)

@@ -18,7 +18,7 @@ from kubedrill.providers.base import Node
 from kubedrill.remote import hand, objects, rights
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.doctor import list_nodes
-from kubedrill.remote.faults import SilenceNode, bearable
+from kubedrill.remote.faults import SilenceNode, for_shared_cluster
 from kubedrill.remote.node import RemoteComputers, RemoteNode
 from kubedrill.remote.objects import OWNER, adapted
 from kubedrill.remote.safeguards import needed, refusals
@@ -79,7 +79,7 @@ class RemoteLab(Lab):
         # Pods prefer nodes that can bear a fault, so that a drill finds one under them.
         able = [node.name for node in self._breakable()]
         prefer = able[:_PREFERRED] if len(able) < len(self.cluster.nodes) else ()
-        self.order("apply", "-f", "-", stdin=to_yaml([adapted(one, self._foreign, prefer) for one in made]))
+        self.kubectl_retrying("apply", "-f", "-", stdin=to_yaml([adapted(one, self._foreign, prefer) for one in made]))
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads. If their image is missing, tell once how to bring it."""
@@ -104,12 +104,12 @@ class RemoteLab(Lab):
             FaultRefused: a node is not Ready, or no other node would take pods.
             Unmet: users felt the fault for longer than they may. It was undone.
         """
-        gentle = [bearable(fault, self._foreign) for fault in faults]
+        gentle = [for_shared_cluster(fault, self._foreign) for fault in faults]
         for fault in gentle:
             if isinstance(fault, OnNode) and (why := needed(self.read(self.api.nodes), fault.subject)):
                 raise FaultRefused(f"no fault on {fault.subject} now: {why}", todo=["see: kubectl get nodes"])
         for fault in gentle:
-            if isinstance(fault, SilenceNode) and self._watched.on(fault.subject):
+            if isinstance(fault, SilenceNode) and self.services.watched.on(fault.subject):
                 self.note(f"only the kubelet of {fault.subject} was stopped: your pods there kept running")
         kept = self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
         with kept, super().fault(*gentle, role=role):
@@ -131,7 +131,8 @@ class RemoteLab(Lab):
             self.say(f"you may not create Secrets in {NAMESPACE}, so headers and URLs stand in the probe pods there")
         self.expect("a probe pod runs", probes, lambda pods: (any(pod.started for pod in pods), "none"), within=300)
 
-    def _context(self) -> str:
+    def context(self) -> str:
+        """Return the name of the cluster's context in the user's kubeconfig."""
         return self._foreign.login.context
 
     def has_lane(self, name: str) -> bool:
@@ -155,12 +156,6 @@ class RemoteLab(Lab):
                 evidence=error.output.splitlines()[-3:],
                 todo=[f"let an administrator run: kubectl create namespace {NAMESPACE}"],
             ) from error
-
-    def _servers(self) -> dict[str, Kube]:
-        return {"the API": self.api}
-
-    def _has_names(self) -> bool:
-        return False  # to ask each pod of CoreDNS takes rights in its namespace
 
 
 class RemoteCaretaker(Caretaker):

@@ -143,10 +143,10 @@ def _run(
     # been late.
     if ending.late and not left and (excuse := busy(lab.monitor.cores.excuse())):
         ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
-    lab.conclude()
+    lab.services.conclude()
     for limit in watching.judged():
         if limit.lane in monitor.samples():
-            lab.require_limit(limit.lane, limit.seconds)
+            lab.services.require_limit(limit.lane, limit.seconds)
         elif sampled:
             doubts.append(f"nobody asked {limit.lane}, which has a limit: this drill runs no pod that could")
     lab.require_trustworthy(clock.jumps())

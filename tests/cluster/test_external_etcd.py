@@ -45,7 +45,7 @@ def test_it_stops_and_starts(lab: Cluster, console: Console) -> None:
     before = certificates(lab)
     assert all(before.values())
     lifecycle.stop(lab, console)
-    lifecycle.whole(lab, console)
+    lifecycle.start_and_wait(lab, console)
     assert certificates(lab) == before
     assert status.cluster_status(lab).healthy
     assert len(etcd.healthy(lab)) == 3

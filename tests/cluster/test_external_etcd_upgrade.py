@@ -74,6 +74,6 @@ def test_an_upgrade_brings_its_kubelets_along_and_every_write_stays(
 def test_it_stops_and_starts_as_one_of_the_new_version(lab: Cluster, place: Platform, console: Console) -> None:
     there = found(place.provider, lab.spec.name)
     lifecycle.stop(there, console)
-    lifecycle.whole(there, console)
+    lifecycle.start_and_wait(there, console)
     assert status.cluster_status(there).healthy
     assert kubelets(there) == [there.spec.version()] * 3

@@ -310,7 +310,7 @@ def test_a_node_that_only_the_api_knows_heals_itself(lab: Cluster, tmp_path: Pat
     assert exit_code(doctor.examine(login.kubectl, "", on_nodes=True)) == 0
     computers = RemoteComputers.of(foreign.attach(login, HELLO), refusals(doctor.list_nodes(login.kubectl)))
     fault, own = SilenceNode(node.name), Journal(tmp_path / "journal", Owner.me())
-    (plan,) = fault.ways(computers, "c0ffee00")
+    (plan,) = fault.plans(computers, "c0ffee00")
     entry = own.entry("c0ffee00", str(fault), "", plan.undo, plan.healed)
     SelfHealing(own, computers, limit=30).write(entry)
     perform(computers, plan.inject[0])

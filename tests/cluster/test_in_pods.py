@@ -43,7 +43,7 @@ def test_its_nodes_are_computers(lab: Cluster, inner: Cluster, place: Platform, 
     worker.run(["touch", "/etc/kept", "/var/lib/kept"])
     worker.kill()
     assert worker.state() == "stopped"
-    assert lifecycle.whole(inner, console)
+    assert lifecycle.start_and_wait(inner, console)
     assert worker.run(["hostname", "-I"]).stdout.split()[0] == worker.address
     worker.run(["test", "-e", "/etc/kept", "-a", "-e", "/var/lib/kept"])
     down.down(place.provider, inner.spec.name, console)

@@ -65,7 +65,7 @@ def test_without_a_network_plugin_the_cluster_is_as_well_as_it_can_be(
     lab: Cluster, place: Platform, console: Console
 ) -> None:
     lifecycle.stop(lab, console)
-    lifecycle.whole(lab, console)
+    lifecycle.start_and_wait(lab, console)
     grown = scaling.add(place, up.up(place, lab.spec, console), console)
     seen = status.cluster_status(grown)
     assert (seen.healthy, states(grown)) == (True, {"NotReady"})
@@ -86,7 +86,7 @@ def test_with_flannel_as_its_makers_install_it_drills_run(
     up.up(place, there.spec, console)
     drilling.passes(there, console, "hello")  # its pods reach each other on two nodes
     lifecycle.stop(there, console)
-    lifecycle.whole(there, console)
+    lifecycle.start_and_wait(there, console)
     assert states(there) == {"Ready"}
     for node in there.nodes:
         assert '"type": "flannel"' in node.run(["sh", "-c", _CNI]).stdout, (

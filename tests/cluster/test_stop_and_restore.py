@@ -147,7 +147,7 @@ def test_a_restore_that_was_cut_off_is_said_and_done_again(
     half = cluster.attach(place.provider, lab.spec.name)
     assert (half.nodes, half.restoring) == ((), "cut")
     assert f"invoke restore cut --name {lab.spec.name}" in status.cluster_status(half).api
-    for task in (lambda: lifecycle.whole(half, console), lambda: up.up(place, lab.spec, console, merge=False)):
+    for task in (lambda: lifecycle.start_and_wait(half, console), lambda: up.up(place, lab.spec, console, merge=False)):
         with pytest.raises(KubedrillError, match="invoke restore cut"):
             task()
     restored = checkpoints.restore(place.provider, lab.spec.name, "cut", console)

@@ -118,7 +118,7 @@ def test_a_cluster_that_was_upgraded_is_one_of_the_new_version(lab: Cluster, pla
     restored = checkpoints.restore(place.provider, name, "upgraded", console)
     assert restored.spec.version() == version
     lifecycle.stop(restored, console)
-    lifecycle.whole(restored, console)
+    lifecycle.start_and_wait(restored, console)
     nodes = Kube(restored.admin_conf()).nodes()
     assert [node.version for node in nodes] == [version] * 3
     programs = ["sh", "-c", "kubelet --version; kubectl version --client | head -n 1; kubeadm version -o short"]

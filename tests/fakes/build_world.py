@@ -69,7 +69,7 @@ class Machine:
             (store, "find", lambda _, volume: self.stores.get(volume)),
             (store, "adopt", lambda *_: None),
             (Builder, "_fill", lambda builder, _: self._fill(builder)),
-            (Builder, "cargo", lambda builder: Bundle(builder.image_store().kubernetes, {}, {})),
+            (Builder, "upgrade_bundle", lambda builder: Bundle(builder.image_store().kubernetes, {}, {})),
         ]
         for owner, name, fake in fakes:
             monkeypatch.setattr(owner, name, fake)

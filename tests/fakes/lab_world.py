@@ -22,7 +22,7 @@ from kubedrill.kube.client import ApiUnavailable, EventSnapshot, PodSnapshot
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Lane, LaneFigures
-from kubedrill.scenario import lab, lab_expectations
+from kubedrill.scenario import baseline, lab
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
@@ -248,7 +248,8 @@ Make = Callable[..., World]
 def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
     """Makes worlds, whose labs find a clock and an API that live in memory."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    monkeypatch.setattr(lab, "Kube", FakeKube)
+    for module in (lab, baseline):
+        monkeypatch.setattr(module, "Kube", FakeKube)
     monkeypatch.setattr(FakeKube, "lacking", {})
     monkeypatch.setattr(FakeKube, "questions", [])
     monkeypatch.setattr(FakeKube, "happened", [])
@@ -256,7 +257,7 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
 
     def made(**counts: Any) -> World:
         world = World(tmp_path, **counts)
-        for one in (lab_expectations, retry):
+        for one in (lab, retry):
             monkeypatch.setattr(one, "until", partial(until, clock=world.clock))
         return world
 

@@ -20,7 +20,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults import StopUnit
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot
 from kubedrill.results.run import Lane, LaneFigures, Run, Sample
-from kubedrill.scenario import Scenario, caretaker, lab_expectations, runner, workload
+from kubedrill.scenario import Scenario, baseline, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario.lab import Lab
 from kubedrill.shell import Result
@@ -180,8 +180,9 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
 
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setattr(runner, "Monitor", monitor_of(made))
-    monkeypatch.setattr(lab_module, "Kube", FakeKube)
-    monkeypatch.setattr(lab_expectations, "until", partial(until, clock=Clock()))
+    for module in (lab_module, baseline):
+        monkeypatch.setattr(module, "Kube", FakeKube)
+    monkeypatch.setattr(lab_module, "until", partial(until, clock=Clock()))
     monkeypatch.setattr(caretaker, "status", SimpleNamespace(cluster_status=made.status))
     monkeypatch.setattr(caretaker, "logs", SimpleNamespace(collect=made.collect))
     monkeypatch.setattr(

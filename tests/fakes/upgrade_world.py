@@ -383,7 +383,9 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[World]:
         def __init__(self, planes: int = 1, workers: int = 1, etcd: Literal["stacked", "external"] = "stacked") -> None:
             super().__init__(tmp_path, planes, workers, etcd)
             Api.world = self
-            monkeypatch.setattr(build, "cargo", lambda *_, **__: (Built("kubedrill/node:x", STORE), self.cargo))
+            monkeypatch.setattr(
+                build, "upgrade_bundle", lambda *_, **__: (Built("kubedrill/node:x", STORE), self.cargo)
+            )
 
     return cast(type[World], Made)
 

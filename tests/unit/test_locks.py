@@ -13,7 +13,8 @@ import pytest
 from fake_provider import FakeEngine, FakeProvider
 
 from kubedrill import locks
-from kubedrill.clusters import surroundings, up
+from kubedrill.clusters import up
+from kubedrill.clusters.cluster import Platform
 from kubedrill.errors import Busy
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec
@@ -45,7 +46,7 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
     engine: Any = FakeEngine(FakeProvider())
 
     def make(spec: ClusterSpec) -> None:
-        up._make_network(provider, spec, made_of, lambda: surroundings.node_subnet(provider, engine, spec), {})
+        up._make_network(Platform(engine, provider, frozenset()), spec, made_of, {})
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(make, [ClusterSpec(name=name) for name in ("one", "two")]))

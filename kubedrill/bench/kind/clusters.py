@@ -225,7 +225,7 @@ def here(place: Platform, kubernetes: str, console: Console, *, several: bool) -
             todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
         )
     engine, suite, compiler = place.engine, rootfs.choose(), components.go_version()
-    built, cargo = build.cargo(engine, kubernetes, place.missing, console.say, SOURCE)
+    built, cargo = build.upgrade_bundle(engine, kubernetes, place.missing, console.say, SOURCE)
     store = built.store
     program = components.build(image.COMPONENT, compiler, console.say) / "kind"
     name = image.ensure(engine, store, cargo, suite, compiler, console.say)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kubedrill import paths, spec
+from kubedrill._moved import kept_in
 from kubedrill.bench.kind import image
 from kubedrill.bootstrap import node_specs
 from kubedrill.cli.commands.clusters import typed
@@ -33,14 +34,7 @@ from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.results import porcupine
 
 if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-
-    def __getattr__(name: str) -> object:
-        """Find `test` in `testing.py`, for older programs that import it from this module."""
-        if name != "test":
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from kubedrill.cli.commands import testing
-
-        return testing.test
+    __getattr__ = kept_in("kubedrill.cli.commands.testing", test="test")
 
 
 def doctor(

@@ -43,7 +43,7 @@ def start(console: Console, name: str) -> None:
     """Start a stopped cluster, and wait until it is healthy."""
     with alone(console, name) as (place, there):
         surroundings.require_usable_engine(place.engine, there.spec)
-        did = lifecycle.whole(there, console)
+        did = lifecycle.start_and_wait(there, console)
         manager.renew(there, console.say)
     console.say(f"{name} {'is up again' if did else 'is already running'}: {_access(there)}")
 
@@ -74,7 +74,9 @@ def resume(console: Console, name: str) -> None:
 
 def _access(there: Cluster) -> str:
     """Say where the API is, or that a learner still installs it."""
-    return record.told(there.spec.name, "install", there.installing) if there.installing else f"API at {there.server}"
+    return (
+        record.describe(there.spec.name, "install", there.installing) if there.installing else f"API at {there.server}"
+    )
 
 
 def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: bool, remove: str) -> None:

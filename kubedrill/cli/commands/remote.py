@@ -35,7 +35,7 @@ def image(console: Console, target: str) -> None:
 
     def write(file: Path) -> None:
         place = cluster.lab(console)
-        _, bundle = build.cargo(place.engine, versions.DEFAULT, place.missing, console.say)
+        _, bundle = build.upgrade_bundle(place.engine, versions.DEFAULT, place.missing, console.say)
         with cache.workplace(paths.cache()) as folder:
             shutil.copyfile(bundle.archive(HELLO, folder), file)
 

@@ -260,7 +260,7 @@ class Engine(ImageCalls):
             return None
         body = json.dumps({"Detach": False, "Tty": False})
         return docker_socket.take_over(
-            docker_socket.way(), f"/v{self._api.api_version}/exec/{made}/start", body, CALL_TIMEOUT
+            docker_socket.local_socket(), f"/v{self._api.api_version}/exec/{made}/start", body, CALL_TIMEOUT
         )
 
     def put_archive(self, name: str, folder: str, data: bytes | Iterator[bytes]) -> None:

@@ -27,7 +27,7 @@ class Connection:
     def _client(self) -> docker.DockerClient:
         if self._connected is None:
             # The library needs another one for ssh:// addresses, and does not know the docker command's contexts.
-            where = {"DOCKER_HOST": f"unix://{docker_socket.way()}"}
+            where = {"DOCKER_HOST": f"unix://{docker_socket.local_socket()}"}
             try:
                 client = docker.from_env(timeout=CALL_TIMEOUT, max_pool_size=64, environment=where)
                 client.ping()

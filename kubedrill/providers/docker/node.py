@@ -186,7 +186,7 @@ class DockerNode(NamedNode):
 
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
         """Run a command in the node on this process's standard streams, and return its exit status."""
-        return attached.run(docker_socket.way(), self._name, command, self._environment(), terminal=terminal)
+        return attached.run(docker_socket.local_socket(), self._name, command, self._environment(), terminal=terminal)
 
     def _not_running(self, error: KubedrillError) -> NotFound:
         printed: list[str] = []

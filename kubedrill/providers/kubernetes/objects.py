@@ -52,7 +52,7 @@ def network_of(found: Mapping[str, Any]) -> NetworkSpec:
     return NetworkSpec(found["data"]["subnet"], json.loads(found["data"]["metadata"]))
 
 
-def furniture(
+def namespace_objects(
     namespace: str, network: NetworkSpec, script: str, image: str, node_port: int | None, *, constraints: bool = False
 ) -> list[Object]:
     """Return everything that a lab needs besides its nodes.
@@ -233,3 +233,7 @@ def _config_map(name: str, data: Mapping[str, str]) -> Object:
 
 def _address(subnet: str, number: int) -> str:
     return str(IPv4Network(subnet)[number])
+
+
+# Released names.
+furniture = namespace_objects

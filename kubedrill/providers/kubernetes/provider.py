@@ -109,7 +109,9 @@ class KubernetesProvider:
             home = objects.home(cluster, lab.namespace)
             _create(lab, home)
             constraints = kubectl.has_constraints(host.kubectl)
-            for each in objects.furniture(lab.namespace, network, script, host.image, port, constraints=constraints):
+            for each in objects.namespace_objects(
+                lab.namespace, network, script, host.image, port, constraints=constraints
+            ):
                 _create(lab, each)
         except BaseException as error:
             if isinstance(error, _Refused) and error.kind == "Namespace":

@@ -54,7 +54,7 @@ class Places:
 
 def plan(managed: bool = True) -> Any:
     files = (("coredns.yaml", manifests.manifest([LIVE])), ("metrics-server.yaml", "metrics: {}\n"))
-    return ManageAddOns(NODES, files, to_yaml([FOUND]), managed).ways(Places(), "0badcafe")[0]
+    return ManageAddOns(NODES, files, to_yaml([FOUND]), managed).plans(Places(), "0badcafe")[0]
 
 
 def scripts(actions: Any) -> list[str]:

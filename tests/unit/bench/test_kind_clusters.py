@@ -122,7 +122,7 @@ class TestHere:
         monkeypatch.setattr(clusters.rootfs, "choose", lambda: None)
         monkeypatch.setattr(clusters.components, "go_version", lambda: "go")
         monkeypatch.setattr(clusters.components, "build", lambda *_: tmp_path)
-        monkeypatch.setattr(clusters.build, "cargo", lambda *_: (SimpleNamespace(store=store), None))
+        monkeypatch.setattr(clusters.build, "upgrade_bundle", lambda *_: (SimpleNamespace(store=store), None))
         monkeypatch.setattr(clusters.image, "ensure", lambda *_: "kubedrill/kind-node:1")
         monkeypatch.setattr(clusters.image, "ensure_balancer", lambda *_: "balancer")
         fake_shell.answer(monkeypatch, {"docker pull": Result(1, "", "no such host")})

@@ -25,10 +25,10 @@ LAST = init_phases.at_last(other_planes=False)
 class TestEarly:
     def test_controllers_start_when_the_api_server_makes_its_roles(self, run: Run) -> None:
         run.roles.clear()
-        let_go = " ".join(init_phases.LET_GO)
+        let_go = " ".join(init_phases.START_CONTROLLERS)
 
         def asked_often() -> bool:
-            return len([event for event in run.provider.events if event == ("asked", init_phases.HALFWAY)]) >= 5
+            return len([event for event in run.provider.events if event == ("asked", init_phases.MARKER_ROLE)]) >= 5
 
         def make_roles() -> None:
             until(asked_often, lambda yes: (yes, ""), within=SOON, every=0.005, what="questions")
@@ -49,7 +49,7 @@ class TestEarly:
     ) -> None:
         """A controller manager that asks before whether it is well asks again a second later."""
         run.roles.clear()
-        let_go = " ".join(init_phases.LET_GO)
+        let_go = " ".join(init_phases.START_CONTROLLERS)
         refusals = [client.PRIORITIES] * 5
         usual = run.kubernetes.readyz
 
@@ -70,7 +70,7 @@ class TestEarly:
         assert refusals == []
         assert run.ran(let_go) == ["lab-control-plane-1"]
         assert run.at("asked", client.ROLES) < run.at("ran", "lab-control-plane-1", let_go)
-        assert ("asked", init_phases.HALFWAY) not in run.provider.events
+        assert ("asked", init_phases.MARKER_ROLE) not in run.provider.events
 
     @pytest.mark.parametrize(("status", "told"), [(init_phases.NO_LIST, False), (1, True)])
     def test_roles_that_could_not_be_made_are_left_to_the_api_server(
@@ -80,7 +80,7 @@ class TestEarly:
             Result(status, "2 403\n", "") if call.argv[0] == init_phases.BOOTSTRAP[0] else None
         )
         run.up(spec_of())
-        assert run.ran(" ".join(init_phases.LET_GO)) == ["lab-control-plane-1"]
+        assert run.ran(" ".join(init_phases.START_CONTROLLERS)) == ["lab-control-plane-1"]
         assert ("a second later (2 403)" in capsys.readouterr().out) is told
 
     @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ class TestEarly:
         run.up(spec_of().model_copy(update=settings))
         assert run.ran(init_phases.BOOTSTRAP[0]) == []
         assert not [event for event in run.provider.events if event[0] == "made"]
-        assert run.ran(" ".join(init_phases.LET_GO)) == ["lab-control-plane-1"]
+        assert run.ran(" ".join(init_phases.START_CONTROLLERS)) == ["lab-control-plane-1"]
 
     def test_priorities_of_static_pods_are_there_before_all_else(self, run: Run) -> None:
         """The kubelet tells of its static pods as soon as the API serves, and of those that are refused 10 s later."""

@@ -178,7 +178,7 @@ def answer(node: FakeNode, call: Call) -> Result:
     if call.argv[0] == "rm":
         for path in call.argv[2:]:
             del node.disk[path]
-    if list(call.argv) == init_phases.LET_GO:
+    if list(call.argv) == init_phases.START_CONTROLLERS:
         for path in [path for path in node.disk if path.startswith(init_phases.HELD)]:
             node.disk[path.replace(init_phases.HELD, MANIFESTS)] = node.disk.pop(path)
     return Result(0, node.text(call.argv[1]) if call.argv[0] == "cat" else "", "")
@@ -198,7 +198,7 @@ def test_etcd_is_started_anew_only_where_its_flags_change(slow: float, written: 
 
 
 def test_controllers_come_back_once_the_kubelet_has_forgotten_them_and_nobody_leads() -> None:
-    node, let_go = plane(answer), init_phases.LET_GO[-1]
+    node, let_go = plane(answer), init_phases.START_CONTROLLERS[-1]
     control_plane_flags.apply(node, configuration(2, 1.0), 1.0)
     steps = ["rm -f", "get pods", "delete lease", let_go, "pgrep -o -f '^kube-scheduler '"]
     assert happened(node, *steps)[-len(steps) :] == steps

@@ -308,7 +308,7 @@ class TestRoles:
         world.up(spec_of())
         there_are = cluster_of(world)
         one, two, three = MEMBERS
-        plan = LoseQuorum(one, (two, three)).ways(there_are, "0badcafe")[0]  # type: ignore[arg-type]
+        plan = LoseQuorum(one, (two, three)).plans(there_are, "0badcafe")[0]  # type: ignore[arg-type]
         assert [action.node for action in plan.undo if isinstance(action, Command)][:2] == [one, CONTROL_PLANES]
         assert rejoin(there_are, two)[1].node == ANY_MEMBER  # type: ignore[arg-type]
         world.provider.script = lambda *_: Result(0, "", "")

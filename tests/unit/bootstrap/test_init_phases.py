@@ -90,7 +90,7 @@ def test_who_waits_for_the_control_plane_has_started_it() -> None:
     """kubeadm reads their manifests to know where to ask."""
     assert done(shlex.join(init_phases.HOLD)) == {"control-plane/controller-manager", "control-plane/scheduler"}
     [waits] = [part for part in all_parts() if "wait-control-plane" in done(part)]
-    assert waits == shlex.join(init_phases.at_last(other_planes=True)), "after LET_GO"
+    assert waits == shlex.join(init_phases.at_last(other_planes=True)), "after START_CONTROLLERS"
 
 
 def test_nothing_that_needs_roles_is_asked_for_before_they_are_made() -> None:
@@ -131,7 +131,7 @@ def test_held_manifests_are_not_where_the_kubelet_looks(tmp_path: Path) -> None:
 
     run(init_phases.HOLD)
     assert [path.name for path in (etc / "manifests").iterdir()] == ["etcd.yaml"]
-    run(init_phases.LET_GO)
+    run(init_phases.START_CONTROLLERS)
     texts = {path.name: path.read_text() for path in (etc / "manifests").iterdir()}
     assert texts == {"etcd.yaml": "etcd", "a.yaml": "a\n", "b.yaml": "b\n"}
     assert [path.name for path in etc.iterdir()] == ["manifests"], "nothing is left"

@@ -24,7 +24,7 @@ world = cluster_world.world  # a fixture
 def leave(world: World, fault: Fault) -> Journal:
     """Write the journal of a killed run, and stop all nodes."""
     there = world.up()
-    (plan, *_) = fault.ways(there, "0badcafe")
+    (plan, *_) = fault.plans(there, "0badcafe")
     journal = Journal(Journal.of("lab").folder, DEAD)
     journal.write(journal.entry("0badcafe", str(fault), "", plan.undo, plan.healed))
     for node in there.nodes:

@@ -73,7 +73,7 @@ def test_a_start_renews_them_on_all_control_planes_and_for_each_kubelet(
     lifecycle.stop(world.cluster, Console())
     Expired(world, {"control-plane-2": [SERVER], "worker-1": [KUBELET_CERTIFICATE]})
     world.provider.events.clear()
-    lifecycle.whole(world.cluster, Console())
+    lifecycle.start_and_wait(world.cluster, Console())
     planes = ["control-plane-1", "control-plane-2", "control-plane-3"]
     assert ran(world, "certs renew all") == planes
     assert ran(world, "client-name system:node:lab-worker-1 --org system:nodes") == ["control-plane-1"]
@@ -87,7 +87,7 @@ def test_a_start_renews_them_on_all_control_planes_and_for_each_kubelet(
 def test_valid_ones_stay(world: World) -> None:
     lifecycle.stop(world.cluster, Console())
     Expired(world, {})
-    lifecycle.whole(world.cluster, Console())
+    lifecycle.start_and_wait(world.cluster, Console())
     assert ran(world, "kubeadm") == []
     assert ran(world, "restart kubelet") == []
 

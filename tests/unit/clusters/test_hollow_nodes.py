@@ -194,7 +194,7 @@ class TestSpec:
 class TestFault:
     def test_the_undo_is_the_other_way_round(self) -> None:
         fault = SilenceHollowNodes(("hollow-1", "hollow-2"))
-        (plan,) = fault.ways(None, "")  # type: ignore[arg-type]
+        (plan,) = fault.plans(None, "")  # type: ignore[arg-type]
         (broken,), (mended,) = plan.inject, plan.undo
         assert isinstance(broken, Command)
         assert isinstance(mended, Command)

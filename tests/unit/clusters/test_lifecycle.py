@@ -191,10 +191,10 @@ class TestWhole:
         lifecycle.stop(world.cluster, Console())
         world.seen = whole_as_of(1)
         with pytest.raises(TimedOut, match="no new heartbeat"):
-            lifecycle.whole(world.cluster, Console(), within=0.05)
+            lifecycle.start_and_wait(world.cluster, Console(), within=0.05)
         world.seen = None
         with pytest.raises(TimedOut, match="connection refused"):
-            lifecycle.whole(world.cluster, Console(), within=0.05)
+            lifecycle.start_and_wait(world.cluster, Console(), within=0.05)
 
     def test_a_resume_after_which_all_is_only_remembered_says_what_is_missing(self, world: World) -> None:
         """Also where `start` and `up` find a node that is paused."""

@@ -118,7 +118,7 @@ class TestUpgrade:
         there = made(make, 1, 1)
         text = f"{upgrade_world.CONFIGURATION}etcd: {{local: {{imageTag: {tag}}}}}\n"
         monkeypatch.setattr(upgrade_world, "CONFIGURATION", text)
-        monkeypatch.setattr(build, "cargo", lambda *_, **__: pytest.fail("built something"))
+        monkeypatch.setattr(build, "upgrade_bundle", lambda *_, **__: pytest.fail("built something"))
         before = there.metadata()
         with pytest.raises(InvalidSpec, match=f"has etcd {tag}, which Kubernetes {NEW} cannot start; nothing was"):
             there.run()

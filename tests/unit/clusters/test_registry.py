@@ -244,7 +244,7 @@ class TestVisitingRegistry:
         world = World(("control-plane", "control-plane-1"), ("worker", "worker-1"))
         cluster = Cluster(ClusterSpec(workers=1), tuple(world.nodes), 1)
         fault = VisitingRegistry("control-plane-1", ("up", "cache"), ("control-plane-1", "worker-1"), "kubedrill.test")
-        (made,) = fault.ways(cluster, "0badcafe")
+        (made,) = fault.plans(cluster, "0badcafe")
         return made
 
     def put(self, root: Path, *names: str) -> None:

@@ -95,7 +95,7 @@ def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: py
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": ClusterSpec().to_json(), "api-port": "1"}))
     monkeypatch.setattr(cluster, "lab", lambda _: Platform(machine, provider, frozenset()))
     monkeypatch.setattr(engine_check, "place", lambda *_: OUT_OF_REACH)
-    monkeypatch.setattr(lifecycle, "whole", lambda *_: pytest.fail("waited in vain"))
+    monkeypatch.setattr(lifecycle, "start_and_wait", lambda *_: pytest.fail("waited in vain"))
     with pytest.raises(MissingPrerequisite, match="could not be reached"):
         operations.start(Console(), "lab")
 

@@ -97,8 +97,8 @@ class TestUp:
     @pytest.mark.parametrize("missing", [frozenset(), frozenset({"SYS_RESOURCE"}), frozenset({"SYS_TIME"})])
     def test_what_the_engine_lacks_is_in_the_configuration(self, world: World, missing: frozenset[str]) -> None:
         lab = replace(world.lab, missing=missing)
-        made = bring_up.what_of(lab, ClusterSpec(), world.console)
-        assert made.machine.shields is ("SYS_RESOURCE" not in missing)
+        made = bring_up.ensure_node_images(lab, ClusterSpec(), world.console)
+        assert made.machine.can_lower_oom_score is ("SYS_RESOURCE" not in missing)
 
     def test_its_subnet_overlaps_nothing(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(facts, "host_networks", lambda: [IPv4Network("172.28.0.0/24")])

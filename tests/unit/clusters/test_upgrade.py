@@ -32,7 +32,7 @@ make = upgrade_world.make  # a fixture
     ],
 )
 def test_the_next_minor_is_aimed_at(there: str, to: str, minor: str) -> None:
-    assert upgrade.aim(there, to) == minor
+    assert upgrade.target_version(there, to) == minor
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_the_next_minor_is_aimed_at(there: str, to: str, minor: str) -> None:
 )
 def test_others_are_refused(there: str, to: str, why: str) -> None:
     with pytest.raises(InvalidSpec, match=why):
-        upgrade.aim(there, to)
+        upgrade.target_version(there, to)
 
 
 class TestRefused:

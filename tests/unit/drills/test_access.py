@@ -96,7 +96,7 @@ def test_only_the_control_binds_all_nodes(drill: ModuleType) -> None:
 class TestPutFolder:
     def test_it_is_there_and_gone_again(self) -> None:
         fault = PutFolder("worker-1", "/etc/kubernetes/kubedrill-audit", (("policy.yaml", "a: 1\n"),))
-        (made,) = fault.ways(FakeProvider().lab(workers=1), "0badcafe")
+        (made,) = fault.plans(FakeProvider().lab(workers=1), "0badcafe")
         assert [one.argv for one in made.undo if isinstance(one, Command)] == [
             ("rm", "-rf", "/etc/kubernetes/kubedrill-audit")
         ]

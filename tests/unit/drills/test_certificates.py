@@ -29,7 +29,7 @@ def cluster() -> Cluster:
 
 
 def plan(cluster: Cluster, fault: Fault) -> Plan:
-    (only,) = fault.ways(cluster, MARK)
+    (only,) = fault.plans(cluster, MARK)
     return only
 
 

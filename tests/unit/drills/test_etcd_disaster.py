@@ -27,7 +27,7 @@ def cluster() -> Cluster:
 
 
 def plan(cluster: Cluster, fault: Fault) -> Plan:
-    (only,) = fault.ways(cluster, "0badcafe")
+    (only,) = fault.plans(cluster, "0badcafe")
     return only
 
 

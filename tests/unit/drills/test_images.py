@@ -30,7 +30,7 @@ def drill() -> ModuleType:
 
 @pytest.fixture
 def plan() -> Plan:
-    (made,) = VisitingImage(("worker-1", "worker-2"), NEW).ways(FakeProvider().lab(workers=2), "0badcafe")
+    (made,) = VisitingImage(("worker-1", "worker-2"), NEW).plans(FakeProvider().lab(workers=2), "0badcafe")
     return made
 
 

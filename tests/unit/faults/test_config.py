@@ -31,7 +31,7 @@ def cluster() -> Cluster:
 
 
 def plan(cluster: Cluster, fault: Fault) -> Plan:
-    (only,) = fault.ways(cluster, MARK)
+    (only,) = fault.plans(cluster, MARK)
     return only
 
 
@@ -146,7 +146,7 @@ class TestReconfigure:
 
     def test_nobody_is_sent_to_a_control_plane_before_it_runs_again(self, cluster: Cluster) -> None:
         balanced = Reconfigure("worker-1", "kube-apiserver", "", entrance="worker-1")
-        (made,) = balanced.ways(cluster, MARK)
+        (made,) = balanced.plans(cluster, MARK)
         drained, *_ = (str(one) for one in made.inject)
         first, _, wait, last = (str(one) for one in made.undo)
         assert "state drain" in drained

@@ -177,7 +177,7 @@ class TestEndings:
     def test_output_that_is_lost_while_it_heals(self, world: World) -> None:
         """The first line that cannot be written is one of the heal's own, and two faults are left."""
         for fault in (BOTH, KillNode("worker-1")):
-            (plan, *_) = fault.ways(world.cluster, "0badcafe")
+            (plan, *_) = fault.plans(world.cluster, "0badcafe")
             world.journal.write(world.journal.entry("0badcafe", str(fault), "", plan.undo, plan.healed))
         world.later()
         world.cluster.node("worker-1").kill()

@@ -70,7 +70,7 @@ def test_no_fault_is_missing_here() -> None:
 
 @each
 def test_its_plans(world: World, fault: Fault) -> None:
-    plans = fault.ways(world.cluster, "0badcafe")
+    plans = fault.plans(world.cluster, "0badcafe")
     assert world.provider.events == [], "a plan changes nothing"
     assert fault.subject in str(fault)
     for plan in plans:

@@ -41,7 +41,7 @@ class OldFreeze(OnNode):
     def __str__(self) -> str:
         return f"freeze {self.process} on {self.node}"
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return a plan that stops the process by a signal; the undo continues it."""
         node = node_name(cluster, self.node)
         runs = Command(node, ("sh", "-c", f"ps -o state= -C {self.process} | grep -q '[^T]'"))
@@ -63,7 +63,7 @@ class Quiet(OnNode):
     text: str
     number: int
 
-    def ways(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         return (Plan(inject=(), undo=(), healed=()),)
 
 

@@ -33,7 +33,7 @@ world = faulty_world.world  # a fixture
 
 
 def plans(world: World, fault: Fault) -> tuple[Plan, ...]:
-    return fault.ways(world.cluster, "0badcafe")
+    return fault.plans(world.cluster, "0badcafe")
 
 
 def plan(world: World, fault: Fault) -> Plan:

@@ -82,7 +82,7 @@ def test_a_full_disk_is_not_filled_again(world: World) -> None:
 
 
 def test_a_panic_ends_by_the_reset_button(world: World) -> None:
-    (plan,) = KernelPanic("worker-1").ways(world.cluster, "c0ffee00")
+    (plan,) = KernelPanic("worker-1").plans(world.cluster, "c0ffee00")
     assert plan.undo == (Power("lab-worker-1", "kill"), Power("lab-worker-1", "start"))
     (crash,) = plan.inject
     assert isinstance(crash, Command)

@@ -21,7 +21,7 @@ from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import FaultRefused, HealFailed, heal, whole_cluster
 from kubedrill.faults.injection import going_back
 from kubedrill.faults.journal import Journal
-from kubedrill.faults.model import PutBack, ShrinkBack, Whole
+from kubedrill.faults.model import ClusterUndo, PutBack, ShrinkBack
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
 from kubedrill.providers.metadata import UPGRADING
 from kubedrill.spec import ClusterSpec
@@ -85,7 +85,7 @@ class World:
             node.start()
         return True
 
-    def killed(self, whole: Whole) -> Journal:
+    def killed(self, whole: ClusterUndo) -> Journal:
         """The journal of a run that was killed on the way."""
         mine = Journal.of("lab")
         notes = Journal(mine.folder, DEAD)
@@ -100,7 +100,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
     monkeypatch.setattr(scaling, "add", made.add)
     monkeypatch.setattr(scaling, "remove", made.remove)
-    monkeypatch.setattr(lifecycle, "whole", made.started)
+    monkeypatch.setattr(lifecycle, "start_and_wait", made.started)
     monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _: SimpleNamespace(provider=made.provider))
     return made
 
@@ -174,7 +174,7 @@ class TestPutBack:
             raise TimedOut("the API: not within 300 s")
 
         keep(world)
-        monkeypatch.setattr(lifecycle, "whole", late)
+        monkeypatch.setattr(lifecycle, "start_and_wait", late)
         with pytest.raises(TimedOut):
             whole_cluster.cluster_undo("lab", Console())(PutBack("before"))
         assert [one.name for one in checkpoints.listed(world.provider, "lab")] == ["before"]
@@ -287,7 +287,7 @@ class TestHeal:
 
 class TestFile:
     @pytest.mark.parametrize("whole", [PutBack("before-upgrade"), ShrinkBack(1, 2)])
-    def test_what_is_written_is_read(self, world: World, whole: Whole) -> None:
+    def test_what_is_written_is_read(self, world: World, whole: ClusterUndo) -> None:
         (entry,), broken = world.killed(whole).read()
         assert entry.whole == whole
         assert broken == ()

@@ -38,8 +38,8 @@ def engine() -> Iterator[http.server.ThreadingHTTPServer]:
 def test_tcp(engine: http.server.ThreadingHTTPServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{engine.server_port}")
     assert docker_socket.engine_answers()
-    assert docker_socket.way() == docker_socket.way(), "one socket for all calls"
-    assert docker_socket.way().stat().st_uid == os.getuid()
+    assert docker_socket.local_socket() == docker_socket.local_socket(), "one socket for all calls"
+    assert docker_socket.local_socket().stat().st_uid == os.getuid()
 
 
 @pytest.fixture

@@ -150,7 +150,7 @@ def test_auto_takes_the_next_source_and_says_why(machine: Machine, failing: str)
 
 def test_an_upgrade_takes_the_next_source_too(machine: Machine) -> None:
     machine.fails = {"official kubernetes"}
-    made, _ = build.cargo(machine.engine, "1.37", frozenset(), lambda _: None, reachable=lambda: True)
+    made, _ = build.upgrade_bundle(machine.engine, "1.37", frozenset(), lambda _: None, reachable=lambda: True)
     assert made.source == "modules"
 
 

@@ -68,7 +68,7 @@ def queries(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[di
     configure(tmp_path, {})
     with tempfile.TemporaryDirectory() as short, socketserver.UnixStreamServer(f"{short}/s", FakeDocker) as server:
         server.queries = []
-        monkeypatch.setattr(docker_socket, "way", lambda: f"{short}/s")
+        monkeypatch.setattr(docker_socket, "local_socket", lambda: f"{short}/s")
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server.queries
         server.shutdown()

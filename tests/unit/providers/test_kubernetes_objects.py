@@ -38,7 +38,9 @@ def test_a_node_keeps_its_address_and_is_spread_by_its_role() -> None:
 
 
 def entrance(*, constraints: bool = False) -> dict[str, dict[str, Any]]:
-    made = objects.furniture("lab", NetworkSpec("172.28.0.0/24", {}), "", "an image", None, constraints=constraints)
+    made = objects.namespace_objects(
+        "lab", NetworkSpec("172.28.0.0/24", {}), "", "an image", None, constraints=constraints
+    )
     return {one["kind"]: one for one in made}
 
 

@@ -95,7 +95,7 @@ def test_the_proxy_of_a_cluster_in_pods_gets_a_password(monkeypatch: pytest.Monk
     password = urlsplit(url).password
     assert password
     assert password not in another
-    deployment = objects.furniture("lab", NetworkSpec("172.28.0.0/24", {PROXY: url}), "", "an image", None)[-1]
+    deployment = objects.namespace_objects("lab", NetworkSpec("172.28.0.0/24", {PROXY: url}), "", "an image", None)[-1]
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     assert {"name": "ENTRANCE_LOGIN", "value": f"lab:{password}"} in container["env"]
 

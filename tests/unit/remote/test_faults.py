@@ -18,7 +18,7 @@ from kubedrill.faults.pods import StaticPod
 from kubedrill.faults.processes import StopUnit
 from kubedrill.kube.objects import Object
 from kubedrill.remote.cluster import ForeignCluster
-from kubedrill.remote.faults import SilenceNode, bearable
+from kubedrill.remote.faults import SilenceNode, for_shared_cluster
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.shell import Result
 
@@ -55,13 +55,13 @@ def there_are(nodes: list[Object]) -> ForeignCluster:
 
 
 def test_a_node_falls_silent_where_a_drill_kills_it() -> None:
-    assert bearable(KillNode("ip-10-0-0-1"), there_are(EKS)) == SilenceNode("ip-10-0-0-1", "kubelet")
+    assert for_shared_cluster(KillNode("ip-10-0-0-1"), there_are(EKS)) == SilenceNode("ip-10-0-0-1", "kubelet")
     k3s = [node(f"ip-10-0-0-{number}", kubelet="v1.35.1+k3s1") for number in (1, 2)]
-    assert bearable(KillNode("ip-10-0-0-1"), there_are(k3s)) == SilenceNode("ip-10-0-0-1", "k3s-agent")
+    assert for_shared_cluster(KillNode("ip-10-0-0-1"), there_are(k3s)) == SilenceNode("ip-10-0-0-1", "k3s-agent")
 
 
 def test_a_static_pod_uses_the_users_image() -> None:
-    made = bearable(StaticPod("ip-10-0-0-1", "a", POD, "kubedrill"), there_are(EKS))
+    made = for_shared_cluster(StaticPod("ip-10-0-0-1", "a", POD, "kubedrill"), there_are(EKS))
     assert isinstance(made, StaticPod)
     pod = yaml.safe_load(made.manifest)
     assert (pod["spec"]["containers"][0]["image"], pod["metadata"]["namespace"]) == (
@@ -74,4 +74,4 @@ def test_a_static_pod_uses_the_users_image() -> None:
     "fault", [StopUnit("ip-10-0-0-1", "kubelet"), StaticPod("ip-10-0-0-1", "a", "kind: Pod: broken", "kubedrill")]
 )
 def test_other_faults_stay_as_they_are(fault: Fault) -> None:
-    assert bearable(fault, there_are(EKS)) is fault
+    assert for_shared_cluster(fault, there_are(EKS)) is fault

@@ -13,7 +13,7 @@ from kubedrill.errors import Busy, CommandFailed, KubedrillError
 from kubedrill.kube import network
 from kubedrill.locks import Owner
 from kubedrill.remote import hand, rights
-from kubedrill.remote.hand import Hand
+from kubedrill.remote.hand import NodeShell
 from kubedrill.shell import Result
 
 DENIED = 'Error from server (Forbidden): admission webhook "policy.example" denied the request: privileged'
@@ -69,8 +69,8 @@ def api() -> Api:
     return Api()
 
 
-def one(api: Api, node: str = "worker-1") -> Hand:
-    return Hand(api.kubectl, node, "registry.example/hello:1")
+def one(api: Api, node: str = "worker-1") -> NodeShell:
+    return NodeShell(api.kubectl, node, "registry.example/hello:1")
 
 
 def test_the_first_command_creates_the_pod_on_its_node(api: Api) -> None:

@@ -15,13 +15,13 @@ from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.host import kubectl
 from kubedrill.providers.base import File
 from kubedrill.remote.cluster import ForeignCluster, ForeignNode, ForeignSpec
-from kubedrill.remote.hand import Hand
+from kubedrill.remote.hand import NodeShell
 from kubedrill.remote.login import Login
-from kubedrill.remote.node import Desk, RemoteComputers, RemoteNode
+from kubedrill.remote.node import LocalKubectl, RemoteComputers, RemoteNode
 from kubedrill.shell import Result
 
 
-class Here(Hand):
+class Here(NodeShell):
     """A hand that reaches this computer."""
 
     def __init__(self) -> None: ...
@@ -56,21 +56,21 @@ def test_what_only_a_provider_can_do_is_refused(node: RemoteNode, what: str) -> 
 
 
 @pytest.fixture
-def desk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Desk:
+def desk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> LocalKubectl:
     """A desk whose kubectl prints what it gets."""
     tool = tmp_path / "my kubectl"
     tool.write_text('#!/bin/sh\necho "$KUBECONFIG" "$@"\n')
     tool.chmod(0o755)
     monkeypatch.setattr(kubectl, "program", lambda: str(tool))
-    return Desk("this computer", "control-plane", "", Login("my shop", "", "", (Path("/a"), Path("/b"))))
+    return LocalKubectl("this computer", "control-plane", "", Login("my shop", "", "", (Path("/a"), Path("/b"))))
 
 
 @pytest.mark.parametrize("argv", [("kubectl", "get", "pods"), ("sh", "-c", 'said=$(kubectl get pods) && echo "$said"')])
-def test_commands_for_the_api_run_here_with_the_users_login(desk: Desk, argv: tuple[str, ...]) -> None:
+def test_commands_for_the_api_run_here_with_the_users_login(desk: LocalKubectl, argv: tuple[str, ...]) -> None:
     assert desk.run(argv).stdout == "/a:/b --context=my shop get pods\n"
 
 
-def test_nothing_else_runs_here(desk: Desk) -> None:
+def test_nothing_else_runs_here(desk: LocalKubectl) -> None:
     with pytest.raises(KubedrillError):
         desk.run(["reboot"])
     with pytest.raises(CommandFailed):
@@ -78,7 +78,7 @@ def test_nothing_else_runs_here(desk: Desk) -> None:
 
 
 @pytest.fixture
-def cluster(desk: Desk) -> ForeignCluster:
+def cluster(desk: LocalKubectl) -> ForeignCluster:
     seen = (ForeignNode("cp", "control-plane", ""), ForeignNode("worker-1", "worker", ""))
     return ForeignCluster(ForeignSpec.model_construct(name="shop"), seen, 0, login=desk.login, image="hello")
 

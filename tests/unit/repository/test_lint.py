@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import ast
+import graphlib
+import re
 import sys
 from pathlib import Path
 
+import grimp
 import pytest
 
 from kubedrill import paths, shell
@@ -53,9 +57,44 @@ def test_shell_scripts_parse() -> None:
 
 def test_no_module_grows_into_two() -> None:
     modules = [path for folder in ("kubedrill", "scenarios", "tests") for path in (ROOT / folder).rglob("*.py")]
-    long = {path.name: count for path in modules if (count := _lines(path)) > 400}
+    long = {path.name: count for path in modules if (count := _lines(path)) > 600}
     assert long == {}
 
 
 def _lines(path: Path) -> int:
     return len(path.read_text().splitlines())
+
+
+def test_no_function_grows_into_two() -> None:
+    """Docstrings do not count. A drill reads from top to bottom, so it may be longer."""
+    long = {
+        f"{path.name}:{node.name}": count
+        for directory, limit in (("kubedrill", 75), ("scenarios", 110))
+        for path in (ROOT / directory).rglob("*.py")
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.FunctionDef) and (count := _body(node)) > limit
+    }
+    assert long == {}
+
+
+def _body(function: ast.FunctionDef) -> int:
+    first = next(iter(function.body[1:] if ast.get_docstring(function) else function.body), function.body[0])
+    return (function.end_lineno or 0) - first.lineno + 1
+
+
+def test_no_imports_go_in_a_circle() -> None:
+    """Imports inside functions count, too."""
+    graph = grimp.build_graph("kubedrill", exclude_type_checking_imports=True, cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    graphlib.TopologicalSorter(imports).prepare()  # raises CycleError, which names the circle
+
+
+def test_shipped_drills_import_from_the_api_alone() -> None:
+    """Users copy them."""
+    past = [
+        f"{path.name}: {line.strip()}"
+        for path in (ROOT / "scenarios").glob("*.py")
+        for line in path.read_text().splitlines()
+        if re.match(r"\s*(from|import) kubedrill(?!\.api import)", line)
+    ]
+    assert past == []

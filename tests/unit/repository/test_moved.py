@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 import json
+import re
+import types
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from importlib.machinery import PathFinder
 
 import pytest
 
 import kubedrill
+from kubedrill import api
 from kubedrill._moved import MOVED
+from kubedrill.faults.model import plans_of
 from kubedrill.paths import repository
 
 DATA = repository() / "tests" / "data"
 
-# The modules of 400d4fa, f72cc32 and 7ed199e, each with the public names that it defined.
+# The modules of 400d4fa, f72cc32 and 5a8ca14, each with the public names that it defined. The list is complete: later
+# releases offer names through kubedrill.api alone.
 RELEASED: dict[str, list[str]] = json.loads((DATA / "golden" / "public-names.json").read_text())
 
 
@@ -57,3 +65,36 @@ def test_an_old_name_is_the_same_module() -> None:
 def test_a_wrong_name_is_an_import_error() -> None:
     with pytest.raises(ModuleNotFoundError, match=r"kubedrill\.nothing"):
         importlib.import_module("kubedrill.nothing")
+
+
+def test_what_the_api_has_offered_stays(golden: Callable[[str, str], None]) -> None:
+    """Its names, and the members of its modules that shipped drills use. `--update-golden` only adds."""
+    drills = "".join(path.read_text() for path in (repository() / "scenarios").glob("*.py"))
+    local = {name: name for name in api.__all__} | {new: old for old, new in re.findall(r"(\w+) as (\w+)", drills)}
+    used = {
+        f"{local[name]}.{member}"
+        for name, member in re.findall(r"(?<![\w.])(\w+)\.(\w+)", drills)
+        if isinstance(module := getattr(api, local.get(name, ""), None), types.ModuleType) and hasattr(module, member)
+    }
+    offered = set((DATA / "golden" / "api-names.txt").read_text().split())
+    for name in offered:
+        functools.reduce(getattr, name.split("."), api)
+    golden("api-names.txt", "\n".join(sorted({*offered, *api.__all__, *used})) + "\n")
+
+
+def test_a_renamed_field_keeps_its_released_name() -> None:
+    fault = api.RenewCertificates("worker-1", "", entrance="lb")
+    assert (fault.load_balancer, fault.entrance) == ("lb", "lb")
+    assert replace(fault, entrance="other") == api.RenewCertificates("worker-1", "", "other")
+
+
+def test_a_fault_may_override_plans_under_its_released_name() -> None:
+    @dataclass(frozen=True)
+    class Twice(api.KillNode):
+        def ways(self, cluster: api.Map, mark: str) -> tuple[api.Plan, ...]:
+            return 2 * super().ways(cluster, mark)
+
+    cluster = types.SimpleNamespace(node=lambda name: types.SimpleNamespace(name=name))
+    once = plans_of(api.KillNode("worker-1"), cluster, "")
+    assert len(once) == 1
+    assert plans_of(api.LeftOut(Twice("worker-1")), cluster, "") == 2 * (replace(once[0], left_out=True),)

@@ -66,14 +66,14 @@ class TestCluster:
     def test_an_order_is_given_again_where_the_api_did_not_answer(self, world: World, said: str) -> None:
         answers = [Result(1, "", said), Result(1, "", said), Result(0, "labeled", "")]
         world.broken = lambda call: answers.pop(0) if "label" in call.line else None
-        assert world.lab.order("label", "node", "x", "a=", "--overwrite").stdout == "labeled"
+        assert world.lab.kubectl_retrying("label", "node", "x", "a=", "--overwrite").stdout == "labeled"
         assert not answers
 
     def test_an_order_that_is_refused_is_not_given_again(self, world: World) -> None:
         answers = [Result(1, "", "Error from server (Forbidden): no")]
         world.broken = lambda call: answers.pop(0) if "label" in call.line else None
         with pytest.raises(CommandFailed, match="Forbidden"):
-            world.lab.order("label", "node", "x", "a=")
+            world.lab.kubectl_retrying("label", "node", "x", "a=")
 
     def test_apply(self, world: World) -> None:
         world.lab.apply(workload.service("hello"))

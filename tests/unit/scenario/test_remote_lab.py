@@ -20,7 +20,7 @@ from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
 from kubedrill.faults.scheduling import Drain
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
-from kubedrill.scenario import lab, lab_expectations, remote_lab, workload
+from kubedrill.scenario import lab, remote_lab, workload
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
 from kubedrill.scenario.remote_lab import RemoteCaretaker, RemoteLab
@@ -229,7 +229,7 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
     monkeypatch.setattr(there.api, "nodes", forbidden, raising=False)
     clock, told = Clock(), dict[str, float]()
     there.now = clock.monotonic
-    monkeypatch.setattr(lab_expectations, "until", partial(until, clock=clock))
+    monkeypatch.setattr(lab, "until", partial(until, clock=clock))
     monkeypatch.setattr(there._narrator, "_tell", lambda line: told.setdefault(line, clock.time))
     pod = PodSnapshot("kubedrill", "hello-1", node, "", "Pending", False, 0, False, {}, why=why)
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))

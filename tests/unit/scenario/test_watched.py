@@ -49,8 +49,8 @@ def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool
     world.lab.baseline(1)
     with world.lab.fault(KillNode(killed)):
         pass
-    world.lab.conclude()
-    world.lab.require_limit(LANE, 5)
+    world.lab.services.conclude()
+    world.lab.services.require_limit(LANE, 5)
     assert [note.partition(" (")[0] for note in world.lab.notes] == ([] if hit else ["no pod of shop/cart was hit"])
     assert world.lab.requirements[0].ok
 
@@ -63,8 +63,8 @@ def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evi
     world.lab.baseline(1)
     if evicted:
         api.objects["pods"] = [pod(TWO)]
-    world.lab.conclude()
-    world.lab.require_limit(LANE, 5)
+    world.lab.services.conclude()
+    world.lab.services.require_limit(LANE, 5)
     (one,) = world.lab.requirements
     assert (one.state, one.excuse) == (("met", "") if evicted else ("undecided", rules.NOT_HIT))
 
@@ -75,7 +75,7 @@ def test_pods_that_cannot_be_read_are_not_called_spared(world: World, at_first: 
     watching(world, api)
     world.lab.baseline(1)
     api.forbidden = "pods"
-    world.lab.conclude()
+    world.lab.services.conclude()
     assert world.lab.notes == ["it is unknown whether a pod of shop/cart was hit (cannot list pods)"]
 
 
@@ -114,6 +114,6 @@ def test_a_service_that_never_responds(
         world.lab.baseline(1)
     assert says in world.lab.notes[0]
     world.monitor.cores.full, world.monitor.gaps = "cores were 95% busy", ((0, 9),)
-    world.lab.conclude()
-    world.lab.require_limit(LANE, 5)
+    world.lab.services.conclude()
+    world.lab.services.require_limit(LANE, 5)
     assert {one.state for one in world.lab.requirements} == {state}

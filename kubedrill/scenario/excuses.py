@@ -1,0 +1,40 @@
+"""Decide whether the host, and not the cluster, may have caused a missed time limit."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from kubedrill.errors import KubedrillError
+from kubedrill.results.run import LaneFigures
+from kubedrill.scenario.monitor import MAX_OVERHEAD, Monitor
+from kubedrill.scenario.run_verdict import Excuse, busy
+
+# A busy CPU does not excuse a delay beyond four times its limit: it was measured to slow the same drills down by two
+# to four times (see `saturated` in host/cpu.py). If the hypervisor takes the CPU away, any delay is possible.
+STRETCHED = 4
+
+
+def of_nodes(slow: float) -> Excuse | None:
+    """Return the excuse of nodes that are so many times slower than real hardware; None if they are not slow."""
+    if slow == 1:
+        return None
+    return Excuse(f"nodes are {slow:g} times slower than real hardware, too slow for a verdict on this", "other")
+
+
+def of_cpu(monitor: Monitor, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
+    """Return the excuse of a busy CPU for these delays, each (start, end), beyond a limit in seconds."""
+    if at_most and any(end - start > STRETCHED * at_most for start, end in moments):
+        return busy(monitor.cores.taken(moments))
+    return busy(monitor.cores.excuse(moments))
+
+
+def of_samplers(monitor: Monitor, figures: Callable[[str], LaneFigures]) -> Excuse | None:
+    """Return the excuse of samplers that slowed the cluster down; None if they used little CPU, or still run."""
+    try:
+        shares = {name: figures(name).overhead for name in monitor.names()}
+    except KubedrillError:
+        return None
+    heavy = [f"{name} used {share:.0%} of a core" for name, share in shares.items() if share > MAX_OVERHEAD]
+    if not heavy:
+        return None
+    return Excuse(f"the sampler of {', of '.join(heavy)}, at most {MAX_OVERHEAD:.0%} is allowed", "other")
