@@ -1,8 +1,10 @@
-"""Print progress: a line and a time for each step. The only module that prints."""
+"""Print progress: a line and a time for each step. Only this module and `live_line` print."""
 
 from __future__ import annotations
 
 import contextlib
+import itertools
+import os
 import re
 import sys
 import threading
@@ -10,19 +12,21 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import IO, Protocol, TextIO, cast
+from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
-from rich.console import Console as RichConsole
-from rich.control import Control
-from rich.markup import escape
-from rich.segment import ControlType
-from rich.table import Column, Table
-
-from kubedrill import endings
+from kubedrill import endings, live_line, terminal_text
 from kubedrill.errors import KubedrillError
 from kubedrill.program_name import hinted
 from kubedrill.shell import pasteable
 
+if TYPE_CHECKING:
+    from rich.console import Console as RichConsole
+    from rich.text import Text
+
+# Columns of a table in a file or in CI, which have no width; 80 would break every row.
+_WIDTH = 180
+# Bell, backspace, vertical tab, form feed and carriage return are dropped, as on a terminal.
+_CONTROLS = dict.fromkeys((7, 8, 11, 12, 13))
 # If the output is not a terminal: seconds without output before a temporary line is printed.
 _SELDOM = 30
 # A Secret in YAML or JSON.
@@ -30,10 +34,14 @@ _SECRET = re.compile(r"""\bkind["']?: *["']?Secret\b""")
 
 
 class Passing(str):
-    """Temporary line for `say`. On a terminal, the next line replaces it; elsewhere, few such lines are printed.
+    """Temporary line for `say`. A terminal shows it in the live line; elsewhere, few such lines are printed.
 
     An empty `Passing` erases the previous one.
     """
+
+
+class Waiting(str):
+    """Line for `say` about a wait. A terminal shows it in the live line; elsewhere it is a line like any other."""
 
 
 def several(number: int, thing: str) -> str:
@@ -110,44 +118,67 @@ class _Standard:
 _OUT, _ERR = (cast(IO[str], _Standard(name)) for name in ("stdout", "stderr"))
 
 
+def _terminal(file: IO[str]) -> RichConsole | None:
+    """Return rich's console for a stream if that is a terminal, or if the user forces colors."""
+    if not (file.isatty() or os.environ.get("FORCE_COLOR")):
+        return None
+    from rich.console import Console as RichConsole
+
+    return RichConsole(file=file, highlight=False, soft_wrap=True, emoji=False)
+
+
+def _print(file: IO[str], terminal: RichConsole | None, text: str, prefix: str = "", style: str = "") -> None:
+    """Print a line: plain in a pipe; on a terminal wrapped at words, with colored verdicts and a dim prefix."""
+    with live_line.erased():
+        if terminal is None:
+            file.write(f"{prefix}{text.translate(_CONTROLS).expandtabs()}\n")
+            file.flush()
+            return
+        from rich.text import Text
+
+        terminal.print(
+            Text(prefix, "dim"), _colored(terminal_text.wrapped(text, terminal.width, len(prefix)), style), sep=""
+        )
+
+
+def _colored(text: str, style: str = "") -> Text:
+    from rich.text import Text
+
+    colored = Text(text)
+    colored.stylize(style or "none", 0, len(text.partition("\n    ")[0].partition("\n  -> ")[0]))
+    for pattern, color in terminal_text.COLORS:
+        colored.highlight_regex(pattern, color)
+    return colored
+
+
 class Console:
-    """Printer of progress: coloured on a terminal, plain lines elsewhere."""
+    """Printer of progress: wrapped and colored on a terminal, plain lines elsewhere."""
 
     def __init__(self, *, show_commands: bool = False) -> None:
-        self._out = RichConsole(file=_OUT, highlight=False, soft_wrap=True, emoji=False)
-        if not self._out.is_terminal:
-            # Files and CI have no width; 80 columns would break every row of a table.
-            self._out.width = 180
+        self._terminal = _terminal(_OUT)
         self._show_commands = show_commands
         self._started = self._printed = time.monotonic()
-        self._passing = False
         self._last: dict[str, str] = {}
         self._lock = threading.Lock()
         self._hidden: list[str] = []
         self._sink: TextIO | None = None
 
+    @property
+    def on_terminal(self) -> bool:
+        """Whether a person watches the output."""
+        return self._terminal is not None
+
     def say(self, text: str) -> None:
         """Print a line with the time since the start."""
+        if isinstance(text, Passing | Waiting) and live_line.is_shown():
+            live_line.note(self.redacted(text).strip(" ."))
+            return
         with self._lock:
-            passing = isinstance(text, Passing)
-            moves = self._out.is_terminal and not self._out.is_dumb_terminal
-            if passing and not moves and (not text or time.monotonic() - self._printed < _SELDOM):
+            now = time.monotonic()
+            if isinstance(text, Passing) and (not text or now - self._printed < _SELDOM):
                 return
-            self._make_room()
-            if passing and not text:
-                return
-            self._out.print(f"{time.monotonic() - self._started:7.1f} s  ", style="dim", end="")
-            if passing and moves:
-                self._passing = True
-                self._out.print(self.redacted(text)[: self._out.width - 12], markup=False, end="")
-            else:
-                self._out.print(hinted(self.redacted(text)), markup=False)
-
-    def _make_room(self) -> None:
-        """Erase a temporary line before the next line is printed, and note the time."""
-        if self._passing:
-            self._out.control(Control((ControlType.CARRIAGE_RETURN,), (ControlType.ERASE_IN_LINE, 2)))
-        self._passing, self._printed = False, time.monotonic()
+            self._printed = now
+            _print(_OUT, self._terminal, hinted(self.redacted(text)), f"{now - self._started:7.1f} s  ")
 
     def command(self, node: str, argv: Sequence[str], stdin: str | None) -> None:
         """Print a command that runs in a node, unless it repeats the node's previous command."""
@@ -162,9 +193,12 @@ class Console:
                 self._sink.write(f"{node} # {line}\n")
             if not self._show_commands:
                 return
-            self._make_room()
-            self._out.print(f"           {node} # ", style="cyan", end="")
-            self._out.print(line, markup=False)
+            if self._terminal is None:
+                _print(_OUT, None, line, f"           {node} # ")
+                return
+            with live_line.erased():  # not wrapped: users paste commands
+                self._terminal.print(f"           {node} # ", style="cyan", end="")
+                self._terminal.print(line, markup=False)
 
     @contextlib.contextmanager
     def keeping_commands(self, file: Path) -> Iterator[None]:
@@ -196,7 +230,8 @@ class Console:
         """Print how long a step took when it ends, or that it failed."""
         began = time.monotonic()
         try:
-            yield
+            with live_line.running(self.redacted(what)):
+                yield
         except BaseException as error:
             ending = "interrupted" if isinstance(error, KeyboardInterrupt) else "FAILED"
             self.say(f"{what}: {ending} after {time.monotonic() - began:.1f} s")
@@ -205,36 +240,53 @@ class Console:
 
     def line(self, text: str = "") -> None:
         """Print a line without a time."""
-        self._make_room()
-        self._out.print(hinted(text), markup=False)
+        self._printed = time.monotonic()
+        _print(_OUT, self._terminal, hinted(text))
 
     def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-        """Print a table."""
+        """Print a table. Cells wrap only if it is wider than the terminal."""
+        cells = [[hinted(cell) for cell in row] for row in rows]
+        lines = [list(columns), *cells] if any(columns) else cells
+        widths = [max(map(terminal_text.width_of, column)) for column in itertools.zip_longest(*lines, fillvalue="")]
+        if (
+            self._terminal is None
+            and sum(widths) + 2 * len(widths) <= _WIDTH
+            and "\n" not in "".join(map("".join, lines))
+        ):
+            for row in lines:
+                padded = (
+                    cell + " " * (width - terminal_text.width_of(cell))
+                    for cell, width in zip(row, widths, strict=False)
+                )
+                _print(_OUT, None, "  ".join(padded))
+            return
+        from rich.console import Console as RichConsole
+        from rich.table import Column, Table
+
         # A word longer than its column continues on the next line, so nothing is cut off.
         headers = [Column(name, overflow="fold") for name in columns]
         table = Table(*headers, box=None, pad_edge=False, header_style="bold", show_header=any(columns))
-        for row in rows:
-            table.add_row(*(escape(hinted(cell)) for cell in row))
-        self._make_room()
-        self._out.print(table)
+        for row in cells:
+            table.add_row(*map(_colored, row))
+        with live_line.erased():
+            (self._terminal or RichConsole(file=_OUT, width=_WIDTH, highlight=False, emoji=False)).print(table)
 
 
 def raw(text: str) -> None:
     """Print text unchanged, for programs to read."""
-    _OUT.write(text)
-    _OUT.flush()
+    with live_line.erased():
+        _OUT.write(text)
+        _OUT.flush()
 
 
 def note(text: str, style: str | None = None) -> None:
     """Print a line for a person on standard error, while a program reads the output."""
-    RichConsole(file=_ERR, highlight=False, soft_wrap=True, emoji=False).print(
-        f"kubedrill: {hinted(text)}", markup=False, style=style
-    )
+    _print(_ERR, _terminal(_ERR), f"kubedrill: {hinted(text)}", style=style or "")
 
 
 def fail(error: KubedrillError) -> None:
     """Print an error for a person on standard error."""
-    note(str(error), "red" if sys.stderr.isatty() else None)
+    note(str(error), "red")
 
 
 def _typed(argv: Sequence[str], stdin: str | None) -> str:

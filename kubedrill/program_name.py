@@ -1,4 +1,4 @@
-"""Name tasks in hints as the user calls them: `invoke up` or `kubedrill up`.
+"""Write commands in hints as the user must type them: with `invoke` or `kubedrill`, and with the cluster's name.
 
 Texts in the code say `invoke`. Everything that shows them to a person (console, pytest, pages, reports) passes them
 through `hinted`.
@@ -14,6 +14,8 @@ from kubedrill import paths
 NAME = "kubedrill"
 # This variable tells child processes, such as pytest, that the user called `kubedrill`.
 VARIABLE = "KUBEDRILL_CALLED"
+# The cluster of a command without --name, and the variable that names another one.
+DEFAULT_CLUSTER, CLUSTER_VARIABLE = "lab", "KUBEDRILL_NAME"
 TASKS = (
     "add-node",
     "addons",
@@ -52,6 +54,13 @@ TASKS = (
 )
 # Only the names of tasks match. A cluster's own messages, such as "failed to invoke webhook", stay unchanged.
 _TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)})(?![-\w]))")
+# A command that works on one cluster, and names none yet. In backticks it is only mentioned.
+_FOR_A_CLUSTER = re.compile(
+    r"(?<!`)\binvoke (?:add-node|addons|checkpoint|components|dashboard|down|exec|kubeconfig|load|logs|pause|registry"
+    r"|remove-node|restore|resume|shell|start|stop|upgrade|course(?= --(?:break|check|hint|solution|undo)))"
+    r"(?![-\w])(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"
+)
+_cluster = ""
 
 
 def called() -> None:
@@ -59,6 +68,20 @@ def called() -> None:
     os.environ[VARIABLE] = "yes"
 
 
+def program() -> str:
+    """Return the program that the user calls."""
+    return NAME if os.environ.get(VARIABLE) or paths.is_installed() else "invoke"
+
+
+def about(cluster: str) -> None:
+    """Make hints name this cluster from now on, if they would not find it without its name. '' for no cluster."""
+    global _cluster
+    plain = cluster == DEFAULT_CLUSTER and os.environ.get(CLUSTER_VARIABLE, "") in ("", cluster)
+    _cluster = cluster if not plain and re.fullmatch(r"[a-z0-9][a-z0-9-]*", cluster) else ""
+
+
 def hinted(text: str) -> str:
-    """Return the text with `kubedrill` instead of `invoke` in hints, if the user uses that program."""
-    return _TASK.sub(f"{NAME} ", text) if os.environ.get(VARIABLE) or paths.is_installed() else text
+    """Return the text with the cluster's name in its commands, and with `kubedrill` if the user calls that program."""
+    if _cluster:
+        text = _FOR_A_CLUSTER.sub(rf"\g<0> --name {_cluster}", text)
+    return _TASK.sub(f"{NAME} ", text) if program() == NAME else text

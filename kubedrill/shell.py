@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
 
-from kubedrill import endings
+from kubedrill import endings, live_line
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 
 
@@ -184,10 +184,11 @@ def _attended(argv: Sequence[str], stdin: int | None = None, stderr: int | None 
         if number == signal.SIGINT or signal.getsignal(number) != signal.SIG_IGN
     }
     try:
-        process = subprocess.Popen(list(argv), stdin=stdin, stderr=stderr)
-        if interrupted and not passed_on:
-            process.send_signal(signal.SIGINT)
-        status = process.wait()
+        with live_line.suspended():
+            process = subprocess.Popen(list(argv), stdin=stdin, stderr=stderr)
+            if interrupted and not passed_on:
+                process.send_signal(signal.SIGINT)
+            status = process.wait()
     except FileNotFoundError as error:
         raise _missing(argv[0]) from error
     finally:

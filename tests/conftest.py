@@ -42,6 +42,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure() -> None:
     """Hints are as in a checkout, also where `kubedrill test` runs these tests."""
     os.environ.pop(program_name.VARIABLE, None)
+    os.environ.pop(program_name.CLUSTER_VARIABLE, None)
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:
@@ -107,6 +108,12 @@ def _usual_signals(request: pytest.FixtureRequest) -> Generator[None, None, None
     yield
     for number in ignored:
         signal.signal(number, signal.SIG_IGN)
+
+
+@pytest.fixture(autouse=True)
+def _hints_name_no_cluster() -> None:
+    """An earlier test may have run a drill."""
+    program_name.about("")
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import textwrap
 from collections import Counter
 from collections.abc import Generator, Sequence
@@ -14,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from kubedrill import live_line
 from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.results import notes
@@ -96,6 +98,8 @@ class Summary:
             lines = [self._ended.get(item.nodeid) or self._unfinished(item) for item in items]
             for text in ["", *summary(lines)] if lines else []:
                 self._console.line(text)
+            if self._console.on_terminal and any(line.report for line in lines):
+                self._console.line("open the report: invoke report")
 
     def _unfinished(self, item: pytest.Item) -> Line:
         return Line(_name(item), "interrupted" if item.nodeid == self._begun else "not run")
@@ -104,6 +108,9 @@ class Summary:
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin."""
     config.pluginmanager.register(Summary(Console()), "kubedrill-summary")
+    stack = contextlib.ExitStack()
+    stack.enter_context(live_line.shown())
+    config.add_cleanup(stack.close)
 
 
 def summary(lines: Sequence[Line]) -> list[str]:

@@ -1,13 +1,12 @@
-"""Code that all tasks share: errors as exit statuses, and words without a flag. Imports nothing slow."""
+"""Fit Invoke to kubedrill's commands: words without a flag, help, and mistakes. Imports nothing slow."""
 
 from __future__ import annotations
 
-import atexit
-import functools
-import gc
 import inspect
+import itertools
 import re
 import shlex
+import signal
 import sys
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
@@ -15,66 +14,34 @@ from typing import TYPE_CHECKING, Any
 
 from invoke import tasks as invoke_tasks
 from invoke.collection import Collection
-from invoke.exceptions import ParseError
+from invoke.exceptions import Exit, ParseError
 from invoke.parser.argument import Argument
 from invoke.parser.context import ParserContext, to_flag
 from invoke.program import Program
 from invoke.tasks import Task
 
-from kubedrill import endings
-from kubedrill.cli import dry, invoke_flags
+import kubedrill
+from kubedrill import endings, program_name
+from kubedrill.cli import default_cluster, dry, habits, invoke_flags
+from kubedrill.cli import help as help_texts
+from kubedrill.cli.exit_status import friendly as friendly
+from kubedrill.cli.invoke_flags import refusal
 
 if TYPE_CHECKING:
     from kubedrill.console import Console
 
-NAME = "which cluster (default: lab)"
+# The default of --name, which `Command` replaces. No cluster can have this name.
+UNNAMED = "(default)"
+NAME = "which cluster (default: $KUBEDRILL_NAME, else lab, else the only one)"
+NO_GUESS = "which cluster (default: $KUBEDRILL_NAME, else lab)"
 # Help for tasks that work on clusters of kubedrill's own and on any other.
 ANY_CLUSTER = {
     "context": "context of your kubeconfig, for a cluster that kubedrill did not create",
-    "kubeconfig": "another file than kubectl's (default: $KUBECONFIG or ~/.kube/config)",
-    "name": "cluster of kubedrill's own (default: lab)",
+    "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
+    "name": NAME,
     "image": "name of the image with the probes, as the cluster's nodes pull it",
     "pull_secret": "name of the Secret in the namespace kubedrill with which nodes pull the image",
 }
-# A task creates mostly modules, which are never garbage. Looking for garbage every 700 objects took a twelfth of the
-# time that a task's imports take.
-gc.set_threshold(20_000)
-# At the end of the process there is no garbage either. Looking for it would take 0.05 to 0.15 s.
-atexit.register(gc.freeze)
-
-
-def friendly(body: Callable[..., int | None]) -> Callable[..., None]:
-    """Make a task print errors for people, and exit with a status.
-
-    The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129 (the terminal was
-    closed) or 141 (nobody reads the output), or the one that the task returns. An interrupted task cleans up before it
-    exits.
-    """
-
-    @functools.wraps(body)
-    def wrapped(*args: Any, **kwargs: Any) -> None:
-        from kubedrill.console import fail
-        from kubedrill.errors import KubedrillError
-
-        with endings.heeded():
-            try:
-                status = body(*args, **kwargs)
-            except KubedrillError as error:
-                fail(error)
-                sys.exit(1)
-            except (OSError, RuntimeError) as error:
-                from kubedrill.system_errors import explained
-
-                if (known := explained(error)) is None:
-                    raise
-                fail(known)
-                sys.exit(1)
-            except KeyboardInterrupt:
-                sys.exit(endings.status())
-        if status:
-            sys.exit(status)
-
-    return wrapped
 
 
 class Command(Task):  # type: ignore[type-arg]
@@ -90,18 +57,24 @@ class Command(Task):  # type: ignore[type-arg]
         return found
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        """Run the task. With `--dry`, run it only if it changes nothing; else say what it would do."""
-        settings = args[0].config.run
-        if not (settings.dry or settings.echo):
-            return super().__call__(*args, **kwargs)
+        """Run the command on its cluster. With `--dry`, run it only if it changes nothing; else say what it would."""
+        sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # see `friendly`
+        name, settings = self.name.replace("_", "-"), args[0].config.run
         call = inspect.signature(self.body).bind(*args, **kwargs)
         call.apply_defaults()
+        flags = call.arguments
+        if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
+            flags["name"] = default_cluster.chosen(name, flags) or flags["name"]
         for flag, wanted in (("show_commands", settings.echo), ("dry_run", settings.dry)):
-            if wanted and flag in call.arguments:
-                call.arguments[flag] = True
-        if settings.dry and (effect := dry.effect(self.name.replace("_", "-"), call.arguments)):
+            if wanted and flag in flags:
+                flags[flag] = True
+        if settings.dry and (effect := dry.effect(name, flags)):
             return friendly(console().line)(f"dry run, nothing was changed: this would {effect}")
-        return super().__call__(*call.args, **call.kwargs)
+        program_name.about(flags.get("name") or "")
+        try:
+            return super().__call__(*call.args, **call.kwargs)
+        finally:
+            program_name.about("")
 
 
 def task(*, klass: type[Command] = Command, **options: Any) -> Callable[[Callable[..., None]], Command]:
@@ -117,6 +90,12 @@ class MayName(Command):
     """Task with an optional word for the argument `word`. invoke itself supports only required ones."""
 
     word = ""
+
+
+class MayNameCluster(MayName):
+    """Task whose cluster may be named without `--name`, unless the name is also that of a task."""
+
+    word = "name"
 
 
 class MayNameNode(MayName):
@@ -156,14 +135,17 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
         typed: the command line from its first task on.
 
     Raises:
-        ParseError: a task would ignore a part of the line.
+        ParseError: a word or flag is unknown or missing, or a task would ignore a part of the line.
     """
-    left = deque(typed)
+    left, before = deque(typed), ""
     done: list[str] = []
     while left:
         name = left.popleft()
         if not name or name not in tasks:
+            if _all_ours(tasks) or (before and isinstance(tasks[before], Command)):
+                raise habits.unknown_command(name, list(tasks.task_names), before)
             return [*done, name, *left]  # invoke says what is wrong
+        before = name
         own = _context(tasks[name])
         words, of_invoke = _flagged(tasks[name], own, left, tasks, core)
         if "--help" in of_invoke:
@@ -172,6 +154,11 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
         # Invoke's own flags come last: while a word is missing, invoke would take even `--dry` for that word.
         done += [name, *words, *of_invoke]
     return done
+
+
+def _all_ours(tasks: Collection) -> bool:
+    """Return false for the tasks of a user who has imported kubedrill's among them."""
+    return not tasks.collections and all(isinstance(one, Command) for one in tasks.tasks.values())
 
 
 def _context(task: Task[Any]) -> ParserContext:
@@ -200,21 +187,64 @@ def _flagged(
             done += left
             left.clear()
         elif left[0].startswith("-") and left[0] not in ("-", "--"):
-            flag, words = _flag(left, flags)
+            flag, words = _known_flag(task, own, left, flags)
             if flags.get(flag) is core.flags["--help"]:
                 words = ["--help"]
             (of_invoke if flag in core.flags and flag not in own.flags else done).extend(words)
             given.append(flags.get(flag))
             missing = [one for one in missing if one.kind is list or one not in given]
-        elif not missing or (missing[0].kind is list and given and left[0] in tasks):
+        elif (
+            not missing
+            or (missing[0].kind is list and given and left[0] in tasks)
+            or (
+                isinstance(task, MayNameCluster) and (left[0] in tasks or habits.is_mistyped(left[0], tasks.task_names))
+            )
+        ):
             break
         else:
             word = _command(left) if command else left.popleft()
             done += [to_flag(missing[0].name), word]
             missing = missing if missing[0].kind is list else missing[1:]
-    if "--help" not in of_invoke and any(one.positional and one.kind is not list for one in missing):
-        return done, []  # invoke asks for the missing word
+    if "--help" not in of_invoke and (lacking := [one for one in missing if one.positional and one.kind is not list]):
+        if not isinstance(task, Command):
+            return done, []  # invoke reports the missing word
+        name = _name(task)
+        needed = " and ".join(help_texts.value(name, one) for one in lacking)
+        raise refusal(f"{name} needs {needed}", f"for example: {help_texts.example(task)}")
     return done, of_invoke
+
+
+def _name(task: Task[Any]) -> str:
+    return str(task.name).replace("_", "-")
+
+
+def _known_flag(
+    task: Task[Any], own: ParserContext, left: deque[str], flags: Mapping[str, Argument]
+) -> tuple[str, list[str]]:
+    """Take a flag off the line, as `_flag` does. `-o json` is `--json`.
+
+    Raises:
+        ParseError: the command has no such flag, or its value is missing or no number.
+    """
+    if not isinstance(task, Command):
+        return _flag(left, flags)
+    for size in (1, 2):
+        asks = re.fullmatch(r"(-o ?=?|--output[ =])json", " ".join(itertools.islice(left, size)))
+        if asks and "--json" in own.flags and not own.flags["--json"].takes_value:
+            for _ in range(size):
+                left.popleft()
+            return "--json", ["--json"]
+    name, (flag, words) = _name(task), _flag(left, flags)
+    if flag in own.inverse_flags or {"-h", "--help"} & set(left):
+        return flag, words
+    if flag not in flags:
+        raise habits.unknown_flag(flag, name, own.flag_names())
+    if flag in own.flags and flags[flag].takes_value and not flags[flag].optional:
+        given = words[1] if len(words) > 1 else words[0].removeprefix(flag).removeprefix("=")
+        if words == [flag] or given in own.flags or (flags[flag].kind is int and not given.isdecimal()):
+            shown = f"{to_flag(flags[flag].names[0])} {help_texts.value(name, flags[flag])}"
+            raise refusal(f"{flag} needs a value: {shown}", f"see: invoke {name} --help")
+    return flag, words
 
 
 def _flag(left: deque[str], flags: Mapping[str, Argument]) -> tuple[str, list[str]]:
@@ -253,16 +283,60 @@ def _parse_tasks(self: Program) -> None:
     typed = [] if self.args.help.value else self.core.unparsed
     if typed and self.core.remainder:  # what follows `--`, but no longer word by word
         typed = [*typed, *self.argv[self.argv.index("--") :]]
+    if _all_ours(self.collection):
+        typed = habits.translated(_without_question(self, typed))
+        if isinstance(topic := self.args.help.value, str) and topic not in self.collection:
+            raise habits.unknown_command(topic, list(self.collection.task_names))
     self.core.unparsed = flagged(typed, self.collection, self.initial_context)
     _parse(self)
     if any(isinstance(self.collection[one.name], Command) for one in self.tasks) and not self.args.help.value:
         invoke_flags.check(self)
 
 
+def _without_question(self: Program, typed: list[str]) -> list[str]:
+    """Respond to `version` and `help`, and turn `help COMMAND` into `COMMAND --help`."""
+    if typed[:1] == ["version"]:
+        _print(f"kubedrill {kubedrill.__version__}\n")
+        raise Exit
+    if typed == ["help"]:
+        _print(help_texts.overview(self.collection.tasks))
+        raise Exit
+    return [*typed[1:], "--help"] if typed[:1] == ["help"] else typed
+
+
+def _parse_cleanup(self: Program) -> None:
+    """Print kubedrill's help instead of Invoke's. End without a traceback if nobody reads a list to its end."""
+    topic = self.args.help.value
+    nothing = not (topic or self.tasks or self.args.list.value or self.args.complete.value)
+    if (topic is True or nothing) and _all_ours(self.collection):
+        _print(help_texts.overview(self.collection.tasks))
+        raise Exit
+    if isinstance(topic, str) and topic in self.collection and isinstance(found := self.collection[topic], Command):
+        _print(help_texts.of_command(topic, found, found.get_arguments()))
+        raise Exit
+    try:
+        try:
+            _cleanup(self)
+        finally:
+            if sys.stdout is not None:
+                sys.stdout.flush()
+    except BrokenPipeError:
+        endings.discard(sys.stdout)
+        sys.exit(128 + signal.SIGPIPE)
+
+
+@friendly
+def _print(text: str) -> None:
+    from kubedrill.console import raw
+
+    raw(text)
+
+
 # invoke's parser knows a fixed number of words for each task, and takes every flag for its own. The program `invoke`
 # loads these tasks between reading the command line and parsing it, and has no other place to change that.
-_parse = Program.parse_tasks
+_parse, _cleanup = Program.parse_tasks, Program.parse_cleanup
 Program.parse_tasks = _parse_tasks  # type: ignore[method-assign]
+Program.parse_cleanup = _parse_cleanup  # type: ignore[method-assign]
 
 
 def console(show_commands: bool = False) -> Console:

@@ -10,6 +10,7 @@ import yaml
 from kubedrill import parts, paths
 from kubedrill.clusters import deferred_manifests, load, upstream
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.status import without_address as without_address
 from kubedrill.console import Reporter
 from kubedrill.host import cache, processor
 from kubedrill.images import build, components, essentials, metallb, oci, rootfs, store
@@ -99,17 +100,6 @@ def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter)
         _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
         manifest = metallb_manifest(metallb.published_manifest(), metallb.image_name())
     deferred_manifests.apply(first, BALANCER, [manifest, pool_manifest(addresses.subnet)])
-
-
-def without_address(cluster: Cluster) -> list[str]:
-    """Return the Services of type LoadBalancer that never get an address, because the cluster lacks MetalLB."""
-    api = Kube(cluster.admin_conf())
-    waiting = [
-        f"{one['metadata']['namespace']}/{one['metadata']['name']}"
-        for one in api.items("/api/v1/services")
-        if one["spec"].get("type") == "LoadBalancer" and not one["status"].get("loadBalancer", {}).get("ingress")
-    ]
-    return waiting if waiting and not api.has_namespace(NAMESPACE) else []
 
 
 def _holder(cluster: Cluster, directory: str) -> Node | None:

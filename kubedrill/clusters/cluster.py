@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import difflib
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 from pathlib import Path
 
 from kubedrill import paths
-from kubedrill.bootstrap import losses
 from kubedrill.clusters import logs
 from kubedrill.console import Reporter
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host.capabilities import engine_missing_capabilities
-from kubedrill.images import build
 from kubedrill.kube import kubeconfig, kubeconfig_files, network
 from kubedrill.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
+from kubedrill.program_name import CLUSTER_VARIABLE
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders
@@ -26,7 +25,7 @@ from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
 from kubedrill.providers.record import Task, describe, read, require_finished, resume_command
 from kubedrill.providers.vagrant.provider import VagrantProvider
-from kubedrill.spec import ClusterSpec
+from kubedrill.spec import ClusterSpec, valid_name
 
 
 @dataclass(frozen=True)
@@ -72,7 +71,7 @@ class Cluster:
     @property
     def pulls(self) -> bool:
         """Whether Kubernetes is the official one, so that nodes can be expected to reach upstream's registries."""
-        return origin(self.parts, KUBERNETES) == OFFICIAL if self.parts else self.source == build.PACKAGES
+        return origin(self.parts, KUBERNETES) == OFFICIAL if self.parts else self.source == "packages"
 
     @property
     def made(self) -> tuple[str, ...]:
@@ -171,16 +170,10 @@ def attach(provider: Provider, name: str) -> Cluster:
     if found is None:
         others = provider.clusters()
         if name in others:
+            from kubedrill.bootstrap import losses
+
             raise losses.without_network(provider, name)
-        meant = difflib.get_close_matches(name, others, n=1)
-        raise NotFound(
-            f"there is no cluster '{name}'",
-            evidence=[f"clusters: {', '.join(others) or 'none'}"],
-            todo=[
-                *(f"did you mean: --name {one}" for one in meant),
-                f"{'or ' if meant else ''}create it: invoke up --name {name}",
-            ],
-        )
+        raise no_such_cluster(name, others)
     known = read(found.metadata, name)
     return Cluster(
         known.spec,
@@ -197,6 +190,16 @@ def attach(provider: Provider, name: str) -> Cluster:
         known.unfinished.get("install", ""),
         known.parts,
     )
+
+
+def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) -> NotFound:
+    """Return the error for a name that no cluster has. With `create`, it offers to create the cluster."""
+    todo = [f"did you mean: --name {one}" for one in difflib.get_close_matches(name, others, n=1)]
+    if others and not todo:
+        todo.append(f"name one of them with --name, or for all commands: export {CLUSTER_VARIABLE}=NAME")
+    with contextlib.suppress(ValueError):
+        todo += [f"{'or ' if todo else ''}create it: invoke up --name {valid_name(name)}"] if create else []
+    return NotFound(f"there is no cluster '{name}'", evidence=[f"clusters: {', '.join(others) or 'none'}"], todo=todo)
 
 
 def require_no_unfinished_upgrade(cluster: Cluster) -> None:

@@ -11,8 +11,8 @@ from kubedrill.providers.errors import DisksInUse
 from kubedrill.spec import valid_name
 
 
-def down(provider: Provider, name: str, console: Reporter) -> bool:
-    """Remove a cluster with its checkpoints, kubeconfig entry and fault journal.
+def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = False) -> bool:
+    """Remove a cluster with its checkpoints, kubeconfig entry and fault journal. If `quiet`, list none of its parts.
 
     Returns:
         Whether the provider or the user's kubeconfig had any part of the cluster.
@@ -37,7 +37,7 @@ def down(provider: Provider, name: str, console: Reporter) -> bool:
         except DisksInUse as error:
             removed, in_use = error.removed, error
         fault_journals.forget(name)
-        for thing in removed:
+        for thing in () if quiet else removed:
             console.say(f"removed {thing}")
         try:
             published = publishing.remove(name)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from kubedrill.bootstrap.kubeadm_config import node_name
@@ -11,7 +11,7 @@ from kubedrill.clusters import fault_journals, outage
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.lost_volumes import LostClaim, lost_claims
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.kube import checks, client
+from kubedrill.kube import checks, client, metallb
 from kubedrill.kube.client import Kube, NodeSnapshot
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.metadata import half_restored
@@ -70,7 +70,12 @@ class ClusterStatus:
     @property
     def summary(self) -> str:
         """One line about the API, and about hollow nodes if the spec asks for some."""
-        return f"{self.api}; {self.of_hollow}" if self.hollow else self.api
+        return f"{self.api_in_words}; {self.of_hollow}" if self.hollow else self.api_in_words
+
+    @property
+    def api_in_words(self) -> str:
+        """`api` for a person. JSON keeps the released word."""
+        return "responds" if self.api == ANSWERS else self.api
 
 
 def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
@@ -81,8 +86,12 @@ def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
     return f"nodes are NotReady until you install a network plugin; set its subnet for pods to {spec.pod_subnet}"
 
 
-def cluster_status(cluster: Cluster) -> ClusterStatus:
-    """Return the state of a cluster. If the API or a node does not answer, report that instead of raising."""
+def cluster_status(cluster: Cluster, also: Callable[[Kube], object] = lambda _: None) -> ClusterStatus:
+    """Return the state of a cluster. If the API or a node does not respond, report that instead of raising.
+
+    Args:
+        also: reads more from the API, if that responds.
+    """
     known: dict[str, NodeSnapshot] = {}
     hollow_ready = 0
     lost: tuple[LostClaim, ...] = ()
@@ -98,6 +107,7 @@ def cluster_status(cluster: Cluster) -> ClusterStatus:
         api = ANSWERS
         with contextlib.suppress(client.ApiUnavailable):  # the nodes are known all the same
             lost = lost_claims(cluster, api_of)
+            also(api_of)
     except NotFound as error:
         api = error.what
     except client.ApiUnavailable as error:
@@ -137,6 +147,17 @@ def cluster_status(cluster: Cluster) -> ClusterStatus:
         waits,
         lost,
     )
+
+
+def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
+    """Return the Services of type LoadBalancer that never get an address, because the cluster lacks MetalLB."""
+    api = api or Kube(cluster.admin_conf())
+    waiting = [
+        f"{one['metadata']['namespace']}/{one['metadata']['name']}"
+        for one in api.items("/api/v1/services")
+        if one["spec"].get("type") == "LoadBalancer" and not one["status"].get("loadBalancer", {}).get("ingress")
+    ]
+    return waiting if waiting and not api.has_namespace(metallb.NAMESPACE) else []
 
 
 def _version(cluster: Cluster) -> str:

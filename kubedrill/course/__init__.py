@@ -6,12 +6,13 @@ import os
 import re
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.program_name import DEFAULT_CLUSTER
 from kubedrill.spec import nearest
 
 LANGUAGES = ("en", "zh")
@@ -126,6 +127,13 @@ def on_cluster(command: str, name: str) -> str:
     if match is None or "--name" in command:
         return command
     return f"{match.group(0)} --name {name}{command[match.end() :]}"
+
+
+def for_cluster(lesson: Lesson, name: str) -> Lesson:
+    """Return a lesson whose commands work on the cluster of this name."""
+    if name == DEFAULT_CLUSTER:
+        return lesson
+    return replace(lesson, commands=tuple(replace(one, run=on_cluster(one.run, name)) for one in lesson.commands))
 
 
 def _lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:

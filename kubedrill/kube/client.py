@@ -9,6 +9,7 @@ from typing import Any
 
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import objects, snapshots
+from kubedrill.kube.certificate_login import CertificateLogin
 from kubedrill.kube.credentials import Credentials
 from kubedrill.kube.credentials import preload as preload
 from kubedrill.kube.snapshots import ClusterSnapshot as ClusterSnapshot
@@ -54,8 +55,8 @@ class Kube:
     """
 
     def __init__(self, kubeconfig: str, *, timeout: float = 5) -> None:
-        self._login, self._timeout = Credentials(kubeconfig), timeout
-        self._client = self._login.client()
+        self._login, self._timeout = CertificateLogin.of(kubeconfig) or Credentials(kubeconfig), timeout
+        self._pools = self._login.pools()
 
     def cluster(self) -> ClusterSnapshot:
         """Return the nodes, CoreDNS, flannel and kube-proxy."""
@@ -215,13 +216,13 @@ class Kube:
     ) -> Any:
         """Send a request, and return the answer. If the login has ended, log in again and repeat the request.
 
-        The request uses the connections of the kubernetes library. The library's generated methods are not used: they
+        The generated methods of the kubernetes library are not used: they
         lack /readyz, take half a second of a core to import, and build a model of each object, which costs many times
         the CPU of reading JSON. A starting cluster has no core to spare.
         """
         login = self._login.headers()
         with translated():
-            answer = self._client.rest_client.pool_manager.request(
+            answer = self._pools.request(
                 method,
                 f"{self._login.server}{path}",
                 headers={**(headers or {}), **login},
@@ -230,7 +231,7 @@ class Kube:
                 **content,
             )
         if answer.status == 401 and self._login.renew(login):
-            self._client = self._login.client()
+            self._pools = self._login.pools()
             return self._request(method, path, patience, headers, **content)
         return answer
 

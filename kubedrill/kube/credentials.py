@@ -97,6 +97,10 @@ class Credentials:
             pools.connection_pool_kw.update(ssl_context=self._new_tls(), **files)
         return made
 
+    def pools(self) -> Any:
+        """Return the connections of a new `client`."""
+        return self.client().rest_client.pool_manager
+
     @property
     def server(self) -> str:
         """URL of the API, without a slash at its end."""

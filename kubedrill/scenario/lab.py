@@ -7,6 +7,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
+from kubedrill import live_line
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
@@ -299,13 +300,14 @@ class Lab:
         """Let time pass while sampling goes on. Slow nodes are sampled less often, so they get more time."""
         seconds *= self.cluster.slow
         began = self.now()
-        until(
-            lambda: self.now() - began,
-            lambda passed: (passed >= seconds, f"{passed:.0f} s"),
-            within=seconds + 30,
-            every=0.1,
-            what="the end of a pause",
-        )
+        with live_line.running(f"{seconds:g} s of samples"):
+            until(
+                lambda: self.now() - began,
+                lambda passed: (passed >= seconds, f"{passed:.0f} s"),
+                within=seconds + 30,
+                every=0.1,
+                what="the end of a pause",
+            )
 
     def expect(
         self,
@@ -353,16 +355,17 @@ class Lab:
             return found
 
         try:
-            state = until(
-                read,
-                check,
-                within=self.cluster.limit(within),
-                every=every * self.patience,
-                what=what,
-                transient=_TRANSIENT,
-                seen=waiting,
-                because=because,
-            )
+            with live_line.running(what):
+                state = until(
+                    read,
+                    check,
+                    within=self.cluster.limit(within),
+                    every=every * self.patience,
+                    what=what,
+                    transient=_TRANSIENT,
+                    seen=waiting,
+                    because=because,
+                )
         except Hopeless as error:
             self._narrator.step(f"{what}: {error.what}", "fail")
             raise Inconclusive("; ".join([error.what, *error.todo])) from error

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
+from kubedrill.console import Waiting
 from kubedrill.results.run import PHASES, Phase, Step
 
 
@@ -61,7 +62,7 @@ class Narrator:
     def waiting(self, what: str, seen: str) -> None:
         """Print what the drill waits for, and what it saw last. The report does not keep this line."""
         self.awaited = f"{what}: {seen}"
-        self._tell(f"   ... {self.awaited}")
+        self._tell(Waiting(f"   ... {self.awaited}"))
         self._changed()
 
     def _close(self) -> None:

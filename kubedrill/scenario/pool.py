@@ -6,7 +6,7 @@ import itertools
 import os
 import re
 
-from kubedrill import locks
+from kubedrill import locks, program_name
 from kubedrill.clusters import checkpoints, cluster, down, fault_journals, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
@@ -57,16 +57,21 @@ class Pool:
             found = self._attach(self._place, name)
             against = self._against(drill, found) if found else ["`invoke up` did not create it"]
             if found and not against:
+                program_name.about(name)
                 self.console.say(f"drill {drill.name} runs on the cluster {name}")
                 return found
             if self._name:
                 raise MissingPrerequisite(
                     f"the cluster '{name}' cannot be used for {drill.name}: {against[0]}",
                     evidence=against[1:],
-                    todo=[f"use another cluster: invoke scenario {drill.name}", "see all clusters: invoke status"],
+                    todo=[
+                        f"use a new cluster: invoke scenario {drill.name} --fresh",
+                        "see all clusters: invoke status",
+                    ],
                 )
         name = self._new_name(self._place)
         self._made.append(name)
+        program_name.about(name)
         return up.up(self._place, drill.spec(name), self.console, merge=self._keep)
 
     def close(self) -> None:
@@ -75,7 +80,8 @@ class Pool:
             return
         for name in self._made:
             try:
-                down.down(self._place.provider, name, self.console)
+                with self.console.step(f"the cluster {name} is removed"):
+                    down.down(self._place.provider, name, self.console, quiet=True)
             except KubedrillError as error:
                 self.console.say(f"{name} could not be removed (later: invoke down --name {name}): {error}")
 

@@ -5,28 +5,31 @@ Functions import the modules that `up` does not need, so that `up` starts fast.
 
 from __future__ import annotations
 
-import json
+import os
 import sys
 from collections.abc import Mapping
-from dataclasses import asdict
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from kubedrill import shell, spec
+from kubedrill import live_line, program_name, shell, spec
+from kubedrill._moved import kept_in
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters import logs as collecting
 from kubedrill.clusters.down import down as remove
 from kubedrill.clusters.down import everything
 from kubedrill.clusters.up import up as bring_up
-from kubedrill.console import Console, fail, raw, several
-from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
+from kubedrill.console import Console, raw, several
+from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.host import kubectl
 from kubedrill.kube import kubeconfig as user_config
 from kubedrill.kube import kubeconfig_files
 from kubedrill.program_name import hinted
 from kubedrill.providers.base import Node, Provider
 from kubedrill.spec import ClusterSpec
+
+if not TYPE_CHECKING:  # else type checkers would accept any name in this module
+    __getattr__ = kept_in("kubedrill.cli.commands.status", status="status")
 
 
 def up(
@@ -41,6 +44,10 @@ def up(
 ) -> None:
     """Bring up a cluster, and print the commands to use and to remove it."""
     asked = spec.load(Path(config) if config else None, typed(flags), console.say)
+    if "name" not in asked.model_fields_set and (named := os.environ.get(program_name.CLUSTER_VARIABLE)):
+        valid = spec.load_mapping({"name": named}, source=f"${program_name.CLUSTER_VARIABLE}").name
+        asked = asked.model_copy(update={"name": valid})
+    program_name.about(asked.name)
     if asked.kind.elsewhere:
         from kubedrill.remote.login import Login
 
@@ -51,12 +58,11 @@ def up(
     fault_journals.require_no_lab(asked.name)
     there = bring_up(place, asked, console, source=source, keep=keep, bare=bare, delete_data=delete_data)
     nodes = several(len(there.nodes), "node")
-    name = "" if asked.name == ClusterSpec().name else f" --name {asked.name}"
     if bare:
         console.say(f"{asked.name} has {nodes}, on which kubeadm has not run yet")
         console.line("invoke course by-hand        # each step, from kubeadm init on")
-        console.line(f"invoke shell{name} control-plane-1")
-        console.line(f"invoke course --check{name}")
+        console.line("invoke shell control-plane-1")
+        console.line("invoke course --check")
         return
     console.say(f"{asked.name} is up: Kubernetes {there.spec.version()}, {nodes}, API at {there.server}")
     if there.spec.network == "none":
@@ -67,9 +73,23 @@ def up(
     kubectl.offer()
     if export := kubeconfig_files.export():
         console.line(f"{export}    # kubectl does not expand ~")
-    console.line(f"kubectl get nodes            # the context {user_config.PREFIX}{asked.name} is current")
-    console.line(f'invoke exec{name} {asked.name}-control-plane-1 "kubectl get pods -A"')
-    console.line(f"invoke down{name}")
+    console.line()
+    _next(
+        console,
+        ("kubectl get nodes", f"the context {user_config.PREFIX}{asked.name} is current"),
+        ("invoke shell control-plane-1", "open a shell in a node"),
+        ("invoke scenario --list", "break it, and measure the downtime"),
+        ("invoke course", "lessons, and broken clusters to repair"),
+        ("invoke down", "delete it"),
+    )
+
+
+def _next(console: Console, *rows: tuple[str, str]) -> None:
+    """Print commands that the user may type next, each with a comment."""
+    width = max(len(hinted(command)) for command, _ in rows)
+    console.line("Next:")
+    for command, comment in rows:
+        console.line(f"  {hinted(command):{width}}  # {comment}")
 
 
 def _as_recorded(provider: Provider, asked: ClusterSpec) -> ClusterSpec:
@@ -89,47 +109,6 @@ def _as_recorded(provider: Provider, asked: ClusterSpec) -> ClusterSpec:
     return known.model_copy(update=given)
 
 
-def status(console: Console, name: str | None, *, as_json: bool) -> int:
-    """Print clusters and their nodes; return 0 if all are healthy, else 1."""
-    from kubedrill.clusters import status as state
-    from kubedrill.clusters.applications import without_address
-
-    place = cluster.lab(console)
-    place.provider.check()
-    found, broken = [], False
-    for each in [name] if name else place.provider.clusters():
-        try:
-            found.append(state.cluster_status(cluster.attach(place.provider, each)))
-        except KubedrillError as error:
-            if name:
-                raise
-            fail(error)
-            broken = True
-    if as_json:
-        raw(hinted(json.dumps([asdict(one) for one in found], indent=1)) + "\n")
-    elif not found and not broken:
-        console.line("there is no cluster; create one with: invoke up")
-    for one in found if not as_json else []:
-        console.line(f"{one.name}: Kubernetes {one.kubernetes}, API {one.server}: {one.api}")
-        rows = [(node.name, node.role, node.state, node.address, node.kubernetes) for node in one.nodes]
-        console.table(("node", "role", "computer", "address", "kubernetes"), rows)
-        for node in one.nodes:
-            if node.cordoned:
-                console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")
-        if fault_journals.has_lab(one.name):
-            console.line(f"a lab is open here, for you to repair: invoke course --check --name {one.name}")
-        for claim in one.lost_claims:
-            console.line("\n".join(claim.lines()))
-        if one.waits:
-            console.line(one.waits)
-        if one.hollow:
-            console.line(one.of_hollow)
-        if one.api == state.ANSWERS and (waiting := without_address(cluster.attach(place.provider, one.name))):
-            console.line(f"without an address: {', '.join(waiting)}")
-            console.line(f"to give them one: invoke up --load-balancer --name {one.name}")
-    return 0 if not broken and all(one.healthy for one in found) else 1
-
-
 def execute(console: Console, name: str, node: str, command: str) -> int:
     """Run a command line in a node as a part of this computer's pipe, and return its exit status.
 
@@ -137,13 +116,15 @@ def execute(console: Console, name: str, node: str, command: str) -> int:
     """
     place = cluster.lab(console)
     terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
-    return _running(place, name, node).attach(["bash", "-c", command], terminal=terminal)
+    with live_line.suspended():
+        return _running(place, name, node).attach(["bash", "-c", command], terminal=terminal)
 
 
 def open_shell(console: Console, name: str, node: str) -> int:
     """Open a shell in a node, and return the shell's exit status. Without a terminal, it reads commands from a pipe."""
     place = cluster.lab(console)
-    return _running(place, name, node).attach(["bash", "--login"], terminal=shell.on_terminal(sys.stdin))
+    with live_line.suspended():
+        return _running(place, name, node).attach(["bash", "--login"], terminal=shell.on_terminal(sys.stdin))
 
 
 def _running(place: cluster.Platform, name: str, node: str) -> Node:
@@ -191,8 +172,13 @@ def down(console: Console, name: str | None) -> None:
     elif remove(place.provider, name, console):
         console.say(f"{name} is gone")
     else:
-        others = ", ".join(place.provider.clusters()) or "none"
-        raise NotFound(f"there is no cluster '{name}'", evidence=[f"clusters: {others}"], todo=["see: invoke status"])
+        others = place.provider.clusters()
+        meant = len(others) == 1 and name == program_name.DEFAULT_CLUSTER
+        raise NotFound(
+            f"there is no cluster '{name}'",
+            evidence=[f"clusters: {', '.join(others) or 'none'}"],
+            todo=[f"to delete it with all its data: invoke down --name {others[0]}" if meant else "see: invoke status"],
+        )
 
 
 def _all_down(console: Console, place: cluster.Platform) -> None:

@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
+import difflib
 import itertools
 import random
 import time
 from dataclasses import replace
 
 from kubedrill import course as lessons
+from kubedrill import live_line
 from kubedrill.cli.commands.operations import alone, require_healed
 from kubedrill.clusters import cluster, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.program_name import DEFAULT_CLUSTER
 from kubedrill.repairs import by_hand, catalogue, pages, practice
 from kubedrill.repairs.catalogue import Question, Repair
 from kubedrill.repairs.practice import Practice
 from kubedrill.wait import CheckResult
 
 
-def course(console: Console, name: str | None, language: str) -> None:
-    """Print the lists of lessons and labs, or one of them.
+def course(console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER) -> None:
+    """Print the lists of lessons and labs, or one of them, with its commands for a cluster.
 
     Raises:
         InvalidSpec: there is no such lesson or lab, or the course is not available in that language.
@@ -30,12 +33,20 @@ def course(console: Console, name: str | None, language: str) -> None:
     if name in labs:
         lines = pages.report(labs[name], "", spoken)
     elif name:
-        lines = lessons.lesson_page(lessons.lesson(name), spoken)
+        if name not in (known := [*(one.name for one in lessons.lessons()), *labs]):
+            raise InvalidSpec(
+                f"there is no lesson or lab '{name}'{_nearest(name, known)}", todo=["see all: invoke course"]
+            )
+        lines = lessons.lesson_page(lessons.for_cluster(lessons.lesson(name), cluster_name), spoken)
     else:
         solved = pages.contents(list(labs.values()), practice.solved(), spoken)
         lines = itertools.chain(lessons.contents(lessons.lessons(), spoken), solved)
     for line in lines:
         console.line(line)
+
+
+def _nearest(name: str, known: list[str]) -> str:
+    return "".join(f"; did you mean '{one}'?" for one in difflib.get_close_matches(name, known, n=1, cutoff=0.5))
 
 
 def require_one(*flags: bool) -> None:
@@ -62,8 +73,9 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
                 evidence=against[1:],
                 todo=[f"use a cluster of its own: invoke course --break {repair.name} --name repair"],
             )
-        with console.step(f"{name} is broken"):
+        with live_line.running(f"the symptom of {repair.name} in {name}"):
             practice.begin(there, repair)
+        console.say(f"{name} is broken")
     for line in pages.report(repair, name, spoken):
         console.line(pages.for_cluster(line, name))
 
@@ -84,7 +96,8 @@ def check(console: Console, name: str, language: str) -> int:
         if there.installing:
             return _check_installation(console, place, there, spoken)
         repair, now = _current(name)
-        found = practice.check(there, repair)
+        with live_line.running("the checks of the lab"):
+            found = practice.check(there, repair)
         console.table(("", "", ""), list(pages.answers(found, name, spoken)))
         if not all(good for _, (good, _) in found):
             console.line(pages.unsolved(spoken))
@@ -103,7 +116,7 @@ def _check_installation(console: Console, place: Platform, there: Cluster, spoke
 
     def tell(question: Question, found: CheckResult) -> None:
         for verdict, asked, seen in pages.answers([(question, found)], there.spec.name, spoken):
-            console.line(f"{verdict:<7}  {asked}  ({seen})")
+            console.line(f"{verdict:<4}  {asked}  ({seen})")
 
     works = by_hand.check(there, tell)
     if works:
@@ -122,7 +135,7 @@ def solution(console: Console, name: str, lab: str | None, language: str) -> Non
 def undo(console: Console, name: str) -> None:
     """Put a cluster back as it was before its lab."""
     _current(name)
-    with alone(console, name) as (_, there), console.step(f"{name} is as it was"):
+    with alone(console, name) as (_, there), console.step(f"the lab in {name} is undone"):
         practice.undo(there, lambda _: None)
 
 

@@ -7,7 +7,7 @@ import webbrowser
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kubedrill import locks, paths, shell, spec
+from kubedrill import live_line, locks, paths, shell, spec
 from kubedrill import report as reports
 from kubedrill.cli.commands import operations
 from kubedrill.cli.commands.each import for_each
@@ -227,7 +227,8 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
         console.line(f"{now.drill} of {now.started}: was {saved.verdict}, is {now.verdict}: {now.reason}")
     page = reports.index(runs) if index else found[-1] / "index.html"
     console.line(str(page))
-    webbrowser.open(page.as_uri())
+    with live_line.suspended():  # a text browser takes the terminal
+        webbrowser.open(page.as_uri())
 
 
 def publish(console: Console) -> None:
@@ -260,7 +261,8 @@ def show(console: Console) -> None:
             f"not judged: {count.disturbed} newest values, since the host took more than {DISTURBED:.0%} of the cores"
         )
     console.line(str(file))
-    webbrowser.open(file.as_uri())
+    with live_line.suspended():  # a text browser takes the terminal
+        webbrowser.open(file.as_uri())
 
 
 def _nothing(passed_over: int) -> NotFound:

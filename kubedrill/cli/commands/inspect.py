@@ -6,7 +6,7 @@ import json
 from dataclasses import asdict
 
 from kubedrill import dashboard as board
-from kubedrill import inspect, spec
+from kubedrill import inspect, live_line, spec
 from kubedrill.cli.commands.course import course as course
 from kubedrill.clusters import cluster, lifecycle, outage
 from kubedrill.console import Console, raw
@@ -25,7 +25,8 @@ def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
         raise InvalidSpec(f"'{port}' is not a port", todo=["use a number up to 65535; 0 takes any free port"])
     place = cluster.lab(console)
     place.provider.check()
-    board.show(place.provider, name, int(port), console.line, browser=browser)
+    with live_line.suspended():
+        board.show(place.provider, name, int(port), console.line, browser=browser)
 
 
 def components(console: Console, name: str, node: str | None, component: str, *, as_json: bool, explained: bool) -> int:

@@ -1,19 +1,30 @@
-"""Tasks that create, show and remove clusters."""
+"""Commands that create, show and remove clusters."""
 
 from __future__ import annotations
 
 from invoke.context import Context
 
-from kubedrill.cli.invoke import NAME, MustName, TakesCommand, console, friendly, task
+from kubedrill.cli.invoke import (
+    NAME,
+    NO_GUESS,
+    UNNAMED,
+    MayNameCluster,
+    MustName,
+    TakesCommand,
+    console,
+    friendly,
+    task,
+)
 from kubedrill.errors import InvalidSpec
 
 
 @task(
+    klass=MayNameCluster,
     help={
-        "name": "name of the cluster (default: lab)",
+        "name": "name of the cluster (default: $KUBEDRILL_NAME, else lab)",
         "control_planes": "1, 3 or 5 (default: 1); 3 and 5 come with a load balancer",
         "workers": "0 to 99 (default: 2)",
-        "hollow": "0 to 3000 hollow nodes, simulated by kwok (default: 0)",
+        "hollow": "0 to 3000 simulated (hollow) nodes, played by kwok (default: 0)",
         "kubernetes": "version, such as 1.34, 1.34.3 or latest (default: 1.34.3)",
         "provider": "docker (nodes are containers, the default), vagrant (VMs) or kubernetes (pods of another cluster)",
         "context": "with --provider kubernetes: the context of the cluster that runs the nodes",
@@ -21,12 +32,12 @@ from kubedrill.errors import InvalidSpec
         "etcd": "stacked (on control planes, the default) or external (on three nodes of its own)",
         "load_balancer": "give Services of type LoadBalancer an address; also for a cluster that exists",
         "config": "YAML file with these and more settings, or a file of kind, k3d or minikube; flags override the file",
-        "source": "auto, packages (official), conda-forge (ready-made programs) or modules (compiled from Go modules)",
+        "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
         "keep": "keep the nodes if the bring-up fails",
         "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
         "show_commands": "print every command run in a node, as a person would type it there",
         "delete_data": "create a node whose join is unfinished again, even if it has volumes",
-    }
+    },
 )
 @friendly
 def up(
@@ -48,7 +59,16 @@ def up(
     bare: bool = False,
     delete_data: bool = False,
 ) -> None:
-    """Create a cluster, or repair one, and add it to your kubeconfig. Builds the node image first if needed."""
+    """Create or repair a cluster, and add it to your kubeconfig.
+
+    The first run builds the node image, which takes some minutes. On an existing cluster, it replaces what is missing,
+    and keeps the settings that you leave out.
+
+    Examples:
+        invoke up  # one control plane and two workers
+        invoke up --name ha --control-planes 3
+        invoke up --config kind-config.yaml
+    """
     from kubedrill.cli.commands import clusters
 
     flags = {
@@ -65,13 +85,20 @@ def up(
     clusters.up(console(show_commands), config, flags, source=source, keep=keep, bare=bare, delete_data=delete_data)
 
 
-@task(help={"name": "which cluster (default: all)", "json": "print JSON"})
+@task(help={"name": "which cluster (default: all)", "json": "print JSON; also: -o json"}, klass=MayNameCluster)
 @friendly
 def status(c: Context, name: str | None = None, json: bool = False) -> int:
-    """Show clusters and their nodes; exit status 1 if anything is unhealthy."""
-    from kubedrill.cli.commands import clusters
+    """Show clusters and their nodes.
 
-    return clusters.status(console(), name, as_json=json)
+    The exit status is 1 if anything is unhealthy.
+
+    Examples:
+        invoke status
+        invoke status shop --json
+    """
+    from kubedrill.cli.commands import status as command
+
+    return command.status(console(), name, as_json=json)
 
 
 @task(
@@ -84,8 +111,15 @@ def status(c: Context, name: str | None = None, json: bool = False) -> int:
     klass=TakesCommand,
 )
 @friendly
-def exec_(c: Context, node: str, command: str, name: str = "lab") -> int:
-    """Run a command in a node: invoke exec worker-1 crictl ps -a."""
+def exec_(c: Context, node: str, command: str, name: str = UNNAMED) -> int:
+    """Run a command in a node.
+
+    Input, output and exit status pass unchanged.
+
+    Examples:
+        invoke exec worker-1 crictl ps -a
+        invoke exec --name shop worker-1 "crictl ps | wc -l"
+    """
     from kubedrill.cli.commands import clusters
 
     return clusters.execute(console(), name, node, command)
@@ -93,35 +127,66 @@ def exec_(c: Context, node: str, command: str, name: str = "lab") -> int:
 
 @task(help={"node": "lab-worker-1, or worker-1", "name": NAME}, klass=MustName)
 @friendly
-def shell(c: Context, node: str, name: str = "lab") -> int:
-    """Open a shell in a node."""
+def shell(c: Context, node: str, name: str = UNNAMED) -> int:
+    """Open a shell in a node.
+
+    Examples:
+        invoke shell control-plane-1
+    """
     from kubedrill.cli.commands import clusters
 
     return clusters.open_shell(console(), name, node)
 
 
-@task(help={"name": NAME, "merge": "merge it into your kubeconfig instead, and make it the current context"})
+@task(
+    help={"name": NAME, "merge": "merge it into your kubeconfig instead, and make it the current context"},
+    klass=MayNameCluster,
+)
 @friendly
-def kubeconfig(c: Context, name: str = "lab", merge: bool = False) -> None:
-    """Print a kubeconfig that contains only this cluster."""
+def kubeconfig(c: Context, name: str = UNNAMED, merge: bool = False) -> None:
+    """Print a kubeconfig that contains only this cluster.
+
+    Examples:
+        invoke kubeconfig >lab.yaml
+        invoke kubeconfig shop --merge
+    """
     from kubedrill.cli.commands import clusters
 
     clusters.kubeconfig(console(), name, merge=merge)
 
 
-@task(help={"name": NAME, "out": "folder to write to (default: logs/NAME-TIME below the state folder)"})
+@task(
+    help={"name": NAME, "out": "where to write (default: ~/.local/state/kubedrill/logs/NAME-TIME)"},
+    klass=MayNameCluster,
+)
 @friendly
-def logs(c: Context, name: str = "lab", out: str | None = None) -> None:
-    """Collect journals, pod logs, manifests and kubeadm's output of every node, even if it is dead."""
+def logs(c: Context, name: str = UNNAMED, out: str | None = None) -> None:
+    """Collect the logs of all nodes in a directory.
+
+    It takes journals, pod logs, manifests and kubeadm's output, even of a dead node.
+
+    Examples:
+        invoke logs --out logs
+    """
     from kubedrill.cli.commands import clusters
 
     clusters.logs(console(), name, out)
 
 
-@task(help={"name": NAME, "all": "remove all clusters, and everything that interrupted runs left"})
+@task(
+    help={"name": NO_GUESS, "all": "delete all clusters, and everything that interrupted runs left"},
+    klass=MayNameCluster,
+)
 @friendly
 def down(c: Context, name: str | None = None, all: bool = False) -> None:
-    """Remove a cluster: nodes, disks, checkpoints, network, kubeconfig entry."""
+    """Delete a cluster with all its data.
+
+    Nodes, disks, checkpoints, network and kubeconfig entry are removed.
+
+    Examples:
+        invoke down
+        invoke down --name shop
+    """
     from kubedrill.cli.commands import clusters
 
     if all and name is not None:
@@ -129,4 +194,4 @@ def down(c: Context, name: str | None = None, all: bool = False) -> None:
             "give either --name or --all; nothing was removed",
             todo=["remove one cluster: invoke down --name NAME", "or all of them: invoke down --all"],
         )
-    clusters.down(console(), None if all else "lab" if name is None else name)
+    clusters.down(console(), None if all else name)

@@ -1,4 +1,4 @@
-"""Tasks that run drills and show their results."""
+"""Commands that run drills and show their results."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 from invoke.context import Context
 
-from kubedrill.cli.invoke import ANY_CLUSTER, DrillNames, console, friendly, task
+from kubedrill.cli.invoke import ANY_CLUSTER, DrillNames, MayNameCluster, console, friendly, task
 
 _Texts = Sequence[str] | None
 # Flags that name services of the user's.
 _REPEATED = ["url", "service", "within", "header"]
 _WATCHING = {
-    "url": "sample this URL of yours, too, from this computer; repeatable",
+    "url": "sample this URL of yours, too, from your machine; repeatable",
     "service": "sample this Service of yours, too, from pods: shop/cart:8080/ready; repeatable",
     "within": "the longest outage that you accept: 'shop/cart 5s'; repeatable",
     "good": "status codes of --url and --service that count as good (default: 200-299)",
@@ -25,10 +25,10 @@ _WATCHING = {
     klass=DrillNames,
     iterable=["drill", "setting", *_REPEATED],
     help={
-        "drill": "name of a drill; repeatable. Names work without this flag, too",
+        "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
         "list": "list the drills and what they need",
-        "name": "cluster to run on (default: a healthy one that fits, else a new one)",
+        "name": "cluster to run on (default: $KUBEDRILL_NAME, else a healthy one that fits, else a new one)",
         "from_checkpoint": "restore the cluster of --name to this checkpoint before each drill",
         "fresh": "create a new cluster, even if an existing one fits",
         "keep": "keep the cluster that was created for the drills",
@@ -37,10 +37,10 @@ _WATCHING = {
         "show_commands": "print every command run in a node",
         "context": "run on this context of your kubeconfig: hello, drain and dns can run on any cluster",
         "allow": "with --context: api (default), or nodes for node-failure and static-pods, too",
-        "kubeconfig": "another file than kubectl's (default: $KUBECONFIG or ~/.kube/config)",
+        "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
         "image": "with --context: name of the image of the drill's pods, as the cluster's nodes pull it",
         "pull_secret": "with --context: name of the Secret in the namespace kubedrill with which nodes pull the image",
-        "stop_when": "with --context: undo the fault when users wait too long: 'service 10s'",
+        "stop_when": "with --context: undo the fault after this much downtime: 'service 10s'",
         **_WATCHING,
     },
 )
@@ -70,7 +70,15 @@ def scenario(
     header: _Texts = None,
     host: str = "",
 ) -> int:
-    """Run drills: invoke scenario ha-failover; exit status 0 passed, 1 failed, 3 inconclusive."""
+    """Run drills: break a cluster, and measure the downtime.
+
+    Exit status: 0 passed, 1 failed, 3 inconclusive.
+
+    Examples:
+        invoke scenario --list
+        invoke scenario ha-failover
+        invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
+    """
     from kubedrill.cli.commands import drills
     from kubedrill.errors import InvalidSpec
     from kubedrill.scenario.elsewhere import Elsewhere
@@ -121,7 +129,14 @@ def measure(
     header: _Texts = None,
     host: str = "",
 ) -> int:
-    """Measure any cluster while you upgrade, drain or reboot it by other means; exit status as for `scenario`."""
+    """Measure any cluster while you upgrade, drain or reboot it.
+
+    Exit status: 0 passed, 1 failed, 3 inconclusive.
+
+    Examples:
+        invoke measure --for 5m
+        invoke measure --context prod --url https://shop.example/health
+    """
     from kubedrill.cli.commands import remote
     from kubedrill.scenario.watching import Watching
 
@@ -150,7 +165,14 @@ def measure(
 def report(
     c: Context, drill: str = "", list: bool = False, again: bool = False, trends: bool = False, publish: bool = False
 ) -> None:
-    """Print the path of the newest report, and open it in a browser if there is one."""
+    """Open the report of the newest drill.
+
+    It prints the path, and opens a browser if there is one.
+
+    Examples:
+        invoke report
+        invoke report --drill ha-failover
+    """
     from kubedrill.cli.commands import drills
 
     if trends:
@@ -163,10 +185,14 @@ def report(
     drills.report(console(), drill, index=list, again=again)
 
 
-@task(help={"name": "which cluster (default: all)"})
+@task(help={"name": "which cluster (default: all)"}, klass=MayNameCluster)
 @friendly
 def heal(c: Context, name: str = "") -> None:
-    """Undo the faults that interrupted drills left, in one cluster or in all."""
+    """Undo the faults that interrupted drills left.
+
+    Examples:
+        invoke heal
+    """
     from kubedrill.cli.commands import drills
 
     drills.heal(console(), name)
@@ -176,14 +202,21 @@ def heal(c: Context, name: str = "") -> None:
     help={
         "json": "print jobs, builds and skipped drills as JSON, for CI",
         "run": "run the jobs here, one after another, and print a table of results",
-        "shard": "K/N: only part K of N parts that take about equally long",
+        "shard": "only part K of N parts that take about equally long",
         "job": "name of the only job to show or run",
-        "plan": "with --run: run the jobs of this file, which --json printed, perhaps on another computer",
+        "plan": "with --run: run the jobs of this file, which --json printed, perhaps on another machine",
     }
 )
 @friendly
 def matrix(c: Context, json: bool = False, run: bool = False, shard: str = "", job: str = "", plan: str = "") -> int:
-    """Show what the nightly run covers, or run it: exit status 0 passed, 1 failed, 3 inconclusive."""
+    """Show what the nightly run covers, or run it.
+
+    Exit status: 0 passed, 1 failed, 3 inconclusive.
+
+    Examples:
+        invoke matrix
+        invoke matrix --run --shard 1/4
+    """
     from kubedrill.cli.commands import matrix as command
     from kubedrill.errors import InvalidSpec
 

@@ -1,4 +1,4 @@
-"""Tasks that prepare this computer, build, test and measure."""
+"""Commands that prepare the host, build, test and measure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,13 @@ from kubedrill.cli.invoke import console, friendly, task
 @task(help={"provider": "vagrant: also install what VMs need (Vagrant, libvirt, QEMU)"})
 @friendly
 def setup(c: Context, provider: str = "docker") -> None:
-    """Install and start missing programs (as root on Debian or Ubuntu; otherwise, print the commands)."""
+    """Install and start what kubedrill needs.
+
+    It installs only as root on Debian or Ubuntu. Otherwise it prints the commands.
+
+    Examples:
+        invoke setup
+    """
     from kubedrill.cli.commands import host
 
     host.setup(console(), provider)
@@ -25,8 +31,8 @@ def setup(c: Context, provider: str = "docker") -> None:
         "context": "check the cluster of this context of your kubeconfig instead: which drills are possible there",
         "kubeconfig": "file with the context (default: $KUBECONFIG); without --context, its current one",
         "allow": "with --context: api (default), or nodes for drills that also break nodes",
-        "rbac": "with --context: only print the rights that these drills need, as YAML for kubectl apply -f -",
-        "provider": "kubernetes: check whether that cluster can run the nodes of a lab as pods",
+        "rbac": "with --context: only print the permissions that these drills need, as YAML for kubectl apply -f -",
+        "provider": "kubernetes: check whether that cluster can run another cluster's nodes as pods",
         "user": "with --rbac: who gets them: a user, system:serviceaccount:NAMESPACE:NAME or group:NAME (default: you)",
     }
 )
@@ -44,7 +50,14 @@ def doctor(
     user: str = "",
     provider: str = "",
 ) -> int:
-    """Check whether this machine can run a cluster, or which drills another cluster allows; exit status 0 if it can."""
+    """Check your machine, or what another cluster allows.
+
+    The exit status is 0 if nothing is missing.
+
+    Examples:
+        invoke doctor --control-planes 3
+        invoke doctor --context prod
+    """
     from kubedrill.node_kinds import KINDS
 
     in_pods = provider in KINDS and KINDS[provider].elsewhere
@@ -66,11 +79,11 @@ def doctor(
 @task(
     help={
         "kubernetes": "version, such as 1.34, 1.34.3 or latest (default: 1.34.3)",
-        "source": "auto, packages (official), conda-forge (ready-made programs) or modules (compiled from Go modules)",
+        "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
         "box": "also build what VMs need: a Vagrant box, and a disk with the image store",
         "pod_image": "only the image of nodes that are pods: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",
         "image": "only the image that `measure` needs elsewhere: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",
-        "list": "only show which Kubernetes versions can be had, and from where",
+        "list": "only show which Kubernetes versions are available, and from where",
         "save": "also save the build for other machines: to FILE.tar, or to oci://REGISTRY/PATH[:TAG]",
         "load": "install a saved build instead of building: FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]",
         "overwrite": "with --save: replace the file or tag if it exists",
@@ -91,7 +104,14 @@ def build(
     overwrite: bool = False,
     extras: bool = False,
 ) -> None:
-    """Build what nodes are made of: rootfs, components, image store, node image. Skips what is built already."""
+    """Build the node image and the image store, or load them.
+
+    It skips what is built already.
+
+    Examples:
+        invoke build --list
+        invoke build --extras --save class.tar
+    """
     from kubedrill.cli.commands import host, saved_builds
 
     others = {"box": box, "image": image, "pod-image": pod_image, "list": list}
@@ -120,13 +140,19 @@ def build(
 
 @task(
     help={
-        "all": "also remove what this checkout uses: the next `invoke up` builds everything again",
+        "all": "also remove what this version uses: the next `invoke up` builds everything again",
         "dry_run": "only list what would be removed",
     }
 )
 @friendly
 def prune(c: Context, dry_run: bool = False, all: bool = False) -> int:
-    """Remove builds that neither this checkout nor any cluster uses, such as those of older revisions."""
+    """Remove builds that nothing uses any more.
+
+    It keeps what this version of kubedrill or any cluster uses.
+
+    Examples:
+        invoke prune --dry-run
+    """
     from kubedrill.cli.commands import host
 
     return host.prune(console(), dry=dry_run, everything=all)
@@ -135,12 +161,12 @@ def prune(c: Context, dry_run: bool = False, all: bool = False) -> int:
 @task(
     optional=["host"],
     help={
-        "unit": "only rules and unit tests, which need no container engine",
+        "unit": "only rules and unit tests, which need no Docker",
         "more": "also all other tests but slow ones: within an hour",
         "all": "also slow tests",
         "vagrant": "only tests in VMs, which no other run includes",
         "keyword": "only tests that match, like pytest's -k",
-        "slice": "N: as --more, and slow drills, other ones for each number; CI uses the commit count",
+        "slice": "as --more, and slow drills, other ones for each number; CI uses the commit count",
         "host": "only checks in an emulated Debian 13 host with a slowed clock: hours; --host arm64 for that processor",
     },
 )
@@ -155,7 +181,14 @@ def test(
     more: bool = False,
     host: str | bool | None = None,
 ) -> int:
-    """Run rules, unit tests and two drills on a real cluster. Installs and builds first what they need."""
+    """Run kubedrill's unit tests, and two drills.
+
+    It first installs and builds what they need.
+
+    Examples:
+        invoke test
+        invoke test --unit
+    """
     from kubedrill.cli.commands import testing
 
     if host is not None:
@@ -173,12 +206,17 @@ def test(
         "idle (3+2 at rest)",
         "json": "also write the figures, and a description of this machine, to this file after each group",
         "compare": "file of --json to compare with; given twice, the two files are compared and nothing is measured",
-        "peer": "kind: create clusters with kind and kubedrill in turn, from the same binaries, and print ratios",
+        "peer": "create clusters with kind and kubedrill in turn, from the same binaries, and print ratios",
     },
 )
 @friendly
 def bench(c: Context, compare: list[str], runs: int = 3, only: str = "", json: str = "", peer: str = "") -> int:
-    """Measure bring-up, removal, memory, disk and builds, each several times; or compare two revisions."""
+    """Measure kubedrill's speed, memory and disk.
+
+    Examples:
+        invoke bench --only small
+        invoke bench --peer kind
+    """
     from kubedrill.cli.commands import bench as command
 
     return command.bench(console(), runs=runs, only=only, json_file=json, against=compare, beside=peer)

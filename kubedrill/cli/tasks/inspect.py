@@ -1,22 +1,39 @@
-"""Tasks that explain a running cluster."""
+"""Commands that explain a running cluster."""
 
 from __future__ import annotations
 
 from invoke.context import Context
 
-from kubedrill.cli.invoke import ANY_CLUSTER, NAME, MayNameLesson, MayNameNode, console, friendly, task
+from kubedrill.cli.invoke import (
+    ANY_CLUSTER,
+    NAME,
+    UNNAMED,
+    MayNameCluster,
+    MayNameLesson,
+    MayNameNode,
+    console,
+    friendly,
+    task,
+)
 
 
 @task(
+    klass=MayNameCluster,
     help={
         "name": NAME,
         "port": "port on 127.0.0.1 (default: any free one)",
-        "open": "open the page in a browser (default); --no-open does not",
-    }
+        "open": "do not open a browser",
+    },
 )
 @friendly
-def dashboard(c: Context, name: str = "lab", port: str = "0", open: bool = True) -> None:
-    """Show a cluster live in a browser: nodes, pods, etcd, leases, events, the running drill; Ctrl-C ends it."""
+def dashboard(c: Context, name: str = UNNAMED, port: str = "0", open: bool = True) -> None:
+    """Show a cluster live in a browser.
+
+    The page has nodes, pods, etcd, leases, events and the running drill. Ctrl-C ends it.
+
+    Examples:
+        invoke dashboard --port 8080
+    """
     from kubedrill.cli.commands import inspect
 
     inspect.dashboard(console(), name, port, browser=open)
@@ -28,20 +45,27 @@ def dashboard(c: Context, name: str = "lab", port: str = "0", open: bool = True)
         "node": "lab-worker-1, or worker-1 (default: all nodes, a line for each component)",
         "component": "one component, with all details: kubelet, etcd, coredns ...",
         "explain": "what each flag and field does, and why it matters",
-        "json": "print everything as JSON (its fields: kubedrill/inspect/model.py)",
+        "json": "print everything as JSON",
         "name": NAME,
     },
 )
 @friendly
 def components(
     c: Context,
-    name: str = "lab",
+    name: str = UNNAMED,
     node: str | None = None,
     component: str = "",
     explain: bool = False,
     json: bool = False,
 ) -> int:
-    """Show each component: how it starts, its files and effective settings; exit status 1 unless all are healthy."""
+    """Explain each component of a cluster, with its settings.
+
+    The exit status is 1 unless all are healthy.
+
+    Examples:
+        invoke components
+        invoke components worker-1 --component kubelet --explain
+    """
     from kubedrill.cli.commands import inspect
 
     return inspect.components(console(), name, node, component, as_json=json, explained=explain)
@@ -53,10 +77,10 @@ def components(
         "lesson": "name of a lesson or a lab (default: list all)",
         "language": "en or zh (default: your locale's, else en)",
         "break": "break a cluster for a lab, which you then repair (default: a lab that you have not solved)",
-        "hint": "the next hint of the lab",
-        "check": "whether the cluster works again; exit status 1 if not",
-        "solution": "the commands that repair it, and why they help",
-        "undo": "put the cluster back as it was, repaired or not",
+        "hint": "show the next hint",
+        "check": "check whether the cluster works again; exit status 1 if not",
+        "solution": "show the commands that repair it, and why they help",
+        "undo": "undo the lab, repaired or not",
         "name": NAME,
     },
 )
@@ -70,9 +94,15 @@ def course(
     check: bool = False,
     solution: bool = False,
     undo: bool = False,
-    name: str = "lab",
+    name: str = UNNAMED,
 ) -> int:
-    """Show the lessons of the course, or one of them; break a cluster for you to repair, and check the repair."""
+    """Take lessons, and repair broken clusters in labs.
+
+    Examples:
+        invoke course  # list lessons and labs
+        invoke course --break pods-wait
+        invoke course --check
+    """
     from kubedrill.cli.commands import course as labs
 
     labs.require_one(break_, hint, check, solution, undo)
@@ -87,7 +117,7 @@ def course(
     elif undo:
         labs.undo(console(), name)
     else:
-        labs.course(console(), lesson, language)
+        labs.course(console(), lesson, language, name)
     return 0
 
 
@@ -96,7 +126,7 @@ def course(
         **ANY_CLUSTER,
         "namespace": "examine only this namespace",
         "patch": "write the changes that are safe to this file, for kubectl apply",
-        "prove": "drain the node of one of this workload's pods, and measure what its users feel: shop/cart",
+        "prove": "drain the node of one of this workload's pods, and measure the downtime",
         "delete_emptydir_data": "with --prove: evict pods even if their data is lost with them, as in an emptyDir",
     }
 )
@@ -113,7 +143,14 @@ def checkup(
     pull_secret: str = "",
     delete_emptydir_data: bool = False,
 ) -> int:
-    """List what would hurt the users of your workloads, and how to fix it; exit status 1 if there is anything."""
+    """Find what would cause downtime of your workloads.
+
+    It says how to fix each finding. The exit status is 1 if there is any.
+
+    Examples:
+        invoke checkup --namespace shop --patch fixes.yaml
+        invoke checkup --context prod
+    """
     from kubedrill.cli.commands import checkup as command
 
     return command.checkup(

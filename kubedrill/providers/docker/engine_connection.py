@@ -30,6 +30,8 @@ class Connection:
             where = {"DOCKER_HOST": f"unix://{docker_socket.local_socket()}"}
             try:
                 client = docker.from_env(timeout=CALL_TIMEOUT, max_pool_size=64, environment=where)
+                # No proxy applies to a socket, and the search for one takes a third of each call's processor time.
+                client.api.trust_env = False
                 client.ping()
             except (docker.errors.InvalidConfigFile, ValueError) as error:
                 raise engine_logins.unreadable(error) from error

@@ -14,7 +14,7 @@ from invoke.program import Program
 
 from kubedrill import paths, shell
 from kubedrill.cli import main, tasks
-from kubedrill.cli.commands import clusters, drills, inspect, operations
+from kubedrill.cli.commands import clusters, drills, inspect, operations, status
 
 
 @pytest.fixture(autouse=True)
@@ -37,7 +37,8 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
     """What the tasks were asked to do: the function's name and its arguments without the console."""
     asked: list[tuple[Any, ...]] = []
     for module, names in (
-        (clusters, ("execute", "open_shell", "status")),
+        (clusters, ("execute", "open_shell")),
+        (status, ("status",)),
         (operations, ("load", "remove_node")),
         (drills, ("scenario",)),
         (inspect, ("components",)),
@@ -115,7 +116,7 @@ def test_a_missing_word_is_asked_for(
     with pytest.raises(SystemExit) as ended:
         program.run(["invoke", *typed])
     assert ended.value.code == 1
-    assert capsys.readouterr().err.startswith(f"'{typed[0]}' did not receive" if typed[0] else "No idea what ''")
+    assert capsys.readouterr().err.startswith(f"kubedrill: {typed[0]} needs " if typed[0] else "kubedrill: there is no")
     assert calls == []
 
 
@@ -130,5 +131,5 @@ def test_in_both_programs(name: str, tmp_path: Path) -> None:
         timeout=60,
     )
     assert done.status == 1
-    assert "No idea what" not in done.stderr
+    assert "has no flag" not in done.stderr
     assert "docker" in done.stderr.lower(), "the engine is asked, whose socket is missing"

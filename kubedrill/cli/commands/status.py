@@ -1,0 +1,61 @@
+"""The command `status`. Scripts poll it, so it imports as little as it can."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+
+from kubedrill.clusters import cluster, fault_journals
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.status import ClusterStatus, cluster_status, without_address
+from kubedrill.console import Console, fail, raw
+from kubedrill.errors import KubedrillError
+from kubedrill.program_name import hinted
+
+
+def status(console: Console, name: str | None, *, as_json: bool) -> int:
+    """Print clusters and their nodes; return 0 if all are healthy, else 1."""
+    place = cluster.lab(console)
+    place.provider.check()
+    found, broken = [], False
+    for each in [name] if name else place.provider.clusters():
+        try:
+            found.append(_read(cluster.attach(place.provider, each)))
+        except KubedrillError as error:
+            if name:
+                raise
+            fail(error)
+            broken = True
+    if as_json:
+        raw(hinted(json.dumps([asdict(one) for one, _ in found], indent=1)) + "\n")
+    elif not found and not broken:
+        console.line("there is no cluster; create one with: invoke up")
+    for one, waiting in found if not as_json else []:
+        _print(console, one, waiting)
+    return 0 if not broken and all(one.healthy for one, _ in found) else 1
+
+
+def _read(there: Cluster) -> tuple[ClusterStatus, list[str]]:
+    """Return the state of a cluster, and its Services that never get an address."""
+    waiting: list[str] = []
+    return cluster_status(there, lambda api: waiting.extend(without_address(there, api))), waiting
+
+
+def _print(console: Console, one: ClusterStatus, waiting: list[str]) -> None:
+    console.line(f"{one.name}: Kubernetes {one.kubernetes}, API {one.server}: {one.api_in_words}")
+    rows = [(node.name, node.role, node.state, node.address, node.kubernetes) for node in one.nodes]
+    console.table(("node", "role", "state", "address", "kubernetes"), rows)
+    for node in one.nodes:
+        if node.cordoned:
+            console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")
+    if fault_journals.has_lab(one.name):
+        console.line(f"a lab is open here, for you to repair: invoke course --check --name {one.name}")
+    for claim in one.lost_claims:
+        console.line("\n".join(claim.lines()))
+    if one.waits:
+        console.line(one.waits)
+    if one.hollow:
+        console.line(one.of_hollow)
+    if waiting:
+        console.line(f"without an address: {', '.join(waiting)}")
+        console.line(f"to give them one: invoke up --load-balancer --name {one.name}")

@@ -1,0 +1,118 @@
+"""Understand commands of kind, k3d, minikube and kubectl, and mistyped ones. Imports nothing slow.
+
+A habit that only reads or creates is translated. For any other, the error has the exact command.
+"""
+
+from __future__ import annotations
+
+import difflib
+import shlex
+from collections.abc import Collection, Sequence
+
+from invoke.exceptions import ParseError
+
+from kubedrill.cli.invoke_flags import refusal
+from kubedrill.program_name import program
+
+_SAME = {
+    "status": (
+        "list",
+        "ls",
+        "ps",
+        "get clusters",
+        "get cluster",
+        "get nodes",
+        "list clusters",
+        "cluster list",
+        "cluster ls",
+        "cluster get",
+        "profile list",
+        "node list",
+    ),
+    "up": ("create cluster", "cluster create", "create"),
+    "shell": ("ssh",),
+    "kubeconfig": ("get kubeconfig", "kubeconfig get"),
+    "kubeconfig --merge": ("export kubeconfig", "kubeconfig merge", "update-context"),
+    "load": ("image load", "image import"),
+    "resume": ("unpause",),
+    "course": ("course --list", "course list"),
+    "scenario --list": ("scenario list",),
+}
+_INSTEAD = {
+    "down": ("delete cluster", "delete clusters", "cluster delete", "delete", "destroy", "rm", "remove"),
+    "start": ("cluster start",),
+    "stop": ("cluster stop", "halt"),
+    "logs": ("export logs",),
+    "add-node": ("node add", "node create"),
+    "remove-node": ("node delete",),
+    "scenario": ("drill", "run"),
+    "scenario --list": ("drills", "scenarios"),
+    "checkpoint": ("snapshot",),
+    "--print-completion-script": ("completion",),
+}
+# Flags of other tools, each with ours.
+_FLAGS = {
+    "--agents": "--workers",
+    "--cluster": "--name",
+    "--driver": "--provider",
+    "--ha": "--control-planes",
+    "--k8s-version": "--kubernetes",
+    "--kubernetes-version": "--kubernetes",
+    "--nodes": "--workers",
+    "--output": "--json",
+    "--profile": "--name",
+    "--retain": "--keep",
+    "--servers": "--control-planes",
+    "-o": "--json",
+}
+
+
+def translated(words: Sequence[str]) -> list[str]:
+    """Return a command line with its first words in kubedrill's form.
+
+    Raises:
+        ParseError: the words are another tool's for a command that changes or removes something.
+    """
+    if len(words) > 2 and words[0] == "load" and words[1] in ("docker-image", "image-archive"):
+        return ["load", *words[2:]]
+    if words[:1] == ["ssh"] and all(word.startswith("-") for word in words[1:2]):
+        return ["shell", "control-plane-1", *words[1:]]
+    for size in (2, 1):
+        first, rest = " ".join(words[:size]), list(words[size:])
+        for ours, theirs in _SAME.items():
+            if first in theirs:
+                return [*ours.split(), *rest]
+        for ours, theirs in _INSTEAD.items():
+            if first in theirs:
+                named = ["--name"] if ours in ("down", "start", "stop") and rest and rest[0][:1] != "-" else []
+                line = shlex.join([*ours.split(), *named, *(_FLAGS.get(word, word) for word in rest)])
+                raise refusal(f"there is no command '{first}'", f"run: {program()} {line}")
+    return list(words)
+
+
+def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:
+    """Return the error for a word that is no command. `after` is the command before it, which took no such word."""
+    close = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
+    meant = [f"did you mean: invoke {one}" for one in close]
+    if after:
+        return refusal(f"{after} does not expect '{word}'", *meant, f"see its arguments: invoke {after} --help")
+    if word == "kubectl":
+        meant = ["run kubectl itself, or in a node: invoke exec control-plane-1 kubectl get nodes"]
+    return refusal(f"there is no command '{word}'", *meant, f"see all commands: {program()} help")
+
+
+def is_mistyped(word: str, commands: Collection[str]) -> bool:
+    """Return whether a word is so near a command that it is probably not meant as the name of a cluster."""
+    return any(one != word and sorted(one) == sorted(word) for one in commands) or bool(
+        len(word) > 5 and word.isalpha() and difflib.get_close_matches(word, commands, n=1, cutoff=0.9)
+    )
+
+
+def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
+    """Return the error for a flag that a command lacks, with the nearest one that it has."""
+    long = [one for one in flags if one.startswith("--")]
+    close = [_FLAGS[flag]] if _FLAGS.get(flag) in long else difflib.get_close_matches(flag, long, n=1, cutoff=0.7)
+    meant = [f"did you mean: {one}" for one in close]
+    if flag == "--nodes" and close == ["--workers"]:
+        meant = ["count them by role: --control-planes 1 --workers 2"]
+    return refusal(f"{command} has no flag {flag}", *meant, f"see its flags: invoke {command} --help")

@@ -1,0 +1,131 @@
+"""The last line of a terminal, which shows what is running while nothing else is printed."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import sys
+import termios
+import threading
+import time
+import unicodedata
+from collections.abc import Iterator
+
+ERASE = "\r\x1b[2K"
+_FRAMES = "|/-\\"
+# Seconds between two frames, and of silence before the first one: most commands end sooner.
+_TICK, _QUIET = 0.2, 0.6
+
+_lock = threading.RLock()
+_running: list[str] = []
+_note = ""
+_drawn = _shown = False
+_suspended = 0
+_printed = 0.0
+
+
+@contextlib.contextmanager
+def shown() -> Iterator[None]:
+    """Show the line during this context, if standard output is a terminal."""
+    global _printed, _shown
+    if _shown or sys.stdout is None or not sys.stdout.isatty() or os.environ.get("TERM") == "dumb":
+        yield
+        return
+    ended, began = threading.Event(), time.monotonic()
+    _printed, _shown = began, True
+
+    def tick() -> None:
+        for frame in itertools.cycle(_FRAMES):
+            if ended.wait(_TICK):
+                return
+            with _lock, contextlib.suppress(OSError, ValueError, termios.error):  # the terminal may have been closed
+                if not (ended.is_set() or _suspended) and time.monotonic() - _printed >= _QUIET and _is_ours():
+                    _draw(f"{time.monotonic() - began:7.0f} s {frame} {_text()}")
+
+    threading.Thread(target=tick, name="live_line", daemon=True).start()
+    try:
+        yield
+    finally:
+        with erased():
+            ended.set()
+            _shown = False
+
+
+def is_shown() -> bool:
+    """Return whether a terminal shows the line."""
+    return _shown
+
+
+@contextlib.contextmanager
+def erased() -> Iterator[None]:
+    """Make room for output. The line returns after the next silence."""
+    global _drawn, _printed, _note
+    with _lock:
+        if _drawn:
+            _drawn = False
+            with contextlib.suppress(OSError, ValueError):
+                _write(ERASE)
+        try:
+            yield
+        finally:
+            _printed, _note = time.monotonic(), ""
+
+
+@contextlib.contextmanager
+def suspended() -> Iterator[None]:
+    """Leave the terminal to another process during this context."""
+    global _suspended
+    with erased():
+        _suspended += 1
+    try:
+        yield
+    finally:
+        with erased():
+            _suspended -= 1
+
+
+@contextlib.contextmanager
+def running(what: str) -> Iterator[None]:
+    """Name what this process waits for during this context. Of several, the line shows the newest."""
+    with _lock:
+        _running.append(what)
+    try:
+        yield
+    finally:
+        note("")
+        with _lock:
+            _running.remove(what)
+
+
+def note(text: str) -> None:
+    """Show a text until the next output or note."""
+    global _note
+    _note = text
+
+
+def _text() -> str:
+    if _note or not _running:
+        return _note or "working"
+    return f"waiting for: {_running[-1]}" + (f" (and {len(_running) - 1} more)" if len(_running) > 1 else "")
+
+
+def _is_ours() -> bool:
+    """Return false in a background job, and while another process, such as a credential helper, reads a password."""
+    terminal = sys.stdout.fileno()
+    return os.tcgetpgrp(terminal) == os.getpgrp() and bool(termios.tcgetattr(terminal)[3] & termios.ECHO)
+
+
+def _draw(text: str) -> None:
+    """Draw the text, cut to one line: a line that wraps could not be erased."""
+    global _drawn
+    room = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
+    letters = [one if one.isprintable() else " " for one in text[:room]]
+    widths = itertools.accumulate(2 if unicodedata.east_asian_width(one) in "WF" else 1 for one in letters)
+    _drawn = True
+    _write(ERASE + "".join(one for one, width in zip(letters, widths, strict=True) if width <= room))
+
+
+def _write(text: str) -> None:
+    sys.stdout.write(text)
+    sys.stdout.flush()
