@@ -1,48 +1,56 @@
-"""Take the manual's pictures: the dashboard while ha-failover runs, the report afterwards, and a lab that is solved.
+"""Take the manual's pictures: ha-failover in a terminal and on the dashboard, its report, and a lab.
 
-Run it in the root of a checkout: python docs/pictures.py. It needs Chromium and its driver.
+Run it in the root of a checkout: python docs/pictures.py. It needs Chromium, its driver, and `script`.
 """
 
 from __future__ import annotations
 
+import io
+import re
+import shlex
 import shutil
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from html import escape
 from pathlib import Path
 
+from rich.console import Console as RichConsole
+from rich.terminal_theme import MONOKAI
+from rich.text import Text
 from selenium.webdriver import Chrome, ChromeOptions
 from selenium.webdriver.chrome.service import Service
 
-from kubedrill import paths, shell
+from kubedrill import live_line, paths, shell
 from kubedrill.clusters import cluster
 from kubedrill.console import Console
 from kubedrill.dashboard.feed import Feed
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
-from kubedrill.repairs import catalogue
 from kubedrill.wait import until
 
-NAME = "pictures"
-DRILL = [sys.executable, "-m", "kubedrill", "scenario", "ha-failover", "--name", NAME]
-WIDTH = 1280
+NAME = "demo"
+WIDTH, COLUMNS, ROWS = 1280, 100, 30
 LAB = "no-room"
 
 
 def main() -> None:
-    """Create a cluster, take both pictures, and remove the cluster."""
-    shell.interactive([sys.executable, "-m", "kubedrill", "up", "--name", NAME, "--control-planes", "3"])
+    """Create a cluster, take the pictures, and remove the cluster."""
+    if NAME in cluster.lab(Console()).provider.clusters():
+        sys.exit(f"a cluster '{NAME}' exists, which this script would break and delete")
     try:
+        on_terminal("up", "--control-planes", "3")
         with ThreadPoolExecutor(1) as pool, browser() as chrome:
-            drill = pool.submit(shell.run, DRILL, timeout=900)
+            drill = pool.submit(on_terminal, "scenario", "ha-failover")
             photograph_dashboard(chrome)
-            Console().line(drill.result().stdout)
+            photograph_terminal(chrome, "drill", drill.result())
             newest = max((paths.state() / "runs").glob("*-ha-failover"))
-            photograph(chrome, (newest / "index.html").as_uri(), "report", 1750)
-            photograph_lab(chrome)
+            photograph(chrome, (newest / "index.html").as_uri(), "report", 1600)
+            on_terminal("down")
+            on_terminal("up")
+            # The picture must not give the solution away.
+            photograph_terminal(chrome, "lab", on_terminal("course", "--break", LAB) + on_terminal("course", "--check"))
     finally:
-        shell.interactive([sys.executable, "-m", "kubedrill", "down", "--name", NAME])
+        on_terminal("down")
 
 
 def photograph_dashboard(chrome: Chrome) -> None:
@@ -60,35 +68,39 @@ def photograph_dashboard(chrome: Chrome) -> None:
                 within=300,
                 what="the fault on the dashboard",
             )
-            photograph(chrome, "", "dashboard", 1000)
+            photograph(chrome, "", "dashboard", 900)
         finally:
             server.shutdown()
             feed.stop()
 
 
-def photograph_lab(chrome: Chrome) -> None:
-    """Solve a lab, and take a picture of what the terminal shows."""
-    lab = catalogue.find(LAB)
-    lines = []
-    for command in (f"invoke course --break {LAB}", *lab.solution, "invoke course --check"):
-        typed = catalogue.on_cluster(command, NAME)
-        program = typed.replace("invoke course", f"{sys.executable} -m kubedrill course --name {NAME}")
-        lines += [f"$ {typed}", shell.run(["sh", "-c", program], timeout=300).stdout]
-    shown = escape("\n".join(lines)).replace(NAME, "lab").replace("kubedrill ", "invoke ")
-    style = (
-        "margin: 0; padding: 24px; background: #1b1e24; color: #e6e6e6; font: 15px/1.5 monospace; white-space: pre-wrap"
-    )
+def on_terminal(*words: str) -> str:
+    """Run kubedrill in a terminal, and return the lines that stay on it, with their colors."""
+    line = f"stty cols {COLUMNS} rows {ROWS}; {shlex.join([sys.executable, '-m', 'kubedrill', *words])}"
+    command = ["script", "--quiet", "--command", line, "/dev/null"]
+    said = shell.run(command, env={"TERM": "xterm", "KUBEDRILL_NAME": NAME}, timeout=900, check=False).stdout
+    said = re.sub(rf"(?m)^.*{re.escape(live_line.ERASE[1:])}", "", said.replace("\r", ""))
+    return f"$ kubedrill {shlex.join(words)}\n{said}"
+
+
+def photograph_terminal(chrome: Chrome, name: str, text: str) -> None:
+    """Take a picture of the last screen of a terminal."""
+    lines = text.replace(str(Path.home()), "~").rstrip().splitlines()[-ROWS:]
+    screen = RichConsole(record=True, width=COLUMNS, file=io.StringIO(), force_terminal=True)
+    screen.print(Text.from_ansi("\n".join(lines)), overflow="fold")
+    style = "margin: 0; padding: 24px; font: 15px/20px monospace; color: {foreground}; background: {background}"
+    html = f'<!doctype html><meta charset="utf-8"><body style="{style}"><pre style="margin: 0; font: inherit">{{code}}'
     with tempfile.TemporaryDirectory() as folder:
-        page = Path(folder) / "lab.html"
-        page.write_text(
-            f'<!doctype html><meta charset="utf-8"><body style="margin: 0"><pre style="{style}">{shown}</pre>'
-        )
-        photograph(chrome, page.as_uri(), "lab", 560)
+        page = Path(folder) / "terminal.html"
+        page.write_text(screen.export_html(theme=MONOKAI, code_format=html, inline_styles=True))
+        chrome.get(page.as_uri())
+        photograph(chrome, "", name, 20 * len(lines) + 48, width=960)
 
 
-def photograph(chrome: Chrome, url: str, name: str, height: int) -> None:
+def photograph(chrome: Chrome, url: str, name: str, height: int, width: int = WIDTH) -> None:
     """Save a picture of a page, or of the page that is shown."""
-    chrome.set_window_size(WIDTH, height)
+    size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
+    chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
     if url:
         chrome.get(url)
     target = Path("docs/pictures") / f"{name}.png"

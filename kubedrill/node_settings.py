@@ -247,5 +247,5 @@ def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[
         if settings.ports:
             problems.append((key, f"{key}: ports: {kind} publish none, because this machine reaches all their ports"))
         if settings.mounts:
-            problems.append((key, f"{key}: mounts: {kind} cannot mount folders of this machine"))
+            problems.append((key, f"{key}: mounts: {kind} cannot mount directories of this machine"))
     return problems

@@ -57,9 +57,9 @@ def home() -> Path:
     """
     if (found := known_home()) is None:
         raise KubedrillError(
-            "this user has no home folder",
+            "this user has no home directory",
             evidence=[f"HOME is not set, and /etc/passwd lacks the user {os.getuid()}"],
-            todo=["export HOME=FOLDER, a folder that you can write to"],
+            todo=["export HOME=DIRECTORY, a directory that you can write to"],
         )
     return found
 
@@ -122,8 +122,8 @@ def _xdg(variable: str, fallback: str) -> Path:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise KubedrillError(
-            f"cannot create the folder {folder}",
+            f"cannot create the directory {folder}",
             evidence=[str(error)],
-            todo=[f"set {variable} to a folder that you can write to"],
+            todo=[f"set {variable} to a directory that you can write to"],
         ) from error
     return folder

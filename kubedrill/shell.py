@@ -296,7 +296,7 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
 def _missing(program: str, line: str = "") -> MissingPrerequisite:
     evidence = [f"$ {line}"] if line else []
     return MissingPrerequisite(
-        f"there is no program '{program}' on this machine", evidence=evidence, todo=["run: invoke setup"]
+        f"there is no command '{program}' on this machine", evidence=evidence, todo=["run: invoke setup"]
     )
 
 

@@ -76,7 +76,7 @@ def _control_planes(count: int, info: ValidationInfo) -> int:
         return count
     if 0 < count < 6:
         raise ValueError(
-            f"{count} control planes: use 1, 3 or 5. etcd needs a majority, so {count} members tolerate no more "
+            f"{count} control planes: use 1, 3 or 5. etcd needs a quorum, so {count} members tolerate no more "
             f"failures than {count - 1}"
         )
     raise ValueError(f"{count} control planes: use 1, 3 or 5")

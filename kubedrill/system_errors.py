@@ -13,17 +13,17 @@ from kubedrill.errors import KubedrillError, MissingPrerequisite
 
 # A run, its logs and locks need this much at least.
 _ROOM = 2**20
-OTHER_FOLDERS = "use another disk: export XDG_STATE_HOME=FOLDER XDG_CACHE_HOME=FOLDER TMPDIR=FOLDER"
+OTHER_FOLDERS = "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
 _ELSEWHERE = f"or {OTHER_FOLDERS}"
 # What a user can change. Other errors of the system are mistakes in kubedrill, whose traceback is needed.
 _REASONS = {
     errno.ENOSPC: ("a disk of this machine is full", ("make room: invoke prune", _ELSEWHERE)),
     errno.EDQUOT: ("this user's disk quota is used up", ("make room: invoke prune", _ELSEWHERE)),
-    errno.EROFS: ("a folder of this machine is read-only", (OTHER_FOLDERS,)),
+    errno.EROFS: ("a directory of this machine is read-only", (OTHER_FOLDERS,)),
     errno.EIO: ("a disk of this machine has errors", ("see: dmesg", _ELSEWHERE)),
     errno.ESTALE: ("a network disk of this machine is gone", ("mount it again", _ELSEWHERE)),
-    errno.ENOTDIR: ("a file is in the place of a folder", ("rename that file", _ELSEWHERE)),
-    errno.EEXIST: ("a file is in the place of a folder", ("rename that file", _ELSEWHERE)),
+    errno.ENOTDIR: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
+    errno.EEXIST: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
     errno.EFBIG: ("this process may not write such a large file", ("raise the limit: ulimit -f unlimited",)),
     errno.ENOMEM: ("this machine has no memory left", ("remove clusters: invoke status; invoke down --name NAME",)),
     errno.EMFILE: ("this process may not open more files", ("raise the limit: ulimit -n 4096",)),
@@ -43,15 +43,15 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
             todo=["raise the limit: ulimit -u, or --pids-limit of this container"],
         )
     if error.errno == errno.ENOENT and error.filename is None and not _has_folder():
-        return KubedrillError("the current folder no longer exists", evidence=evidence, todo=["cd"])
+        return KubedrillError("the current directory no longer exists", evidence=evidence, todo=["cd"])
     if error.errno in (errno.EACCES, errno.EPERM):
         todo = [f"if a command with sudo created it: {paths.take_over()}"]
         return KubedrillError("this user lacks the permission for a file", evidence=evidence, todo=todo)
     if error.errno == errno.ENOENT and error.filename is None and "temporary" in str(error):  # from tempfile
         return KubedrillError(
-            "no folder for temporary files can be written",
+            "no directory for temporary files can be written",
             evidence=evidence,
-            todo=["make room in /tmp, or use another folder: export TMPDIR=FOLDER"],
+            todo=["make room in /tmp, or use another directory: export TMPDIR=DIRECTORY"],
         )
     if error.errno not in _REASONS:
         return None
@@ -85,9 +85,9 @@ def require_writable(*folders: Path) -> None:
     """
     if problems := [problem for folder in folders if (problem := problem_with(folder))]:
         raise MissingPrerequisite(
-            "kubedrill cannot write to its folders",
+            "kubedrill cannot write to its directories",
             evidence=problems,
-            todo=["make room there, or take the folders over if another user owns them", _ELSEWHERE],
+            todo=["make room there, or take the directories over if another user owns them", _ELSEWHERE],
         )
 
 

@@ -51,7 +51,7 @@ PATCH = "--request PATCH --header 'Content-Type: application/merge-patch+json' -
 
 @dataclass(frozen=True)
 class Trial:
-    """A request, and the answer that it must get.
+    """A request, and the response that it must get.
 
     Args:
         client: options of curl that identify the client.
@@ -110,7 +110,7 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             pod=True,
         ),
         Trial(
-            "the token may not grant itself more rights",
+            "the token may not grant itself more permissions",
             AS_READER,
             f"/apis/rbac.authorization.k8s.io/v1/namespaces/{workload.NAMESPACE}/rolebindings",
             403,
@@ -227,7 +227,7 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
 
     lab.verify()
     lab.fact(
-        "the API of the audited control plane was away at most",
+        "the API of the audited control plane was down at most",
         f"{lab.figures('cp-1' if balancer else 'api-read').longest:.1f} s",
     )
     lab.require_no_failure("service")
@@ -235,7 +235,7 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
 
 
 def _tried(lab: Lab, plane: Node, worker: Node, trial: Trial) -> None:
-    """Send a request, and find it in the audit log by the ID in the answer."""
+    """Send a request, and find it in the audit log by the ID in the response."""
     lab.command(f"{_line(plane, trial)}     (in {f'the pod {READER}' if trial.pod else worker.name})")
     answer = lab.read(lambda: _ask(lab, plane, worker, trial))
     lab.require(
@@ -327,7 +327,7 @@ def told(entry: Mapping[str, Any]) -> tuple[str, str, int]:
 
 
 def policy() -> dict[str, Any]:
-    """Return an audit policy that logs who requested what, and the answer.
+    """Return an audit policy that logs who requested what, and the response.
 
     It leaves out the permanent requests of the cluster's own components.
     """

@@ -52,7 +52,7 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
     with lab.fault(change, role="the add-ons"), _the_log(lab):
         for what in ("nodes", "pods"):
             lab.expect(
-                f"kubectl top {what} answers",
+                f"kubectl top {what} responds",
                 partial(_top, lab, what),
                 lambda said: (bool(said), said or "nothing"),
                 within=120,
@@ -161,7 +161,7 @@ def _files_come_and_go(lab: Lab) -> None:
             predicted=PUT_BACK,
         )
     lab.expect(
-        "kubectl top no longer answers",
+        "kubectl top no longer responds",
         partial(_top, lab, "nodes"),
         lambda said: (not said, said or "nothing"),
         within=AT_MOST,

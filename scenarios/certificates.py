@@ -84,7 +84,7 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
             lambda: (
                 victim.run(["sh", "-c", certificate_faults.serving(victim.address)], check=False, show=False).stderr
             ),
-            lambda said: ("expired" in said, said.partition("\n")[0] or "it answers"),
+            lambda said: ("expired" in said, said.partition("\n")[0] or "it responds"),
             within=VALID + 60,
             predicted=ends - lab.now(),
         )
@@ -241,7 +241,7 @@ def _rotation(lab: Lab, worker: Node) -> None:
                     show=False,
                 ).status
             ),
-            lambda status: (status == 1, "not yet"),
+            lambda status: (status == 1, "still waiting"),
             within=KUBELET_VALID + 20,
             predicted=KUBELET_VALID,
         )

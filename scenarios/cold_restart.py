@@ -1,4 +1,4 @@
-"""The whole cluster goes off and on again: by an orderly shutdown, by a power cut, and with Docker's engine."""
+"""The whole cluster goes off and on again: by an orderly shutdown, by a power cut, and with Docker."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ CONFIG, KEY = "cold-restart", "word"
 LIMIT = 25
 # The next two constants have one value for a single control plane and one for several, whose members of etcd start one
 # after another (lifecycle.start).
-# Predicted seconds until the API answers, and until the whole cluster is healthy.
+# Predicted seconds until the API responds, and until the whole cluster is healthy.
 API = {False: 8, True: 20}
 WHOLE = {False: 20, True: 35}
 # Checksums of all certificates by which nodes recognize each other. Which of these files exist depends on the node's
@@ -42,7 +42,7 @@ CERTIFICATES = (
     "cd / && for file in etc/kubernetes/pki/*.crt etc/kubernetes/pki/etcd/*.crt var/lib/kubelet/pki/*.pem; do "
     'if [ -e "$file" ]; then sha256sum "$file" || exit 1; fi; done'
 )
-# Container states that end when the engine stops.
+# Container states that end when Docker stops.
 ALIVE = ("running", "paused", "restarting")
 
 
@@ -54,7 +54,7 @@ def cold_restart(lab: Lab) -> None:
 
 @scenario(control_planes=1, workers=1, slow=True)
 def cold_restart_engine(lab: Lab) -> None:
-    """Like cold-restart, then stop and start Docker's engine, too; refused if other containers are running."""
+    """Like cold-restart, then stop and start Docker, too; refused if other containers are running."""
     run(lab, engine=True)
 
 
@@ -63,8 +63,8 @@ def run(lab: Lab, *, enabled: bool = True, engine: bool = False) -> None:
 
     Args:
         enabled: whether the kubelets of the control planes start at boot; False is the negative control.
-        engine: stop and start Docker's engine, too. That stops every container of this computer for a while. So it is
-            refused if other containers are running, or if kubedrill did not start the engine.
+        engine: stop and start Docker, too. That stops every container of your machine for a while. So it is
+            refused if other containers are running, or if kubedrill did not start Docker.
     """
     if engine:
         _may_stop_the_engine(lab)
@@ -116,33 +116,31 @@ def _off_and_on(lab: Lab, how: str, fault: PowerOff) -> None:
 
 
 def _engine_off_and_on(lab: Lab) -> None:
-    """Stop and start Docker's engine, which stops all nodes and starts them again."""
+    """Stop and start Docker, which stops all nodes and starts them again."""
     _may_stop_the_engine(lab)  # check again: a minute has passed since the first check
     off, nodes = lab.now(), tuple(names(lab.cluster.nodes))
     with lab.fault(EngineOff(nodes), role="all nodes"), contextlib.ExitStack() as stack:
-        stack.callback(dockerd.ensure_engine)  # runs in any case, before the undo; harmless if the engine is running
-        lab.say("stop Docker's engine, and every container with it")
+        stack.callback(dockerd.ensure_engine)  # runs in any case, before the undo; harmless if Docker is running
+        lab.say("stop Docker, and every container with it")
         dockerd.stop_engine()
-        lab.fact("engine: off after", f"{lab.now() - off:.1f} s")
+        lab.fact("Docker: off after", f"{lab.now() - off:.1f} s")
         lab.hold(2)
-        lab.say("start Docker's engine (invoke setup): it restarts the containers that ran before")
+        lab.say("start Docker (invoke setup): it restarts the containers that ran before")
         with _timed(lab) as (began, since):
             dockerd.ensure_engine()
-            _back(lab, "engine stopped and started", began, since)
+            _back(lab, "Docker stopped and started", began, since)
 
 
 def _may_stop_the_engine(lab: Lab) -> None:
     why = why_not(lab.cluster)
-    lab.assume_true(
-        "Docker's engine may be stopped", not why, why or "kubedrill started it, and no other container is running"
-    )
+    lab.assume_true("Docker may be stopped", not why, why or "kubedrill started it, and no other container is running")
 
 
 def why_not(cluster: Cluster) -> str:
-    """Return why Docker's engine may not be stopped under a cluster; empty if it may.
+    """Return why Docker may not be stopped under a cluster; empty if it may.
 
     Raises:
-        EngineUnavailable: the engine does not answer.
+        EngineUnavailable: Docker does not respond.
     """
     try:
         dockerd.own_engine()
@@ -180,7 +178,7 @@ def _back(lab: Lab, how: str, began: float, since: float) -> None:
         within=60,
         predicted=WHOLE[several],
     )
-    recovery.await_answer(lab, "hello answers from outside", ["service"], within=60, predicted=WHOLE[several])
+    recovery.await_answer(lab, "hello responds from outside", ["service"], within=60, predicted=WHOLE[several])
     recovery.await_apis(lab, within=60, predicted=WHOLE[several])
     lab.require_within(f"{how}: the API is back", began, ended, LIMIT)
 
@@ -229,7 +227,7 @@ class _Told:
 
     @contextlib.contextmanager
     def step(self, what: str) -> Iterator[None]:
-        """Add a step to the story once it is done."""
+        """Add a step to the event log once it is done."""
         began = self._lab.now()
         yield
         self._lab.say(f"{what} ({self._lab.now() - began:.1f} s)")

@@ -94,7 +94,7 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     )
     for number, _ in enumerate(planes, 1):
         lab.fact(
-            f"the API of control plane {number} itself was away at most", f"{lab.figures(f'cp-{number}').longest:.1f} s"
+            f"the API of control plane {number} itself was down at most", f"{lab.figures(f'cp-{number}').longest:.1f} s"
         )
     lab.require_never_together([f"cp-{number}" for number, _ in enumerate(planes, 1)], "API servers")
     # On a small computer, a starting API server uses both cores for some seconds, and requests of others wait longer
@@ -114,7 +114,7 @@ def _tell(lab: Lab, node: Node) -> None:
     lab.say(f"take {node.name} out of the load balancer first, so that its API server gets no new connections")
     lab.command(f"{loadbalancer.set_state(node.name, 'drain')[-1]}     (on {BALANCER})")
     lab.command(
-        f"cp {MANIFESTS}/{COMPONENT}.yaml /root/     (on {node.name}; the kubelet starts all files in its folder)"
+        f"cp {MANIFESTS}/{COMPONENT}.yaml /root/     (on {node.name}; the kubelet starts all files in its directory)"
     )
     lab.command(f"kubeadm init phase control-plane apiserver --config FILE     (on {node.name})")
     lab.say("FILE: the ClusterConfiguration of the ConfigMap, and an InitConfiguration with this node's own address")

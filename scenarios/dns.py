@@ -23,7 +23,7 @@ NAMESPACE, DEPLOYMENT, KEY = "kube-system", "coredns", "Corefile"
 SELECTOR = "k8s-app=kube-dns"
 DOMAIN, WRONG_DOMAIN = "cluster.local", "cluster.drill"
 ZONE, WRONG_ZONE = f"kubernetes {DOMAIN} ", f"kubernetes {WRONG_DOMAIN} "
-# Seconds for which a pod still answers after it is told to terminate (lameduck of the plugin health, in kubeadm's
+# Seconds for which a pod still responds after it is told to terminate (lameduck of the plugin health, in kubeadm's
 # Corefile).
 LAMEDUCK = 5
 # Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy follows within a second.
@@ -82,11 +82,11 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
         lab.require_downtime("pod-dns", 0, between=part, when=what)
     _require_crash(lab, crash)
     gap = _gap(lab, all_gone)
-    lab.require("users notice when all pods of CoreDNS die", gap > 0, f"longest gap {gap:.2f} s")
+    lab.require("users notice when all pods of CoreDNS die", gap > 0, f"longest outage {gap:.2f} s")
     lab.require_downtime("pod-dns", 15, between=all_gone, when="all pods died")
     away = _gap(lab, broken)
     lab.require("names fail while the Corefile has the wrong zone", away > 5, f"none resolved for {away:.1f} s")
-    lab.fact("names away while the zone was wrong", f"{away:.1f} s")
+    lab.fact("DNS down while the zone was wrong", f"{away:.1f} s")
     lab.require(
         "CoreDNS has its old Corefile and number of pods",
         all(same),
@@ -121,7 +121,7 @@ def _scaled(lab: Lab, replicas: int) -> tuple[float, float]:
         lab.hold(PROXY + 1)
         lab.command(f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT} --replicas={replicas}")
     lab.say(
-        f"prediction: the removed pod answers for another {LAMEDUCK} s (lameduck), and gets no queries after {PROXY} s"
+        f"prediction: the removed pod responds for another {LAMEDUCK} s (lameduck), and gets no queries after {PROXY} s"
     )
     _settled(lab, replicas, LAMEDUCK + 1)
     return began, lab.now()
@@ -360,7 +360,7 @@ def _every(answers: Mapping[str, str]) -> bool:
 
 
 def _told(answers: Mapping[str, str]) -> str:
-    return ", ".join(f"{pod}: {answer or 'no answer'}" for pod, answer in answers.items())
+    return ", ".join(f"{pod}: {answer or 'no response'}" for pod, answer in answers.items())
 
 
 def _restarted(pods: Sequence[PodSnapshot], *, before: Mapping[str, int]) -> CheckResult:

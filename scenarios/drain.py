@@ -22,12 +22,12 @@ from kubedrill.api import (
 
 @scenario(workers=2, shared=True)
 def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s") -> None:
-    """Drain a worker under load, within a disruption budget: no request may fail; a drain beyond the budget waits.
+    """Drain a worker under load, within a PodDisruptionBudget: no request may fail; a drain beyond the budget waits.
 
     Its negative controls take away one of the remedies below.
 
     Args:
-        at_least: number of pods that the disruption budget keeps available; 0 for no budget.
+        at_least: number of pods that the PodDisruptionBudget keeps available; 0 for no budget.
         linger: how long a pod goes on serving after it is told to terminate.
     """
     # In a cluster that others use, too, the drain evicts only the drill's own pods.
@@ -74,7 +74,7 @@ def _choose(lab: Lab) -> Target | None:
 
 
 def _beyond_the_budget(lab: Lab, node: str, replicas: int) -> None:
-    """Check that a drain waits, and says why, if the disruption budget allows no disruption."""
+    """Check that a drain waits, and says why, if the PodDisruptionBudget allows no disruption."""
     lab.apply(workload.budget("hello", replicas))
     only = f"--pod-selector={workload.selector('hello')}"
     with lab.fault(Cordon(node), role="runs the pods of hello now"):
@@ -82,7 +82,7 @@ def _beyond_the_budget(lab: Lab, node: str, replicas: int) -> None:
     waited = said.output if said.status else "the node was drained"
     ok = "Cannot evict pod as it would violate the pod's disruption budget" in waited
     why = next((line for line in waited.splitlines() if "disruption budget" in line), waited.strip()[-100:])
-    lab.require("a drain that would break the budget waits, and says why", ok, why.strip()[:160])
+    lab.require("a drain that would break the PodDisruptionBudget waits, and says why", ok, why.strip()[:160])
     lab.apply(workload.budget("hello", replicas - 1))
 
 

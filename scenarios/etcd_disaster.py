@@ -1,4 +1,4 @@
-"""etcd loses one member, which is replaced, and then its majority for good: the cluster is restored from a snapshot."""
+"""etcd loses one member, which is replaced, and then its quorum for good: the cluster is restored from a snapshot."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ from kubedrill.api import (
 
 BUMP = etcd_faults.BUMP
 MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
-# Seconds until a member that does not answer counts as gone. It is asked before it is replaced.
+# Seconds until a member that does not respond counts as gone. It is asked before it is replaced.
 GONE = 3
 # Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it sees the manifest. The
-# time includes an election: the second member of two counts as soon as it is added, so the first one has no majority
+# time includes an election: the second member of two counts as soon as it is added, so the first one has no quorum
 # and stops leading until the second is running (etcd's CheckQuorum).
 JOINS = GONE + 10
 # Seconds until the API server is ready, which restarts to read the restored store.
@@ -109,7 +109,7 @@ def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
             lab.hold(2)
         with lab.fault(LoseQuorum(survivor.name, tuple(names(others))), role="two of three"):
             lab.expect("writes stop", _silent(lab, "api-write"), _at_least(3), within=30, predicted=3)
-            lab.say(f"{survivor.name} has all data, but alone it is no majority: nothing can be read or written")
+            lab.say(f"{survivor.name} has all data, but alone it has no quorum: nothing can be read or written")
             lab.command(
                 f"etcdutl snapshot restore {etcd_faults.SNAPSHOT} --data-dir /var/lib/etcd/new --name {survivor.name} "
                 f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} --bump-revision {BUMP} "

@@ -1,4 +1,4 @@
-"""The control plane loses one member, then its majority."""
+"""The control plane loses one member, then its quorum."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ ONE_DOWN = "while one of three is down"
 def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     """Kill the control plane that leads etcd and holds a lease, then two of three: no acknowledged write is lost.
 
-    Where etcd has computers of its own, those are killed instead: its leader, then two of three.
+    Where etcd has nodes of its own, those are killed instead: its leader, then two of three.
 
     Its negative control sends requests to the killed control plane instead of the load balancer, and ends after the
     first fault.
@@ -49,7 +49,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     lab.baseline(8)
 
     with lab.fault(KillNode(leader), role=leader.role):
-        recovery.await_api(lab, "the API answers through the load balancer", within=30, predicted=BALANCER)
+        recovery.await_api(lab, "the API responds through the load balancer", within=30, predicted=BALANCER)
         lab.expect(
             "etcd has another leader",
             lambda: targets.etcd_leader(lab.cluster),
@@ -82,7 +82,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
 
     leads = targets.etcd_leader(lab.cluster).node
     pair = [name for name in members if name != leads]
-    lab.say(f"now kill two of three: {', '.join(pair)}. etcd loses its majority, so reads and writes must stop")
+    lab.say(f"now kill two of three: {', '.join(pair)}. etcd loses its quorum, so reads and writes must stop")
     with lab.fault(*(KillNode(name) for name in pair), role="two of three"):
         lab.expect("writes stop", partial(lab.monitor.silent_for, "api-write"), _at_least(3), within=30, predicted=3)
         lab.expect("reads stop", partial(lab.monitor.silent_for, "api-read"), _at_least(3), within=30, predicted=3)
@@ -96,7 +96,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     lab.require_downtime("api-read", 3, between=one_down, when=ONE_DOWN)
     lab.require_downtime("api-write", 6, between=one_down, when=ONE_DOWN)
     lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
-    lab.require("without a majority no write is acknowledged", silent > 5, f"none for {silent:.1f} s")
+    lab.require("without a quorum no write is acknowledged", silent > 5, f"none for {silent:.1f} s")
     lab.require_writes()
     lab.require_linearizable()
 

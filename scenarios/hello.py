@@ -33,7 +33,7 @@ def _look(lab: Lab, first: PodSnapshot, second: PodSnapshot) -> None:
     pinged = lab.in_pod(first.name, f"nping --tcp-connect -c 3 -p {workload.PORT} {second.ip}", check=False).stdout
     lab.require("nping from pod to pod across nodes loses nothing", "Failed: 0 (0.00%)" in pinged, _lost(pinged))
     answer = lab.in_pod(first.name, f"curl -sS -m {wait} http://{second.ip}:{workload.PORT}/", check=False).stdout
-    lab.require("an HTTP request from pod to pod is answered by that pod", second.name in answer, answer.strip())
+    lab.require("an HTTP request from pod to pod is served by that pod", second.name in answer, answer.strip())
     version = lab.in_pod(first.name, f"curl -sS -k -m {wait} https://kubernetes.default/version", check=False).stdout
     lab.require(
         "a pod reaches the API: curl -k https://kubernetes.default",
@@ -52,11 +52,11 @@ def _look(lab: Lab, first: PodSnapshot, second: PodSnapshot) -> None:
 
 
 def _lost(output: str) -> str:
-    return next((line.strip() for line in output.splitlines() if "Failed:" in line), "no answer")
+    return next((line.strip() for line in output.splitlines() if "Failed:" in line), "no response")
 
 
 def _version(output: str) -> str:
     try:
         return str(json.loads(output)["gitVersion"])
     except (ValueError, KeyError):
-        return output.strip()[:80] or "no answer"
+        return output.strip()[:80] or "no response"

@@ -67,7 +67,7 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
 
     Then one that no node has, and all get from a registry in the lab, which gets it from another one.
 
-    In its negative controls, nobody loads the image, or no node is told to use the lab's registry.
+    In its negative controls, nobody loads the image, or no node is told to use the cluster's registry.
     """
     workload.run_hello(lab, 2)
     nodes = [*lab.control_planes(), *lab.workers()]
@@ -106,7 +106,7 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
             status.output.strip().splitlines()[0][:160],
         )
         if loaded:
-            lab.say("repair it without a registry: build the image on this computer, and load it on every node")
+            lab.say("repair it without a registry: build the image on your machine, and load it on every node")
             lab.command(f"invoke load hello-2.tar --name {lab.cluster.spec.name}")
             _load(lab, next(one for one in serving))
         lab.from_now()
@@ -178,7 +178,7 @@ def _pulled_through(lab: Lab, nodes: Sequence[Node], *, pointed: bool) -> None:
             within=60,
             predicted=2 * (1 + START),
         )
-        lab.fact("pulled through the lab's registry and rolled out", f"after {lab.now() - began:.1f} s")
+        lab.fact("pulled through the cluster's registry and rolled out", f"after {lab.now() - began:.1f} s")
         kept = push.catalog(cache.url, lab.say, way)
         lab.require("the cache has the image now", kept == ["hello"], ", ".join(kept) or "nothing")
         without = next(node for node in nodes if not _has(node, PULLED))

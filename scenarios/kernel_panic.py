@@ -9,7 +9,7 @@ from kubedrill.api import Fault, KernelPanic, Lab, LeftOut, recovery, scenario, 
 def kernel_panic(lab: Lab, *, healed: bool = True) -> None:
     """Let a control plane's kernel panic: it hangs until it is reset, and then no acknowledged write is lost.
 
-    Its negative control does not reset the computer.
+    Its negative control does not reset the VM.
     """
     leader = lab.control_planes()[0]
     workload.run_hello(lab, 1)

@@ -15,9 +15,9 @@ _DIG_TIMED_OUT = 9
 
 @scenario(workers=2)
 def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
-    """Forbid all traffic in a namespace, then allow names and one kind of client: only that client gets an answer.
+    """Forbid all traffic in a namespace, then allow names and one kind of client: only that client gets a response.
 
-    Its negative control has no policies, so everybody gets an answer.
+    Its negative control has no policies, so everybody gets a response.
     """
     workload.run_hello(lab, 2)
     lab.apply(*(workload.deployment(name, 1, spread=False) for name in ("friend", "stranger")))
@@ -33,7 +33,7 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
 
     def asks(name: str, *, answered: bool) -> None:
         lab.expect(
-            f"the {name} gets {'an' if answered else 'no'} answer",
+            f"the {name} gets {'a' if answered else 'no'} response",
             lambda: lab.in_pod(client[name], _ASK, check=False),
             lambda result: _answered(result, answered),
             within=15,
@@ -56,9 +56,9 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
     refused = lab.in_pod(client["stranger"], _ASK, check=False)
     lab.verify()
     lab.require(
-        "the stranger still gets no answer", refused.status != 0, refused.output.partition("\n")[0] or "an answer"
+        "the stranger still gets no response", refused.status != 0, refused.output.partition("\n")[0] or "a response"
     )
-    lab.require("the first request of a new pod gets no answer", first == _DIG_TIMED_OUT, f"dig exited with {first}")
+    lab.require("the first request of a new pod gets no response", first == _DIG_TIMED_OUT, f"dig exited with {first}")
 
 
 def _first_request(lab: Lab) -> int:
@@ -93,4 +93,4 @@ def _of(app: str) -> dict[str, Any]:
 
 
 def _answered(result: Result, wanted: bool) -> tuple[bool, str]:
-    return (result.status == 0) == wanted, result.output.strip() or "an answer"
+    return (result.status == 0) == wanted, result.output.strip() or "a response"

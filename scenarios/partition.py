@@ -35,7 +35,7 @@ WINDOW = 1
 HEARS = 6.5
 TRIES = 3
 MINORITY, UNCUT = "minority-", "uncut-"
-# kubectl's words for a request without an answer in time, and for an API server that got no answer from etcd.
+# kubectl's words for a request without a response in time, and for an API server that got no response from etcd.
 _UNKNOWN = re.compile(r"Timeout|timed out|deadline exceeded|connection|EOF", re.IGNORECASE)
 CUTS: tuple[tuple[Direction, str], ...] = (
     ("both", "neither side hears the other"),
@@ -66,7 +66,7 @@ class Try:
 def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     """Cut etcd's leader off from the other two, in three ways; the minority must acknowledge nothing.
 
-    The majority elects another leader and goes on. Once healed, the history of all writes is one history.
+    The other two elect another leader and go on. Once healed, the history of all writes is one history.
 
     Args:
         healed: whether the network is repaired; False is a negative control.
@@ -103,12 +103,12 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         bool(tried) and not acknowledged,
         f"{len(acknowledged)} of {len(tried)} tried",
     )
-    # A write without an answer may still be done later: a member that hears of the new leader forwards the write, and
-    # TCP delivers it after the cut. This was seen in a run. A client without an answer cannot know:
+    # A write without a response may still be done later: a member that hears of the new leader forwards the write, and
+    # TCP delivers it after the cut. This was seen in a run. A client without a response cannot know:
     # https://etcd.io/docs/v3.6/learning/api_guarantees/
     late = sorted(set().union(*there.values()))
     lab.fact(
-        "of the writes that the minority was asked for",
+        "of the writes that the minority was sent",
         f"{len(late)} were done after the heal" + (f": {', '.join(late)}" if late else ""),
     )
     refused = [one.name for one in tried if one.refused]
@@ -202,7 +202,7 @@ def _reads(lab: Lab, node: Node) -> None:
     )
     lab.command(f"etcdctl get /registry/namespaces/default --consistency=s; the same with =l     (on {node.name})")
     lab.require(
-        f"{node.name} answers a serializable read with its old data, and refuses a linearizable read",
+        f"{node.name} serves a serializable read with its old data, and refuses a linearizable read",
         old.status == 0 and new.status != 0,
         f"serializable read: status {old.status}, linearizable read: status {new.status}",
     )

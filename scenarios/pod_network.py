@@ -51,7 +51,7 @@ def run(lab: Lab, fault: Fault) -> None:
     lab.require(
         "pods notice the fault: their requests to the Service fail",
         bad > 0,
-        f"{bad} bad answers, longest gap {felt.longest:.1f} s",
+        f"{bad} bad responses, longest outage {felt.longest:.1f} s",
     )
 
 

@@ -34,7 +34,7 @@ THROUGH_BALANCER = "api-balancer"
 # Seconds for which a control plane that is cut off stays behind the load balancer, in a negative control. The load
 # balancer's checks notice that after some 1.5 s.
 CUT_OFF = 3
-# Seconds between two requests of a lane. Six nodes run on this computer in the end, and leave few cores for sampling.
+# Seconds between two requests of a probe. Six nodes run on your machine in the end, and leave few cores for sampling.
 EVERY = 0.2
 # Predicted seconds. A worker boots and joins. A control plane also waits for its member of etcd. The first additional
 # control plane brings the load balancer. A node that leaves is drained, and its pods take time to terminate.
@@ -172,7 +172,7 @@ def _late(lab: Lab) -> None:
     plane = lab.control_planes()[0]
     ask = ["curl", "--silent", "--show-error", "--fail", "--max-time", "2", url]
     lab.expect(
-        "a new Service answers",
+        "a new Service responds",
         lambda: plane.run(ask, check=False, show=False),
         lambda answer: (answer.status == 0, answer.output.strip()[-160:]),
         within=30,

@@ -103,7 +103,7 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     _static_again(lab, planes)
     lab.hold(3)
     lab.verify()
-    # With several control planes, another one always answers. But three API servers that start at once on one computer
+    # With several control planes, another one always responds. But three API servers that start at once on one computer
     # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
     # after its pod is deleted, and for the return to a static pod.
     limit = 10 if several else SINGLE_RESTART
@@ -111,7 +111,7 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
         lab.require_downtime(lane, limit, between=(began, rolled), when="pivot, rollouts, deletion, changed flag")
         lab.require_downtime(lane, limit, between=(recovered, lab.now()), when="return to static pods")
         bad = [end - start for start, end in lab.figures(lane).windows if began <= start < rolled or start >= recovered]
-        lab.fact(f"{lane}: moments without an answer, but for the boots", f"{len(bad)}, {sum(bad):.1f} s in all")
+        lab.fact(f"{lane}: moments without a response, but for the boots", f"{len(bad)}, {sum(bad):.1f} s in all")
     lab.fact("the way back took", f"{back - recovered:.0f} s")
     lab.require_writes()
 
@@ -261,7 +261,7 @@ def _found_as(lab: Lab, kind: str, planes: Sequence[str]) -> None:
     """Check what `invoke components NODE` finds, since that command knows nothing about this drill.
 
     The drill checks one control plane at a time. Checking six nodes at once kept both cores of a small computer busy
-    for 15 s, and its users waited up to 7 s for an answer.
+    for 15 s, and its users waited up to 7 s for a response.
     """
     seen = [one for node in planes for one in inspect.components_of(lab.cluster, node)]
     found = [one.started.kind for one in seen if one.name in hosted.COMPONENTS and one.state != "absent"]
@@ -288,12 +288,12 @@ def _cold_boot(lab: Lab, planes: Sequence[str]) -> float:
     with lab.fault(*(KillNode(name) for name in everyone), role="all nodes at once"):
         lab.hold(2)
     booted = lab.from_now()
-    recovery.await_api(lab, "the API answers: the checkpoint started it", within=90, predicted=LOOK + 3 * START)
+    recovery.await_api(lab, "the API responds: the checkpoint started it", within=90, predicted=LOOK + 3 * START)
     recovered = lab.now()
     _await_own(lab, planes, within=180, predicted=40)
     _without_checkpoints(lab, planes, within=60)
     recovery.await_nodes(lab, within=120, predicted=40)
-    recovery.await_answer(lab, "hello answers", ["service"], within=120, predicted=40)
+    recovery.await_answer(lab, "hello responds", ["service"], within=120, predicted=40)
     recovery.await_apis(lab, within=60, predicted=40)
     lab.require_within("after the cold boot the API was back", booted, recovered, 60)
     lab.hold(2)
@@ -373,10 +373,10 @@ def _served(nodes: Sequence[str], without: Collection[str] = ()) -> Callable[[Se
 
 
 def _serves_with(lab: Lab, node: str, component: str, flag: str) -> CheckResult:
-    """Check that the static pod of a component runs with a flag, and answers."""
+    """Check that the static pod of a component runs with a flag, and responds."""
     script = f"pgrep -a -f '^{component} ' | grep -q -e '{flag}' && {AGENT} static-serves {component}"
     result = lab.node(node).run(["sh", "-c", script], check=False, show=False)
-    return result.status == 0, f"not yet {result.output.strip()}"
+    return result.status == 0, f"still waiting: {result.output.strip()}"
 
 
 def _await_own(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
@@ -394,9 +394,9 @@ def _await_own(lab: Lab, nodes: Sequence[str], *, within: float, predicted: floa
 
 
 def _alive_on(lab: Lab, node: str, component: str) -> CheckResult:
-    """Check that the container of the DaemonSet's pod runs on a node, and answers itself."""
+    """Check that the container of the DaemonSet's pod runs on a node, and responds itself."""
     result = lab.node(node).run([AGENT, "own-serves", component], check=False, show=False)
-    return result.status == 0, f"not yet {result.output.strip()}"
+    return result.status == 0, f"still waiting: {result.output.strip()}"
 
 
 def _yes(verdict: CheckResult) -> CheckResult:

@@ -28,8 +28,8 @@ from kubedrill.api import (
 )
 
 MANIFESTS = pod_faults.MANIFESTS
-# Seconds. The kubelet is notified of changes in its folder (inotify), and also lists the folder every 20 s
-# (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). If the folder did not
+# Seconds. The kubelet is notified of changes in its directory (inotify), and also lists the directory every 20 s
+# (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). If it did not
 # exist before, the kubelet only lists it. kubeadm creates none on workers.
 LISTED, NOTICED, START = 20, 1, 2
 # Shortest and longest. A static pod waits for the end of the last one of its name, for which the kubelet looks after
@@ -81,7 +81,7 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
     workload.await_hello(lab, 1)
     lab.verify()
     left = worker.run(["sh", "-c", f"ls -A {MANIFESTS}"], check=False).stdout.split()
-    lab.require("the folder of manifests is as before", not left, ", ".join(left) or "empty or missing")
+    lab.require("the directory of manifests is as before", not left, ", ".join(left) or "empty or missing")
 
 
 def manifest(name: str, linger: str = "0s") -> str:
@@ -100,7 +100,7 @@ def _appears(lab: Lab, worker: Node, known: bool) -> PodSnapshot:
     lab.say(
         f"prediction: the kubelet notices the file at once, and the pod is ready {NOTICED + START} s later"
         if known
-        else f"prediction: {MANIFESTS} is a new folder, so the kubelet gets no notice, and lists it every {LISTED} s"
+        else f"prediction: {MANIFESTS} is a new directory, so the kubelet gets no notice, and lists it every {LISTED} s"
     )
     lab.command(f"kubectl get pods --namespace {lab.namespace} -o wide")
     pod = lab.expect(
@@ -237,7 +237,7 @@ def _without_the_api(lab: Lab, worker: Node) -> None:
     with contextlib.ExitStack() as until_the_end:
         with lab.fault(*(RemoveStaticPod(node.name, "kube-apiserver") for node in lab.control_planes())):
             lab.expect(
-                "the API does not answer", lambda: _answers(lab), lambda said: (not said, said), within=40, predicted=3
+                "the API does not respond", lambda: _answers(lab), lambda said: (not said, said), within=40, predicted=3
             )
             until_the_end.enter_context(lab.fault(StaticPod(worker.name, name, manifest(name), lab.namespace)))
             lab.command(f"crictl ps     (on {worker.name}; kubectl needs an API server)")
@@ -248,7 +248,7 @@ def _without_the_api(lab: Lab, worker: Node) -> None:
                 within=40,
                 predicted=NOTICED + START,
             )
-            lab.require("still no API server answers", not _answers(lab), _answers(lab) or "connection refused")
+            lab.require("still no API server responds", not _answers(lab), _answers(lab) or "connection refused")
         lab.expect(
             f"the API is back, and has the mirror pod after the kubelet's next sync ({RESYNC[0]} to {RESYNC[1]} s "
             "after the last)",

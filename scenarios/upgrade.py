@@ -39,14 +39,14 @@ CHECKPOINT = "before-upgrade"
 API_SERVER = 30 + 12.5 / 2 + 5
 # Seconds. etcd, the controller manager and the scheduler exit at once, but the kubelet checks no more often.
 OTHERS = 3 * (12.5 / 2 + 3)
-# Seconds. A pod of CoreDNS still answers for 5 s (lameduck), and the second pod waits until the first one is replaced.
+# Seconds. A pod of CoreDNS still responds for 5 s (lameduck), and the second pod waits until the first one is replaced.
 DRAIN, KUBELET = 12, 3
 # Seconds. kubeadm changes one static pod after another. Then the new kubelet restarts all of them at the same time: it
 # stops the old ones after 2 s, and probes the new ones after 10 s (initialDelaySeconds of their probes).
 AGAIN = 2 + 5 + 10
 PLANE = OTHERS + API_SERVER + 10 + DRAIN + KUBELET + AGAIN
 WORKER = DRAIN + KUBELET
-# Maximum seconds of the longest gap of reads and of writes: with one control plane, and with several.
+# Maximum seconds of the longest outage of reads and of writes: with one control plane, and with several.
 GAPS = {False: (75, 75), True: (3, 6)}
 _TRY = "/root/kubeadm-upgrade-try.yaml"
 # Checksums of everything that a refused upgrade must not change.
@@ -182,7 +182,7 @@ def _refused(lab: Lab, place: cluster.Platform, old: str) -> None:
         upgrades.upgrade(place, lab.cluster, far, Console())
     except InvalidSpec as error:
         said = error.what
-    lab.require(f"invoke upgrade refuses to go from {old} to {far}", "more than one minor version" in said, said)
+    lab.require(f"`invoke upgrade` refuses to go from {old} to {far}", "more than one minor version" in said, said)
     # The checks of CoreDNS are left out, because they would refuse first.
     lab.command(f"kubeadm upgrade apply v{far}.0     (on {first.name})")
     config = kubeadm_config.upgrade_config(f"v{far}.0", own_dns=True, plane=True)
@@ -197,7 +197,7 @@ def _refused(lab: Lab, place: cluster.Platform, old: str) -> None:
         f"kubeadm refuses it, too: exit status {refused.status}", refused.status != 0 and "too high" in reason, reason
     )
     same = _found(lab) == before
-    lab.require("nothing was changed", same, "manifests, kubeconfigs, kubelets, programs and kubeadm-config compared")
+    lab.require("nothing was changed", same, "manifests, kubeconfigs, kubelets, binaries and kubeadm-config compared")
 
 
 def _complete(lab: Lab, there: Cluster, version: str) -> None:

@@ -79,7 +79,10 @@ def _turns(slow: list[pytest.Item], number: int) -> list[pytest.Item]:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Begin no test of a cluster that CI would cut off."""
     minutes = deadline.minutes(item.get_closest_marker)
-    if minutes is not None and (why := deadline.lacking(os.environ.get(deadline.VARIABLE, ""), time.time(), minutes)):
+    # Slow tests in turn come last.
+    after = 0 if item.config.getoption("slice") is not None and item.get_closest_marker("slow") else deadline.AFTER
+    ends = os.environ.get(deadline.VARIABLE, "")
+    if minutes is not None and (why := deadline.lacking(ends, time.time(), minutes, after)):
         pytest.skip(why)
 
 

@@ -19,20 +19,21 @@ USUAL = 5.0
 AFTER = 8.0
 
 
-def lacking(ends: str, now: float, minutes: float) -> str:
+def lacking(ends: str, now: float, minutes: float, after: float = AFTER) -> str:
     """Why a test is not begun any more; empty where there is time.
 
     Args:
         ends: the value of VARIABLE, '' where there is no limit.
         now: seconds since the epoch.
         minutes: that it may take.
+        after: minutes for the tests that must still run then.
     """
     if not ends:
         return ""
     left = (float(ends) - now) / 60
-    if left >= minutes + AFTER:
+    if left >= minutes + after:
         return ""
-    return f"{left:.0f} {annotations.NO_TIME}: this may take {minutes:g}, and what comes after it {AFTER:g}"
+    return f"{left:.0f} {annotations.NO_TIME}: this may take {minutes:g}, and what comes after it {after:g}"
 
 
 def minutes(marker: Callable[[str], pytest.Mark | None]) -> float | None:

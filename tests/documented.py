@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-import copy
 import re
 from pathlib import Path
 
+from invoke.collection import Collection
+
 from kubedrill import paths
+from kubedrill.cli import help as help_texts
 from kubedrill.cli import tasks
 from kubedrill.scenario import discovery
 from kubedrill.spec import ClusterSpec
@@ -15,17 +17,11 @@ DOCS = paths.repository() / "docs"
 
 
 def tasks_table() -> list[str]:
-    """A row for each task: its name, the first line of its help, its flags."""
-    rows = []
-    for name in tasks.__all__:
-        task = copy.copy(getattr(tasks, name))
-        task.help = dict(task.help)  # get_arguments() empties it
-        arguments = task.get_arguments()
-        words = [one.name.upper() for one in arguments if one.positional and one.kind is str]
-        flags = [f"`--{one.names[0]}`" for one in arguments if one.name.upper() not in words]
-        called = " ".join([task.name.strip("_").replace("_", "-"), *words])
-        rows.append(f"| `{called}` | {task.__doc__.strip()} | {' '.join(flags)} |")
-    return rows
+    """A row for each command, in the order of `kubedrill --help`."""
+    found = Collection.from_module(tasks).tasks
+    names = [*help_texts.DAILY, *(name for group in help_texts.GROUPS.values() for name in group)]
+    assert sorted(names) == sorted(found), "each command needs a place in cli/help.py"
+    return [f"| `{name}` | {help_texts.summary(found[name])} |" for name in names]
 
 
 def drills_table() -> list[str]:

@@ -1,4 +1,7 @@
-"""The slow tests that CI runs in turn, since together they take an hour: some with each commit count. Pure."""
+"""The slow tests that CI runs in turn, since together they take hours: some with each commit count. Pure.
+
+The nightly workflow runs every slice.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,8 @@ class Turn:
 
     Args:
         drill: its name, or what else the test tries.
-        test: file and name of the test, or a file alone for all its tests. They need the mark `slow`.
+        test: file and name of the test, or a file alone for all its tests; `*` at the end stands for the rest of a
+            name. They need the mark `slow`.
         minutes: that it may take on a busy machine, with its cluster and with what it builds.
     """
 
@@ -23,6 +27,8 @@ class Turn:
 
     def means(self, file: str, name: str) -> bool:
         """Whether this turn runs a test."""
+        if self.test.endswith("*"):
+            return f"{file}::{name}".startswith(self.test[:-1])
         return self.test in (file, f"{file}::{name}")
 
 
@@ -85,18 +91,33 @@ _SLICES = (
         _CONFIGURATION,
         _DNS,
         Turn("another network plugin", "test_own_network.py", 5),
-        Turn("ha-failover from another computer", "test_other_computer.py::test_ha_failover", 6),
+        Turn("ha-failover from another machine", "test_other_computer.py::test_ha_failover", 6),
         Turn("a saved build", "test_loaded_cluster.py::test_from_a_file_with_docker_elsewhere", 8),
-        Turn("a lab in pods", "test_in_pods.py::test_its_nodes_are_computers", 6),
+        Turn("a cluster in pods", "test_in_pods.py::test_its_nodes_are_computers", 6),
         _SHOP,
         *_SIZES,
         _ENGINE,
     ),
 )
 
-# A lab takes a minute or two, and has one turn in eight, before the time may run out.
-_LABS = tuple(Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}]", 3) for one in catalogue.repairs())
-SLICES = tuple((part[0], *_LABS[number::8], *part[1:]) for number, part in enumerate(2 * _SLICES))
+# These guard repair, compatibility and the course. Each has one turn in eight, at the beginning of its slice.
+_RARE = (
+    Turn("lost members of etcd", "test_lost_members.py", 8),
+    Turn("released drills", "test_released_drills.py", 8),
+    Turn("a long pause", "test_long_pause.py", 5),
+    Turn("an external etcd", "test_external_etcd.py", 18),
+    Turn("an upgrade with an external etcd", "test_external_etcd_upgrade.py", 10),
+    Turn("an upgrade behind the load balancer", "test_upgrade_behind_balancer.py", 22),
+    Turn("kind in turn", "test_bench_peer.py", 10),
+    # Its commands depend on one another, and run most drills: `invoke test --all` runs them all.
+    Turn("the first lessons", "test_course_commands.py::test_the_command_does_what_the_lesson_says[up: *", 3),
+)
+# A lab takes two to five minutes, and has one turn in eight, before the time may run out.
+_LABS = tuple(Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}]", 5) for one in catalogue.repairs())
+SLICES = tuple(
+    (rare, part[0], *_LABS[number::8], *part[1:])
+    for number, (rare, part) in enumerate(zip(_RARE, 2 * _SLICES, strict=True))
+)
 
 
 def of(number: int) -> tuple[Turn, ...]:

@@ -158,6 +158,29 @@ jobs:
           overwrite: true
           retention-days: 30
 
+  # .ci/run gives each of these slices (tests/slices.py) only the minutes that it has left.
+  slow:
+    name: slow tests, slice ${{ matrix.slice }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    permissions:
+      contents: read
+    strategy:
+      fail-fast: false
+      matrix:
+        slice: [0, 1, 2, 3, 4, 5, 6, 7]
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/install
+      - name: Run slow tests
+        env:
+          SLICE: ${{ matrix.slice }}
+        run: |
+          .venv/bin/invoke setup build
+          .venv/bin/python -m pytest tests/cluster -m "slow and not vagrant" --slice "$SLICE"
+
   # ubuntu-24.04 has KVM, but no package of Vagrant. So these drills run in Debian 12, as root and without systemd, like .ci/run.
   vms:
     name: drills in VMs

@@ -58,7 +58,7 @@ def start(kubeconfig: Path) -> None:
         lambda status: (status == 200, f"HTTP status {status}"),
         within=_ANSWERS,
         every=0.1,
-        what=f"an answer of the application at {address}:{workload.NODE_PORT}",
+        what=f"a response from the application at {address}:{workload.NODE_PORT}",
         transient=(http.Unanswered,),
     )
 

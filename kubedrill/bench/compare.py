@@ -84,7 +84,7 @@ def unwritable(file: Path, why: str) -> KubedrillError:
     return KubedrillError(
         f"figures cannot be written to {file}",
         evidence=[why],
-        todo=["choose a file in one of your own folders: invoke bench --json FILE"],
+        todo=["choose a file in one of your own directories: invoke bench --json FILE"],
     )
 
 

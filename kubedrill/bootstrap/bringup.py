@@ -286,7 +286,9 @@ class BringUp:
     ) -> dict[str, Future[Node]]:
         def node(key: str) -> Node:
             if after is not None:
-                self._up.wait(after.is_set, lambda yes: (yes, "not yet"), within=KUBEADM, every=0.05, what="its turn")
+                self._up.wait(
+                    after.is_set, lambda yes: (yes, "still waiting"), within=KUBEADM, every=0.05, what="its turn"
+                )
             return self._node(key)
 
         nodes = {key: pool.submit(node, key) for key in keys}

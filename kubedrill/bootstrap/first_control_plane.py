@@ -302,7 +302,7 @@ class FirstControlPlane:
         with _logs_tell(node, "kube-apiserver", "etcd"):
             self.up.wait(
                 lambda: api.has_cluster_role(init_phases.MARKER_ROLE),
-                lambda yes: (yes, "not yet"),
+                lambda yes: (yes, "still waiting"),
                 within=API,
                 every=0.1,
                 what=f"the roles of the API server on {node.name}",

@@ -48,10 +48,10 @@ class Joins:
         try:
             self._up.wait(
                 lambda: turn.is_set() or join.done(),
-                lambda yes: (yes, "not yet"),
+                lambda yes: (yes, "still waiting"),
                 within=API,
                 every=0.05,
-                what="an API that calls itself well",
+                what="an API server that reports ready",
             )
         finally:
             # This is needed after an error, too: nothing else would end the wait in the node.
@@ -147,7 +147,7 @@ class Joins:
         ask = f"config={kubeadm_config.BOOTSTRAP_KUBECONFIG}; {given}; {serves} && {known}"
 
         def check(result: Result) -> CheckResult:
-            return join.done() or result.status == 0, result.output[-200:] or "no answer"
+            return join.done() or result.status == 0, result.output[-200:] or "no response"
 
         # A timeout is no error: the restart only saves time, and kubeadm tells whether the node joins.
         with contextlib.suppress(TimedOut):

@@ -71,7 +71,7 @@ def require_majority(provider: Provider, spec: ClusterSpec, joined: Mapping[str,
     # If `add-node` was interrupted, one of them may never have become a member. Only etcd knows.
     if planes_left and len(left) > (len(members) - 1) // 2 and _answers([joined[name] for name in left]):
         return
-    why = "no majority of etcd is left" if planes_left else "no control plane is left"
+    why = "etcd has lost its quorum" if planes_left else "no control plane is left"
     gone = sorted({*missing, *planes_missing})
     raise KubedrillError(
         f"{spec.name} has lost {', '.join(gone)}, and {why}; nothing was changed",
@@ -112,7 +112,7 @@ def remains(provider: Provider, name: str) -> list[str]:
     """List what is left of a cluster, one line each: nodes, and disks of lost nodes."""
     nodes = [f"{node.name}: {_state(node)}" for node in provider.nodes(name)]
     disks = [f"{node} is gone; its disk is left: {disk}" for node, disk in lost_disks(provider, name).items()]
-    hint = ["etcd's data is in the folder lib/etcd of a control plane's disk"] if disks else []
+    hint = ["etcd's data is in the directory lib/etcd of a control plane's disk"] if disks else []
     return [*nodes, *disks, *hint]
 
 
@@ -152,7 +152,7 @@ def _answers(members: Sequence[Node]) -> bool:
             lambda said: (said.status == 0, said.output[-200:]),
             within=_QUORUM,
             every=1,
-            what="a majority of etcd",
+            what="etcd's quorum",
         )
     except TimedOut:
         return False

@@ -115,7 +115,7 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
         if not all(one.ok for one in lab.requirements):
             name_the_fixes(lab)
 
-    title = f"Drain the node of a pod of {name} while users ask it: no request may fail."
+    title = f"Drain the node of a pod of {name} while clients send requests: no request may fail."
     return Scenario("checkup", title, "", body, {"workers": 1}, shared=True)
 
 
@@ -123,9 +123,9 @@ def _evict(lab: Lab, before: Workload, node: str) -> None:
     """Evict the workload's pods on a node, all at once, as `kubectl drain` does. Disruption budgets are respected."""
     if len(before.budgets) > 1:
         names = " and ".join(map(str, before.budgets))
-        raise Unmet(f"{node} cannot be drained: the API evicts no pod that has several disruption budgets: {names}")
+        raise Unmet(f"{node} cannot be drained: the API evicts no pod that has several PodDisruptionBudgets: {names}")
     if blocked := [str(budget) for budget in before.budgets if budget.hopeless]:
-        raise Unmet(f"{node} cannot be drained: the disruption budget {blocked[0]} never allows an eviction")
+        raise Unmet(f"{node} cannot be drained: the PodDisruptionBudget {blocked[0]} never allows an eviction")
     going = [pod for pod in before.pods if pod["spec"].get("nodeName") == node]
     lab.change(f"evict {', '.join(pod['metadata']['name'] for pod in going)} from {node}")
 

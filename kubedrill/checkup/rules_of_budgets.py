@@ -66,9 +66,9 @@ def _loosened(budget: Budget, covered: Sequence[Workload], there: Inventory) -> 
     if change.items() <= spec.items():
         hazard, change = "Kubernetes cannot count the pods that it selects; see its events", {}
     elif volatile:
-        hazard = f"the budget may be what protects its data: {volatile}"
+        hazard = f"the PodDisruptionBudget may be what protects its data: {volatile}"
     elif pods == 1:
-        hazard = "an eviction of its only pod means downtime, which the budget may be meant to prevent"
+        hazard = "an eviction of its only pod means downtime, which the PodDisruptionBudget may be meant to prevent"
     elif holds and pods < _QUORUM:
         hazard = f"{holds}, and it may need both pods"
     yield finding(

@@ -183,7 +183,7 @@ def _one_place(rule: str, workload: Workload, there: Inventory, key: str) -> Ite
     if workload.kind == "DaemonSet" or len(team) > 1:
         hazard = f"let the {'DaemonSet' if len(team) == 1 else 'workloads behind the Service'} run in another {place}"
     elif not (hazard := hazards.pinned(workload, there, key)) and _spreads(workload, key):
-        hazard = f"it asks to be spread already, but no other {place} took its pods; a new pod may go elsewhere"
+        hazard = f"it has a spread constraint already, but no other {place} took its pods; a new pod may go elsewhere"
     changes = [] if hazard else [part(workload.item, _spread(workload, there, key))]
     what = f"all of {whose} are {where}"
     yield finding(rule, workload, what, hurts, *changes, hazard=hazard or _template_hazard(workload, there))

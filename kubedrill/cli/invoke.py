@@ -179,6 +179,7 @@ def _flagged(
     done: list[str] = []
     of_invoke: list[str] = []
     given: list[Any] = []
+    taken: list[str] = []
     while left:
         command = isinstance(task, TakesCommand) and missing[:1] == own.positional_args[-1:]
         if left[0] == "--" and not command:
@@ -191,6 +192,8 @@ def _flagged(
             if flags.get(flag) is core.flags["--help"]:
                 words = ["--help"]
             (of_invoke if flag in core.flags and flag not in own.flags else done).extend(words)
+            if isinstance(task, MayNameCluster) and flags.get(flag) is own.args["name"] and to_flag("name") in taken:
+                raise refusal(f"{_name(task)} was given two clusters", "name one of them")
             given.append(flags.get(flag))
             missing = [one for one in missing if one.kind is list or one not in given]
         elif (
@@ -204,6 +207,7 @@ def _flagged(
         else:
             word = _command(left) if command else left.popleft()
             done += [to_flag(missing[0].name), word]
+            taken.append(to_flag(missing[0].name))
             missing = missing if missing[0].kind is list else missing[1:]
     if "--help" not in of_invoke and (lacking := [one for one in missing if one.positional and one.kind is not list]):
         if not isinstance(task, Command):

@@ -137,7 +137,7 @@ def _send_essentials(engine: Engine, nodes: Sequence[Node], images: Sequence[str
     compiler = build.compiler_or_none()
     if compiler is None:
         console.say(
-            f"{', '.join(names(lacking))} lack volumes and network policies: their programs are compiled with Go"
+            f"{', '.join(names(lacking))} lack volumes and network policies: their binaries are compiled with Go"
         )
         return False
     volumes, policies = (components.build(part, compiler, console.say) for part in essentials.PARTS)

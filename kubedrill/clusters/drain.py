@@ -188,10 +188,12 @@ def _refusal(first: Node, name: str, held: Mapping[str, Sequence[Budget]], again
     named = sorted({str(budget) for its in held.values() for budget in its})
     namespace, _, budget = named[0].partition("/")
     which = (
-        f"disruption budget {named[0]} allows" if len(named) == 1 else f"disruption budgets {', '.join(named)} allow"
+        f"PodDisruptionBudget {named[0]} allows"
+        if len(named) == 1
+        else f"PodDisruptionBudgets {', '.join(named)} allow"
     )
     todo = (
-        "let the budget allow an eviction: add ready replicas, or remove the budget: "
+        "let it allow an eviction: add ready replicas, or remove the PodDisruptionBudget: "
         f"kubectl --namespace {namespace} delete poddisruptionbudget {budget}"
     )
     return _error(first, name, f"{which} no eviction", [_why(pod, its) for pod, its in held.items()], [todo], again)
@@ -217,7 +219,7 @@ def _error(
 
 def _why(pod: str, its: Sequence[Budget]) -> str:
     if len(its) > 1:
-        return f"{pod}: {len(its)} budgets select this pod, so Kubernetes refuses to evict it"
+        return f"{pod}: {len(its)} PodDisruptionBudgets select this pod, so Kubernetes refuses to evict it"
     status = its[0].item.get("status", {})
     return (
         f"{pod}: {its[0]} needs {status.get('desiredHealthy', 0)} healthy pods, "

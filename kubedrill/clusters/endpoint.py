@@ -80,7 +80,7 @@ def move(
     if balanced:
         with console.step(f"{first.name}: flags for several control planes"):
             control_plane_flags.apply(first, configuration, slow)
-    with console.step(f"API answering at {new}"):
+    with console.step(f"API responding at {new}"):
         ask = [
             "curl",
             "--silent",

@@ -44,7 +44,7 @@ ASK = r"""
 root=$1; shift
 for question in "$@"; do
     program=$(find "$root" -path "*/bin/${question%% *}" -type f | head -n 1)
-    [ -x "$program" ] || { echo "no program ${question%% *} in the image store"; exit 1; }
+    [ -x "$program" ] || { echo "no binary ${question%% *} in the image store"; exit 1; }
     case $question in
         kubelet\ *) rest="--config=/none" ;;
         kube-proxy\ *) rest="--write-config-to=/dev/null" ;;

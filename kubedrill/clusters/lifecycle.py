@@ -173,7 +173,7 @@ def start_and_wait(cluster: Cluster, console: Steps, *, within: float = _WHOLE) 
         did = True
         # The nodes may have started with this computer, a moment ago.
         if late := [node for node in planes if not outage.is_starting(node, cluster.slow)]:
-            with console.step("the API does not answer: restarted the kubelets of its control planes"):
+            with console.step("the API does not respond: restarted the kubelets of its control planes"):
                 _all_at_once(late, _restart_kubelet)
     wait_until_whole(cluster, console, _in(before, "stopped"), began, resumed=_in(before, "paused"), within=within)
     return did
@@ -243,7 +243,7 @@ def wait_until_whole(
         api, cluster.spec.name, wanted, _SYSTEM, starting=cluster.limit(outage.STARTING) if starting else 0
     )
     began = time.monotonic()
-    with console.step(f"the API of {cluster.spec.name} answers"):
+    with console.step(f"the API of {cluster.spec.name} responds"):
         until(
             api.readyz,
             lambda answer: (answer == "ok", answer),

@@ -78,9 +78,9 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
     if "/" in image and file.suffix in (".tar", ".oci", ".gz", ".tgz", ".zst"):
         raise NotFound(f"there is no file {image}", todo=[f"create it with: docker save IMAGE --output {image}"])
     if not engine.has_image(image):
-        evidence = ["searched the folder for a file, and Docker's engine for an image"]
+        evidence = ["searched the directory for a file, and Docker for an image"]
         if file.is_dir():
-            evidence.append(f"the folder {image} is no OCI layout: it has no index.json")
+            evidence.append(f"the directory {image} is no OCI layout: it has no index.json")
         raise NotFound(
             f"there is no file and no image '{image}'",
             evidence=evidence,

@@ -40,7 +40,7 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
         raise KubedrillError(
             f"cannot write logs to {folder}",
             evidence=[str(error)],
-            todo=["choose another folder: invoke logs --out FOLDER"],
+            todo=["choose another directory: invoke logs --out DIRECTORY"],
         ) from error
     with ThreadPoolExecutor(max_workers=4) as pool:
         return [line for lines in pool.map(lambda node: _collect(node, folder / node.name), nodes) for line in lines]

@@ -102,7 +102,7 @@ def _recovery(cluster: str, api: Kube, volume: Volume, *, stranded: bool) -> tup
     pods = [pod["metadata"]["name"] for pod in api.items(f"/api/v1/namespaces/{namespace}/pods") if volume.used_by(pod)]
     objects = " ".join([f"pvc/{claim}", *(f"pod/{one}" for one in pods)])
     return (
-        "to start with an empty volume (then create the claim again, unless a StatefulSet does):",
+        "to start with an empty volume (then create the PersistentVolumeClaim again, unless a StatefulSet does):",
         f"{kubectl} --namespace {namespace} delete --wait=false {objects}",
         f"{kubectl} delete --ignore-not-found --wait=false pv/{volume.name}",
     )

@@ -121,7 +121,7 @@ class Survey:
             # The user has deleted the claim of such a volume, and with it the data.
             given_up = volume.phase == "Released" and volume.policy == "Delete"
             if name in able and (pinned or (volume.path and not _of_the_node(volume.path))) and not given_up:
-                claim = f" of the claim {volume.claim}" if volume.claim else ""
+                claim = f" of the PersistentVolumeClaim {volume.claim}" if volume.claim else ""
                 used = (pinned and volume.phase == "Bound") or any(volume.used_by(pod) for pod in pods)
                 what = f"PersistentVolume {volume.name}{claim} ({volume.phase}, {volume.policy})"
                 yield Data(what, volume.path, volume, in_use=used and not volume.annotation(volumes.LOST))

@@ -87,7 +87,7 @@ def without_majority(cluster: Cluster) -> Hopeless | None:
     if running >= needed:
         return None
     return Hopeless(
-        f"etcd of {name} has no majority: {running} of {count} members run{'s' * (running == 1)}, {needed} needed",
+        f"etcd of {name} has no quorum: {running} of {count} members run{'s' * (running == 1)}, {needed} needed",
         evidence=[f"{node}: {state}" for node, state in states.items()],
         todo=_ways(name, states, count),
     )

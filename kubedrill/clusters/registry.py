@@ -172,7 +172,7 @@ def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Pa
             f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: curl {registry.upstream}/v2/"
         )
         raise KubedrillError(
-            f"the registry {registry.name} on {node.name} does not answer",
+            f"the registry {registry.name} on {node.name} does not respond",
             evidence=[*error.evidence, *why[-1:]],
             todo=[advice if registry.upstream else f"journalctl --unit {registry.unit}     (on {node.name})"],
         ) from error

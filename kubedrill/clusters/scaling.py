@@ -160,7 +160,7 @@ def remove(
         data.without_api()
         _without_second_member(first, name, cluster.slow, console)
     if cluster.removing:  # etcd may have a single member by now, whose node has just started
-        with console.step(f"the API of {first.name} answers"):
+        with console.step(f"the API of {first.name} responds"):
             until_api_serves(first, cluster.limit(_API))
     else:
         outage.require_api(cluster)
@@ -239,7 +239,7 @@ def _without_second_member(first: Node, name: str, slow: float, console: Reporte
     except TimedOut:
         with console.step(f"{first.name}: etcd forms a new cluster without {name}, with all its data"):
             etcd.form_new_cluster(first, slow)
-        with console.step(f"the API of {first.name} answers"):
+        with console.step(f"the API of {first.name} responds"):
             until_api_serves(first, speed.limit(_API, slow))
 
 
@@ -304,7 +304,7 @@ def _removable(spec: ClusterSpec, key: str) -> ClusterSpec:
         )
     if number != str(count):
         raise InvalidSpec(
-            f"{key} is not the last of its role: nodes are numbered without gaps",
+            f"{key} is not the last of its role: nodes are numbered consecutively",
             todo=[f"invoke remove-node {role}-{count} --name {spec.name}"],
         )
     nodes = {one: settings for one, settings in spec.nodes.items() if one != key}

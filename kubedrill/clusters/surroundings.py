@@ -22,7 +22,7 @@ from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.spec import ClusterSpec
 
-_ALLOW = "allow that in the engine's policy, or use another engine: export DOCKER_HOST=ADDRESS"
+_ALLOW = "allow that in Docker's policy, or use another Docker daemon: export DOCKER_HOST=ADDRESS"
 
 
 def require_usable_engine(engine: Engine, spec: ClusterSpec) -> None:
@@ -34,9 +34,7 @@ def require_usable_engine(engine: Engine, spec: ClusterSpec) -> None:
 def require_willing_engine(engine: Engine, missing: frozenset[str]) -> None:
     """Raise if the engine refuses to start containers with the rights of a node. This takes a second."""
     if why := trial.refusal(engine, missing):
-        raise MissingPrerequisite(
-            "Docker's engine refuses to start a container with the rights of a node", evidence=[why], todo=[_ALLOW]
-        )
+        raise MissingPrerequisite("Docker refuses privileged containers", evidence=[why], todo=[_ALLOW])
 
 
 def require_image(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
@@ -146,9 +144,9 @@ def findings(provider: Provider, engine: Engine, spec: ClusterSpec, missing: fro
     except EngineUnavailable:
         return []  # another row says so
     rows = [
-        Finding("containers", f"the engine refuses the rights of a node: {refused}", "fail", _ALLOW)
+        Finding("containers", f"Docker refuses privileged containers: {refused}", "fail", _ALLOW)
         if refused
-        else Finding("containers", "the engine starts them with the rights of a node", "ok"),
+        else Finding("containers", "Docker starts them with the privileges of a node", "ok"),
         _api_row(place),
     ]
     if place.why and not engine_host.has_image(engine):

@@ -45,7 +45,7 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
             return found, ""
         why = f"{node.name}: {' '.join(result.output.split())[-160:] or 'no output from etcdctl'}"
     # If no node could be asked, the state of members on running nodes is not known.
-    return tuple(Member(node.name, "no answer" if node.name in off else "not known") for node in holders), why
+    return tuple(Member(node.name, "no response" if node.name in off else "not known") for node in holders), why
 
 
 def members(status: str, names: dict[str, str]) -> tuple[Member, ...]:
@@ -62,7 +62,7 @@ def members(status: str, names: dict[str, str]) -> tuple[Member, ...]:
     if not answers:
         return ()
     return tuple(
-        _member(name, answers[address]) if address in answers else Member(name, "no answer")
+        _member(name, answers[address]) if address in answers else Member(name, "no response")
         for address, name in names.items()
     )
 

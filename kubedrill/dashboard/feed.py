@@ -199,4 +199,4 @@ def _ready(way: Access, url: str) -> tuple[bool, str]:
     if answer.status == 200:
         return True, ""
     failing = [line for line in answer.body.decode(errors="replace").splitlines() if line.startswith("[-]")]
-    return False, f"answers {answer.status} {'; '.join(failing)}"[:200]
+    return False, f"returns {answer.status} {'; '.join(failing)}"[:200]

@@ -78,7 +78,7 @@ _ASK_PEER = (
 _SPARE = (
     f"all=$({ETCDCTL} member list | wc -l); "
     f"rest=$(($({ETCDCTL} endpoint health --cluster --command-timeout=3s 2>&1 | grep -c ' is healthy') - 1)); "
-    'if [ $((rest * 2)) -le $all ]; then echo "$rest of $all members would be left: no majority"; exit 1; fi'
+    'if [ $((rest * 2)) -le $all ]; then echo "$rest of $all members would be left: no quorum"; exit 1; fi'
 )
 
 
@@ -129,7 +129,7 @@ class LoseQuorum(Described):
     """
 
     name = "lose etcd quorum"
-    sentence = Text("destroy the data of etcd on {self.subject}: {self.survivor} alone is no majority")
+    sentence = Text("destroy the data of etcd on {self.subject}: {self.survivor} alone has no quorum")
     survivor: Place
     lost: tuple[Place, ...]
 

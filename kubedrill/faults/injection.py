@@ -195,7 +195,7 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
         f"the nodes do not support this fault: {fault!s}",
         evidence=reasons,
         todo=[
-            "see what this computer supports: invoke doctor",
+            "see what your machine supports: invoke doctor",
             "or use VMs, which have their own kernel: docs/virtual-machines.md",
         ],
     )

@@ -103,8 +103,8 @@ class EngineOff(OnNodes):
     While the engine is off, no undo works: run `invoke setup` first, then `invoke heal`.
     """
 
-    name = "engine off"
-    sentence = Text("stop the container engine that runs {self.subject}")
+    name = "Docker off"
+    sentence = Text("stop Docker, which runs {self.subject}")
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, place) for place in self.nodes]

@@ -29,7 +29,7 @@ class PutFolder(OnNode):
 
     def __post_init__(self) -> None:
         if not _FOLDER.fullmatch(self.folder):
-            raise ValueError(f"{self.folder!r} is not a folder for drills")
+            raise ValueError(f"{self.folder!r} is not a directory for drills")
         for name, _ in self.files:
             safe_name(name, "file")
 

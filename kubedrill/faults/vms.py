@@ -62,7 +62,7 @@ class FillDisk(OnNode):
 
     def __post_init__(self) -> None:
         if not self.folder.startswith("/") or not self.folder.replace("/", "").replace("-", "").isalnum():
-            raise ValueError(f"{self.folder!r} is not a folder whose disk can be filled")
+            raise ValueError(f"{self.folder!r} is not a directory whose disk can be filled")
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node, file = node_name(cluster, self.node), f"{self.folder}/kubedrill-filled-{mark}"

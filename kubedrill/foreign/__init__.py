@@ -66,7 +66,7 @@ def _tool(file: ConfigFile) -> str:
         raise InvalidSpec(
             f"{file.name} is not a file of kubedrill, kind, k3d or minikube",
             evidence=[f"line {file.line(['apiVersion'])}: apiVersion: {version}"],
-            todo=["docs/configuration.md says what such a file contains"],
+            todo=["docs/coming-from-kind.md says what such a file contains"],
         )
     if {"controlPlanes", "control_planes", "workers"} & content.keys():
         return ""

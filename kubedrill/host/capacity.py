@@ -104,7 +104,7 @@ def preflight(
             f"this machine has no room for {describe(spec)}",
             evidence=short,
             todo=[
-                "ask for fewer nodes",
+                "use fewer nodes",
                 "or remove unused clusters: invoke status; invoke down --name NAME",
                 *(["or remove unused builds: invoke prune"] if have_disk < need_disk else []),
             ],

@@ -86,7 +86,7 @@ def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
     known = shares(before, after)
     if known is None or known[0] < SATURATED:
         return ""
-    return f"this computer's cores were {between(before, after)}: {TOO_BUSY}"
+    return f"the host's CPU was {between(before, after)}: {TOO_BUSY}"
 
 
 def rest(busy: Sequence[float]) -> tuple[bool, float]:
@@ -120,7 +120,7 @@ class Taken:
         """How busy this computer was, in words. Empty if unknown."""
         if self.busy is None or self.stolen is None:
             return ""
-        return f"{self.busy:.0%} busy, {self.stolen:.0%} taken by its host"
+        return f"{self.busy:.0%} busy, {self.stolen:.0%} taken by the hypervisor"
 
 
 class Stopwatch:
@@ -189,8 +189,8 @@ class CpuLog:
         shares = [self._share(start - _AROUND, end + _AROUND) for start, end in moments]
         if not shares or min(shares) < TAKEN:
             return ""
-        by = "its host or other programs" if self._notes[-1][1].others else "its host"
-        return f"just then {min(shares):.0%} or more of this computer's cores were taken by {by}: {TOO_BUSY}"
+        by = "the hypervisor or other processes" if self._notes[-1][1].others else "the hypervisor"
+        return f"just then {min(shares):.0%} or more of the host's CPU was taken by {by}: {TOO_BUSY}"
 
     def _share(self, start: float, end: float) -> float:
         """Return the share of the cores that others took in a period that covers at least start to end."""

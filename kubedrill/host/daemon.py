@@ -45,10 +45,10 @@ def wait_for(
     try:
         until(
             read,
-            lambda answered: (answered, "it answers" if answered else "it does not answer"),
+            lambda answered: (answered, "it responds" if answered else "it does not respond"),
             within=within,
-            what=f"{name} answers",
+            what=f"{name} responds",
             clock=clock,
         )
     except TimedOut as error:
-        raise unavailable(f"{name} does not answer within {within:g} s") from error
+        raise unavailable(f"{name} does not respond within {within:g} s") from error

@@ -188,7 +188,7 @@ def call(
     first, _, text = answer.partition(b"\r\n\r\n")
     status = re.match(rb"HTTP/1\.. (\d+)", first)
     if status is None:
-        raise ConnectionError(f"{path} gave no answer")
+        raise ConnectionError(f"{path} gave no response")
     found = json.loads(text) if text.strip().startswith(b"{") else {}
     return int(status[1]), found
 

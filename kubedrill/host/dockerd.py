@@ -50,23 +50,23 @@ def ensure_engine(
         MissingPrerequisite: this process is not root, or dockerd is not installed.
     """
     if answers():
-        return "Docker's engine answers"
+        return "Docker responds"
     path = docker_socket.socket_path()
     if path is None:
         raise EngineUnavailable(
-            "the engine that DOCKER_HOST names does not answer",
-            todo=["start that engine, or unset DOCKER_HOST to use one on this machine"],
+            "the Docker daemon that DOCKER_HOST names does not respond",
+            todo=["start that daemon, or unset DOCKER_HOST to use one on this machine"],
         )
     systemd = facts.systemd_runs() if systemd is None else systemd
     root = facts.is_root() if root is None else root
     if not root:
         raise _not_ours(path, systemd)
     log = log or paths.state() / "dockerd.log"
-    wait = partial(daemon.wait_for, "Docker's engine", "docker", answers, within=within, clock=clock)
+    wait = partial(daemon.wait_for, "Docker", "docker", answers, within=within, clock=clock)
     if systemd:
         run(["systemctl", "start", "docker"])
         wait()
-        return "started Docker's engine (systemctl start docker)"
+        return "started Docker (systemctl start docker)"
     if not shutil.which("dockerd") and start is shell.start_daemon:
         raise MissingPrerequisite("there is no dockerd on this machine", todo=["run: invoke setup"])
     files = PID_FILES if pid_files is None else pid_files
@@ -82,7 +82,7 @@ def ensure_engine(
             if ended() is None:
                 raise
         else:
-            return "Docker's engine was starting, and answers now"
+            return "Docker was starting, and responds now"
     wait(start(["dockerd"], log), log)
     after = f" after removing {', '.join(removed)}" if removed else ""
     return f"started dockerd{after}; its log is {log}"
@@ -106,7 +106,7 @@ def stop_engine(*, within: float = SECONDS, pid_file: Path | None = None, system
         lambda: facts.process_name(pid),
         lambda name: (name != "dockerd", f"process {pid} is {name}"),
         within=within,
-        what="the end of Docker's engine",
+        what="the end of Docker",
     )
 
 
@@ -121,9 +121,9 @@ def own_engine(*, pid_file: Path | None = None, systemd: bool | None = None) -> 
     ours = not (facts.systemd_runs() if systemd is None else systemd) and docker_socket.socket_path() is not None
     if not ours or pid is None or facts.process_name(pid) != "dockerd":
         raise MissingPrerequisite(
-            "`invoke setup` did not start Docker's engine, so kubedrill does not stop it",
+            "`invoke setup` did not start Docker, so kubedrill does not stop it",
             evidence=[f"{file}: {pid or 'no process'}", f"DOCKER_HOST={os.environ.get('DOCKER_HOST', '')}"],
-            todo=["if this machine has no systemd: stop that engine, unset DOCKER_HOST, and run: invoke setup"],
+            todo=["if this machine has no systemd: stop that daemon, unset DOCKER_HOST, and run: invoke setup"],
         )
     return pid
 
@@ -153,12 +153,12 @@ def clear_pid_files(files: dict[Path, str], *, proc: Path = facts.PROC) -> tuple
 def _not_ours(path: Path, systemd: bool) -> MissingPrerequisite:
     if docker_socket.ask(path) == "forbidden":
         return MissingPrerequisite(
-            "this user may not use Docker's engine",
+            "this user may not use Docker",
             evidence=[f"no permission to open {path}"],
             todo=["sudo usermod -aG docker $USER    (then log in again)"],
         )
     return MissingPrerequisite(
-        "Docker's engine is not running, and only root can start it", todo=[f"sudo {start_command(systemd)}"]
+        "Docker is not running, and only root can start it", todo=[f"sudo {start_command(systemd)}"]
     )
 
 

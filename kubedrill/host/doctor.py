@@ -115,7 +115,7 @@ def examine(
         unreachable: returns the sites of official packages that do not answer. None: do not check them.
     """
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
-        found = ": ".join(["no container engine answers", *docker_socket.failure()])
+        found = ": ".join(["no Docker daemon responds", *docker_socket.failure()])
         return [Finding("engine", found, "fail", "; ".join(engine_check.remedies()))]
     seen = look(engine_info, network=network, unreachable=unreachable, nodes=nodes)
     return judge(spec or ClusterSpec(), seen, built=built)
@@ -175,30 +175,30 @@ def _engine_rows(facts: Facts) -> list[Finding]:
     rows = [_engine_row(facts.engine), Finding("cgroup", f"version {cgroup}", "ok", follows)]
     missing = facts.missing_capabilities
     if missing is None:
-        return [*rows, Finding("capabilities", "the engine's capabilities cannot be read", "ok")]
+        return [*rows, Finding("capabilities", "Docker's capabilities cannot be read", "ok")]
     if not missing:
-        return [*rows, Finding("capabilities", "the engine has all, and can run privileged containers", "ok")]
-    found = f"the engine lacks {', '.join(missing)}"
+        return [*rows, Finding("capabilities", "Docker has all, and can run privileged containers", "ok")]
+    found = f"Docker lacks {', '.join(missing)}"
     if needed := sorted(NODE_CAPABILITIES & set(missing)):
-        follows = f"systemd in a node needs {', '.join(needed)}: run the engine with them"
+        follows = f"systemd in a node needs {', '.join(needed)}: run Docker with them"
         return [*rows, Finding("capabilities", found, "fail", follows)]
     return [*rows, Finding("capabilities", found, "ok", "nodes are unprivileged containers without these")]
 
 
 def _engine_row(info: Mapping[str, Any] | None) -> Finding:
     if info is None:
-        silent = ": ".join(["Docker's engine does not answer", *docker_socket.failure()])
+        silent = ": ".join(["Docker does not respond", *docker_socket.failure()])
         return Finding("engine", silent, "fail", "; ".join(engine_check.remedies()))
     found = f"Docker {info.get('ServerVersion', '?')} on {info.get('OperatingSystem', '?')}, {info.get('Driver', '?')}"
     if "BuildahVersion" in info:
-        follows = "no cluster has run on Podman; to use Docker's engine: unset DOCKER_HOST, then invoke setup"
+        follows = "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
         return Finding("engine", f"Podman {info.get('ServerVersion', '?')}", "warn", follows)
     if info.get("Driver") == "vfs":
         return Finding("engine", found, "warn", "vfs copies each image into each node: this is slow and uses much disk")
     if why := engine_check.unsuitable(info):
         return Finding("engine", f"{found}: {why}", "fail", "; ".join(engine_check.SETTINGS))
     if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
-        return Finding("engine", found + ", rootless", "fail", "nodes need an engine that runs as root")
+        return Finding("engine", found + ", rootless", "fail", "nodes need a Docker daemon that runs as root")
     return Finding("engine", f"{found}, {info.get('Architecture', '?')}", "ok")
 
 
@@ -218,7 +218,7 @@ def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[Finding]:
     return [
         Finding(name, f"{found}; {describe(spec)} needs {need}", "ok")
         if there >= need
-        else Finding(name, f"{found}; {describe(spec)} needs {need}", "fail", "ask for fewer nodes, or make room")
+        else Finding(name, f"{found}; {describe(spec)} needs {need}", "fail", "use fewer nodes, or make room")
         for name, need, there, found in rows
     ]
 
@@ -289,7 +289,7 @@ def _source_rows(facts: Facts) -> list[Finding]:
         rows.append(Finding("apt", "the archive offers systemd", "ok") if facts.apt else no)
     if facts.official:
         found = f"cannot be reached: {', '.join(facts.official)}"
-        rows.append(Finding("Kubernetes sites", found, "warn", "nodes are made of ready-made or compiled programs"))
+        rows.append(Finding("Kubernetes sites", found, "warn", "nodes are made of prebuilt or compiled binaries"))
     elif facts.official is not None:
         rows.append(Finding("Kubernetes sites", "can be reached", "ok"))
     return rows
@@ -305,5 +305,5 @@ def _go_proxy(go: go_toolchain.Choice) -> str:
         shell.run([go.found.path, "list", "-m", f"{TINY_MODULE}@latest"], env=env, cwd=Path("/"), timeout=10)
     except CommandFailed as error:
         lines = error.output.strip().splitlines()
-        return lines[-1] if lines else "no answer within 10 s"
+        return lines[-1] if lines else "no response within 10 s"
     return ""

@@ -14,19 +14,19 @@ from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import docker_socket, facts
 
 HERE = (
-    "run kubedrill on the engine's machine",
+    "run kubedrill on Docker's host",
     "or give this container the network of that machine: docker run --network host",
 )
 SETTINGS = (
-    "remove that setting from /etc/docker/daemon.json, then restart the engine",
-    "or use another engine: export DOCKER_HOST=ADDRESS",
+    "remove that setting from /etc/docker/daemon.json, then restart Docker",
+    "or use another Docker daemon: export DOCKER_HOST=ADDRESS",
 )
-ELSEWHERE = "start the engine that DOCKER_HOST names, or unset DOCKER_HOST"
+ELSEWHERE = "start the Docker daemon that DOCKER_HOST names, or unset DOCKER_HOST"
 CONTEXT = (
-    "start the engine of the docker command's context",
-    "or use the engine of this computer: docker context use default; then run: invoke setup",
+    "start the Docker daemon of the docker command's context",
+    "or use the local Docker: docker context use default; then run: invoke setup",
 )
-START = "start Docker Desktop, colima, OrbStack or another engine, or set DOCKER_HOST"
+START = "start Docker Desktop, colima, OrbStack or another Docker daemon, or set DOCKER_HOST"
 _LOOPBACK, _ANY = "127.0.0.1", "0.0.0.0"
 
 
@@ -81,7 +81,7 @@ def elsewhere(
     """
     host = docker_socket.remote_host() if host is None else host
     if host and not mine(host):
-        return f"the engine is on {host}, and publishes the API on 127.0.0.1 there"
+        return f"Docker is on {host}, and publishes the API on 127.0.0.1 there"
     # Docker Desktop and similar programs run the engine in a VM, and forward its ports to this machine.
     in_vm = info.get("KernelVersion", platform.release()) != platform.release()
     if in_vm or "Docker Desktop" in str(info.get("OperatingSystem")):
@@ -89,7 +89,7 @@ def elsewhere(
     known = list(gateways)
     if not known or any(map(mine, known)):
         return ""
-    return "this process is in a container or network of its own, and the engine publishes the API on 127.0.0.1 outside"
+    return "this process is in a container or network of its own, and Docker publishes the API on 127.0.0.1 outside"
 
 
 def place(
@@ -113,8 +113,8 @@ def place(
     host = docker_socket.real_host() if host is None else host
     if host and not mine(host):
         if (address := docker_socket.address()).startswith("ssh://"):
-            return Place(f"the engine is on {host}", ssh=address)
-        return Place(f"the engine is on {host}", host, _ANY)
+            return Place(f"Docker is on {host}", ssh=address)
+        return Place(f"Docker is on {host}", host, _ANY)
     known = list(gateways)
     same = info.get("KernelVersion", platform.release()) == platform.release()
     if (contained or _is_contained)():  # a CI job with the engine's socket, for example
@@ -132,7 +132,7 @@ def place(
         if not known or (is_own and any(map(mine, known))):
             return Place()
     # Docker Desktop, colima and others forward the engine's ports to this computer.
-    return Place("the engine runs in a VM")
+    return Place("Docker runs in a VM")
 
 
 def _is_served_here() -> bool:
@@ -173,7 +173,7 @@ def require_usable(info: Mapping[str, Any], gateways: Iterable[str], found: Plac
         MissingPrerequisite: the engine cannot run nodes, or no port that it publishes can be reached.
     """
     if why := unsuitable(info):
-        raise MissingPrerequisite("this container engine cannot run nodes", evidence=[why], todo=SETTINGS)
+        raise MissingPrerequisite("this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS)
     found = found or place(info, gateways)
     if not found.host:
         raise MissingPrerequisite("the cluster's API could not be reached from here", evidence=[found.why], todo=HERE)

@@ -208,7 +208,7 @@ def real_host(name: str) -> str:
 def _unavailable(*evidence: str) -> EngineUnavailable:
     _failure.append("; ".join(evidence))
     return EngineUnavailable(
-        "the container engine on another computer cannot be reached",
+        "Docker on the other host cannot be reached",
         evidence=list(evidence),
         todo=["check DOCKER_HOST, or the context of the docker command: docker context ls"],
     )

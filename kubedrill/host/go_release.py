@@ -35,8 +35,8 @@ def ensure(say: Callable[[str], None]) -> Path:
     """
     if (name := _platform()) is None:
         todo = ["install Go 1.21 or newer: https://go.dev/doc/install"]
-        raise MissingPrerequisite("there is no Go toolchain for this computer", todo=todo)
-    report = cache.timed(say, f"fetching Go from {_CHANNEL}: it compiles the nodes' programs", "fetched Go")
+        raise MissingPrerequisite("there is no Go toolchain for your machine", todo=todo)
+    report = cache.timed(say, f"fetching Go from {_CHANNEL}: it compiles the nodes' binaries", "fetched Go")
     return cache.ensure(_folder(name), lambda folder: _fetch(name, folder), report) / "bin" / "go"
 
 

@@ -188,7 +188,7 @@ def missing(choice: Choice, required: Version) -> MissingPrerequisite:
     seen = f"{name(choice.found.version)} at {choice.found.path}" if choice.found else "no go command"
     install = [f"apt-get install {choice.package}, which `invoke setup` does"] if choice.package else []
     return MissingPrerequisite(
-        f"Go {name(required).removeprefix('go')} or newer is needed to build the nodes' programs",
+        f"Go {name(required).removeprefix('go')} or newer is needed to build the nodes' binaries",
         evidence=[f"found: {seen}", "looked on PATH and in " + ", ".join(USUAL_PLACES)],
         todo=[
             *install,

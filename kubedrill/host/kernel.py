@@ -141,7 +141,7 @@ def _by_trial(name: str, recipe: _Recipe, trial: Run | None) -> Feature:
         return Feature(name, "unknown", "no file tells, and only root can test it")
     line = next((line for line in recipe.trials if shutil.which(line.split()[0])), None)
     if line is None:
-        return Feature(name, "unknown", "no file tells, and the program that tests it is missing")
+        return Feature(name, "unknown", "no file tells, and the tool that tests it is missing")
     try:
         result = trial(line.split())
     except CommandFailed:

@@ -38,7 +38,7 @@ def program() -> str:
     built = [one for one in built if _architecture(one) in (None, facts.architecture())]
     if not built:
         raise MissingPrerequisite(
-            "there is no program 'kubectl' on this machine",
+            "there is no command 'kubectl' on this machine",
             todo=["install it: https://kubernetes.io/docs/tasks/tools/", "or build one with the nodes: invoke build"],
         )
     return str(max(built, key=lambda one: one.stat().st_mtime))

@@ -68,14 +68,14 @@ def probe(device: Path = DEVICE) -> tuple[bool, str]:
             if ending != _HLT or answer != _ANSWER:
                 name = _EXITS.get(ending, str(ending))
                 return False, (
-                    f"{device} exists, but a program in {mode} ended with KVM_EXIT_{name} instead of its answer: "
+                    f"{device} exists, but a test in {mode} ended with KVM_EXIT_{name} instead of its response: "
                     "the processor's virtualization does not work here"
                 )
     except OSError as error:
         return False, f"KVM refuses to create or run a virtual processor: {error.strerror}"
     finally:
         os.close(kvm)
-    return True, "a virtual processor ran programs in real mode and in 64-bit mode"
+    return True, "a virtual processor ran code in real mode and in 64-bit mode"
 
 
 def _run(kvm: int, code: bytes, *, long_mode: bool) -> tuple[int, int]:

@@ -45,7 +45,7 @@ def check(run: Run = shell.run) -> None:
     """Raise EngineUnavailable if libvirt does not answer."""
     if not answers(run):
         raise EngineUnavailable(
-            "libvirt does not answer", evidence=[f"asked for {URI}"], todo=["run: invoke setup --provider vagrant"]
+            "libvirt does not respond", evidence=[f"tried {URI}"], todo=["run: invoke setup --provider vagrant"]
         )
 
 
@@ -63,13 +63,13 @@ def ensure(
         EngineUnavailable: libvirt does not answer in time, or libvirtd ended.
         MissingPrerequisite: libvirt does not answer, and this process is not root and cannot start it.
     """
-    said = "libvirt answers"
+    said = "libvirt responds"
     if not answers(run):
         systemd = facts.systemd_runs() if systemd is None else systemd
         if not (facts.is_root() if root is None else root):
             command = "systemctl start libvirtd" if systemd else "invoke setup --provider vagrant"
             raise MissingPrerequisite(
-                "libvirt does not answer this user",
+                "libvirt does not respond this user",
                 todo=["sudo usermod -aG libvirt $USER    (then log in again)", f"sudo {command}"],
             )
         said = _started(run, start, systemd, conf)

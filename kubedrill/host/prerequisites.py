@@ -61,7 +61,7 @@ FOR_CONTAINERS = (
         "mmdebstrap", "creates the files of a node, since Docker gets no base image", programs=("mmdebstrap",)
     ),
     Prerequisite("uidmap", "lets mmdebstrap work for a user who is not root", programs=("newuidmap",)),
-    Prerequisite("iptables", "the engine publishes ports with it; faults use it", programs=("iptables",)),
+    Prerequisite("iptables", "Docker publishes ports with it; faults use it", programs=("iptables",)),
     Prerequisite("curl", "the commands shown to learners use it", programs=("curl",)),
     Prerequisite("iproute2", "kernel features are tried out with ip and tc", programs=("ip", "tc")),
     Prerequisite(

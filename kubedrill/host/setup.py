@@ -147,10 +147,10 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
         steps.append(Step("bridge", "kube-proxy must see packets that cross a bridge", ("modprobe", "br_netfilter")))
     if machine.engine == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
-        steps.append(Step("engine", "nodes are containers of this engine", start))
+        steps.append(Step("engine", "nodes are containers of this Docker daemon", start))
     # A user whose engine is silent is told everything at once, and not asked again when the engine runs.
     if machine.engine == "forbidden" or (machine.engine == "silent" and not machine.root and not machine.in_group):
-        why = "this user may not use Docker's engine; its group is as powerful as root (log in again afterwards)"
+        why = "this user may not use Docker; its group is as powerful as root (log in again afterwards)"
         steps.append(Step("group", why, ("usermod", "-aG", "docker", "$USER")))
     return tuple(steps)
 
@@ -197,14 +197,16 @@ def _refuse(machine: Machine, steps: Sequence[Step]) -> None:
     foreign = [step for step in steps if step.kind in ("update", "install")] if not machine.distribution.has_apt else []
     if machine.engine == "remote":
         raise MissingPrerequisite(
-            "the engine that DOCKER_HOST names does not answer", evidence=docker_socket.failure(), todo=[ELSEWHERE]
+            "the Docker daemon that DOCKER_HOST names does not respond",
+            evidence=docker_socket.failure(),
+            todo=[ELSEWHERE],
         )
     if machine.engine == "silent" and not facts.is_linux():
-        raise MissingPrerequisite("no container engine answers", todo=[START])
+        raise MissingPrerequisite("no Docker daemon responds", todo=[START])
     if machine.engine == "elsewhere" and (found := docker_socket.context()):
         name, address = found
         raise MissingPrerequisite(
-            f"the engine of the docker command's context '{name}' does not answer",
+            f"the Docker daemon of the docker command's context '{name}' does not respond",
             evidence=[f"its address is {address}", *docker_socket.failure()],
             todo=CONTEXT,
         )
@@ -259,7 +261,7 @@ def _right_already(machine: Machine, steps: Sequence[Step]) -> list[str]:
     if machine.root and "inotify" not in kinds:
         lines.append(f"inotify: {machine.inotify.instances} instances, {machine.inotify.watches} watches")
     if "engine" not in kinds:
-        lines.append("engine: answers")
+        lines.append("Docker: responds")
     return lines
 
 

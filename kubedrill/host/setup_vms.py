@@ -14,7 +14,7 @@ __all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "drivers", "lacking"
 
 # Hints for distributions without packages of Vagrant. kubedrill works with any Vagrant that is installed.
 OF_ITS_MAKER = (
-    "install Vagrant from its maker: https://developer.hashicorp.com/vagrant/install",
+    "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install",
     "then its plugin: apt-get install -y libvirt-dev build-essential && vagrant plugin install vagrant-libvirt",
     "then run again: invoke setup --provider vagrant",
     "or use Debian 12, which has packages of both; or use containers, which need neither: invoke up",

@@ -91,8 +91,8 @@ def convert(source: Path, target: Path, platform: str, name: str = "") -> tuple[
         if isinstance(error, OSError) and error.errno == errno.ENOSPC:
             raise KubedrillError(
                 f"there is no space for a copy of {source}",
-                evidence=[f"folder: {target.parent}"],
-                todo=["free some, or set XDG_CACHE_HOME to a folder on another disk"],
+                evidence=[f"directory: {target.parent}"],
+                todo=["free some, or set XDG_CACHE_HOME to a directory on another disk"],
             ) from error
         raise _no_archive(source, str(error) or type(error).__name__) from error
     return tuple(named)

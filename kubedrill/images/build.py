@@ -84,14 +84,14 @@ def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: 
             f"there is no source '{source}' to make nodes from", todo=[f"choose one of: {', '.join(SOURCES)}"]
         )
     if source != AUTO:
-        return Choice(source, "asked for")
+        return Choice(source, "as requested")
     for name in sources.NAMES:
         if name in built:
             return Choice(name, _BUILT)
     sites = "the mirror" if official_packages.mirror() else "the official sites"
     if reachable:
         return Choice(PACKAGES, f"reached {sites}")
-    return Choice(CONDA_FORGE if ready_made else MODULES, f"no answer from {sites}")
+    return Choice(CONDA_FORGE if ready_made else MODULES, f"no response from {sites}")
 
 
 def is_built(engine: Engine, kubernetes: str, source: str = AUTO) -> bool:
@@ -199,9 +199,9 @@ class _Sources:
                     last, failed = error, failed | one.failed
                     tried |= {one.parts} if one.failed else {each.parts for each in builders}
         raise last or InvalidSpec(
-            f"Kubernetes {kubernetes} cannot be had here; nothing was created",
+            f"Kubernetes {kubernetes} is not available here; nothing was created",
             evidence=["no source has it" if source == AUTO else f"the source {source} does not have it"],
-            todo=["see what can be had: invoke build --list"],
+            todo=["see what is available: invoke build --list"],
         )
 
     def _announce(self, choice: Choice, one: Builder, usual: Builder, failure: KubedrillError | None) -> None:
@@ -241,7 +241,7 @@ class _Sources:
         """Yield the sources that have a version, the quickest first. Each is asked only when its turn comes."""
         if wanted.startswith(versions.ABOUT):
             yield from self.choices(wanted.removeprefix(versions.ABOUT), source)
-            self.say(f"{wanted.removeprefix(versions.ABOUT)} cannot be had here: another patch version replaces it")
+            self.say(f"{wanted.removeprefix(versions.ABOUT)} is not available here: another patch version replaces it")
             yield from self.choices(versions.minor_of(wanted), source)
             return
         if source == AUTO and prefer in sources.NAMES:

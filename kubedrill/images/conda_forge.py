@@ -80,7 +80,7 @@ def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
         packages = [word for package in _packages(part, version) for word in package]
         if not packages:
             raise BuildFailed(
-                f"{CHANNEL} has no {what}, or does not answer", todo=["see what is available: invoke build --list"]
+                f"{CHANNEL} has no {what}, or does not respond", todo=["see what is available: invoke build --list"]
             )
         _client("fetch", str(target.parent), *packages, timeout=_RELEASE)
         (target.parent / "bin").rename(target)

@@ -56,7 +56,7 @@ def ensure(kubernetes: str) -> Path:
         raise BuildFailed(
             f"Go cannot find all modules of Kubernetes {kubernetes}",
             evidence=error.evidence,
-            todo=["see what can be had: invoke build --list"],
+            todo=["see what is available: invoke build --list"],
         ) from error
 
 

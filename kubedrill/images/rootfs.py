@@ -153,9 +153,9 @@ def of_mmdebstrap(
         lines = [
             source.format(suite) for suite in (UBUNTU_SUITE, f"{UBUNTU_SUITE}-updates", f"{UBUNTU_SUITE}-security")
         ]
-        return Suite("ubuntu", UBUNTU_SUITE, "\n".join(lines) + "\n", "Ubuntu's archive answers")
+        return Suite("ubuntu", UBUNTU_SUITE, "\n".join(lines) + "\n", "Ubuntu's archive responds")
     if own == "debian" and codename and processor.is_the_same():
-        why = "Ubuntu's archive does not answer" if keyring else "there is no keyring to verify Ubuntu's archive"
+        why = "Ubuntu's archive does not respond" if keyring else "there is no keyring to verify Ubuntu's archive"
         return Suite("debian", codename, own_sources(etc, codename), f"this machine's own apt sources; {why}")
     return Suite("debian", DEBIAN_SUITE, "", "Debian's archive")
 

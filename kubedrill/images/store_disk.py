@@ -56,7 +56,7 @@ def ensure(
         if not facts.is_root():
             raise MissingPrerequisite(
                 "only root can create the image store's disk",
-                evidence=["it is copied out of the container engine's volume"],
+                evidence=["it is copied out of Docker's volume"],
                 todo=[f"run: {paths.as_root(f'invoke build --box --kubernetes {store.kubernetes}')}"],
             )
         source = volume(store.volume)

@@ -192,7 +192,7 @@ def _check(kind: Kind) -> None:
     lacking = [name for name in tools if not _which(name)]
     if lacking or not (GRUB / "boot.img").exists():
         raise MissingPrerequisite(
-            "programs that build a box are missing",
+            "tools that build a box are missing",
             evidence=lacking or [f"there is no {GRUB}/boot.img"],
             todo=["run: invoke setup --provider vagrant"],
         )

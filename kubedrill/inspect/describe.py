@@ -85,7 +85,9 @@ class _Parts:
                 found.append(Check(name, answer.url, answer.ok, answer.short))
         if self._found.kind.name == "containerd":
             served = "Server:" in self._text("version")
-            found.append(Check("ctr version", "ctr version", served, "the server answers" if served else "no answer"))
+            found.append(
+                Check("ctr version", "ctr version", served, "the server responds" if served else "no response")
+            )
         if self._found.kind.name == "flannel":
             lease = "FLANNEL_SUBNET=" in self._node.sections.get("text /run/flannel/subnet.env", "")
             words = "has this node's lease" if lease else "has no lease"
@@ -137,7 +139,7 @@ class _Parts:
             return Source(name, "", False, self._api.silent or "was not read")
         content = redact.tree(parse.data(section))
         if content is None:
-            note = "answers with plain text instead of JSON" if answer.ok else answer.short
+            note = "responds with plain text instead of JSON" if answer.ok else answer.short
             return Source(name, _place(answer.url), False, note)
         if isinstance(content, dict):
             wrapped = [key for key in content if key in _WRAPPED]
@@ -159,14 +161,14 @@ class _Parts:
                 ]
             case "etcd" if self._pid:
                 status = redact.tree(parse.as_json(self._text("etcdctl")))
-                note = "" if status else "no answer from etcdctl"
+                note = "" if status else "no response from etcdctl"
                 return [Source("endpoint status", "etcdctl endpoint status", bool(status), note, status)]
             case "containerd" if self._pid:
                 try:
                     dump: dict[str, Any] | None = redact.tree(tomllib.loads(self._text("dump"))) or None
                 except tomllib.TOMLDecodeError:
                     dump = None
-                note = "" if dump else "no answer from containerd"
+                note = "" if dump else "no response from containerd"
                 return [Source("config dump", "containerd config dump", bool(dump), note, dump)]
         return []
 

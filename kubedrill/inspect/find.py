@@ -121,7 +121,7 @@ def _down(kind: Kind, pod: Pod, node: NodeFacts, api: ApiFacts) -> Found:
     containers = [each for each in node.containers if each.get("pod") == pod.uid and each["name"] == kind.container]
     last = max(containers, key=lambda each: int(each.get("created") or 0), default=None)
     if last is None:
-        why = "its container has not started yet" if node.containers else "the container runtime does not answer"
+        why = "its container has not started yet" if node.containers else "the container runtime does not respond"
     else:
         state = str(last["state"]).removeprefix("CONTAINER_").lower()
         why = f"no process found; crictl says its container is {state}, restarts: {last['attempt']}"

@@ -52,7 +52,7 @@ def _api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFacts:
         listed = parse.answer(sections.get("list pods kube-system"))
         if listed is not None and listed.ok:
             return ApiFacts(sections)
-        silent = f"the API does not answer ({listed.short if listed else 'no output'})"
+        silent = f"the API does not respond ({listed.short if listed else 'no output'})"
     return ApiFacts(silent=silent)
 
 
@@ -65,7 +65,7 @@ def _run(node: Node, script: str, *arguments: str) -> dict[str, str]:
     sections = parse.sections(result.stdout, mark)
     if "end" not in sections:
         # With half of an answer, running components would seem to be down.
-        raise KubedrillError(f"the answer of {node.name} is incomplete", evidence=[result.stderr[-200:]])
+        raise KubedrillError(f"the response of {node.name} is incomplete", evidence=[result.stderr[-200:]])
     return sections
 
 

@@ -52,7 +52,7 @@ class Answer:
     def short(self) -> str:
         """One line of the answer: the one that names the problem, if there is any."""
         if self.status == 0:
-            return self.error.partition(" after ")[0] or "no answer"
+            return self.error.partition(" after ")[0] or "no response"
         lines = [line.strip() for line in self.body.splitlines() if line.strip()]
         body = as_json(self.body)
         if isinstance(body, dict):
@@ -84,7 +84,7 @@ def answer(section: str | None) -> Answer | None:
     body, _, last = section.strip("\n").rpartition("\n")
     found = _STATUS.match(last)
     if not found:
-        return Answer(0, "", "", "no answer")
+        return Answer(0, "", "", "no response")
     return Answer(int(found.group(1)), found.group(2), body.strip("\n"), found.group(3).strip())
 
 

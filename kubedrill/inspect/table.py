@@ -133,7 +133,7 @@ def _is_and_default(gate: Gate) -> tuple[str, str]:
 
 def _there(exists: bool | None, place: str) -> str:
     if exists is None:
-        return f"unknown: no answer from the {place}"
+        return f"unknown: no response from the {place}"
     return (
         {"node": "yes", "container": "yes, mounted into its container", "API": "yes, in the API"}[place]
         if exists

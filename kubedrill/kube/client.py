@@ -240,7 +240,7 @@ def _refused(path: str, answer: Any) -> ApiUnavailable:
     body = answer.data.decode(errors="replace")
     # /readyz prints a line for each of its checks, and marks the failed ones.
     failed = "; ".join(line for line in body.splitlines() if line.startswith("[-]"))
-    return ApiUnavailable(f"{path} answered {answer.status}", evidence=[failed[:300] or body[-300:]])
+    return ApiUnavailable(f"{path} returned {answer.status}", evidence=[failed[:300] or body[-300:]])
 
 
 def unready(servers: Mapping[str, Kube]) -> list[str]:
@@ -276,4 +276,4 @@ def translated() -> Iterator[None]:
     try:
         yield
     except (urllib3.exceptions.HTTPError, OSError) as error:
-        raise ApiUnavailable("the API does not answer", evidence=[str(error)[:300]]) from error
+        raise ApiUnavailable("the API does not respond", evidence=[str(error)[:300]]) from error

@@ -85,7 +85,7 @@ def _busy(path: Path, lock: filelock.SoftFileLock) -> Busy:
     owner = f"process {lock.pid} holds it" if lock.pid else "it names no process, like all locks of kubectl"
     remove = f"rm -f {shlex.quote(str(lock.lock_file))}"
     return Busy(
-        f"{path} is locked by another program",
+        f"{path} is locked by another process",
         evidence=[f"{lock.lock_file} exists, {age}", owner],
-        todo=[f"if no program (kubectl, kubedrill) uses that file now, remove the lock: {remove}"],
+        todo=[f"if no process (kubectl, kubedrill) uses that file now, remove the lock: {remove}"],
     )

@@ -115,7 +115,7 @@ def free_subnet(
     where = ", ".join(map(str, pools or [POOL]))
     todo = ["remove clusters (invoke down --all) or unused networks (docker network prune)"]
     if pools:
-        todo.append("or give the engine more addresses: default-address-pools in daemon.json")
+        todo.append("or give Docker more addresses: default-address-pools in daemon.json")
     raise KubedrillError(
         f"no /24 is free in {where} for the nodes",
         evidence=[f"taken: {', '.join(map(str, occupied))}"],

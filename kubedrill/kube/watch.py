@@ -196,5 +196,5 @@ def _good(answer: Any) -> Any:
     if answer.status == 410:
         raise Gone
     if answer.status != 200:
-        raise ApiUnavailable(f"the API answered {answer.status}", evidence=[answer.data.decode(errors="replace")[:300]])
+        raise ApiUnavailable(f"the API returned {answer.status}", evidence=[answer.data.decode(errors="replace")[:300]])
     return answer

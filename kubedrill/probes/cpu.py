@@ -10,7 +10,7 @@ from kubedrill.results.run import Lane
 class Cores(Probe):
     """A probe that notes what this computer's cores do. The sampler calls it each second."""
 
-    lane = Lane("cores", "this computer's cores", 1.0, "read", "kept")
+    lane = Lane("cores", "the host's CPU", 1.0, "read", "kept")
 
     def __init__(self, diary: CpuLog) -> None:
         self._diary = diary

@@ -42,7 +42,7 @@ class WrongAnswer(Unanswered):
     """An answer arrived, but it is not valid."""
 
     def __init__(self, what: str) -> None:
-        super().__init__(f"a wrong answer: {what}", sent=True)
+        super().__init__(f"a wrong response: {what}", sent=True)
 
 
 class LoginRenewed(Exception):
@@ -187,7 +187,7 @@ class Link:
             return self._socket.recv(MOST)
         except OSError as error:
             self.close()
-            raise Unanswered(f"no answer: {_reason(error)}", sent=True) from error
+            raise Unanswered(f"no response: {_reason(error)}", sent=True) from error
 
     def shutdown(self) -> None:
         """Wake another thread that is receiving: it sees the end of the connection."""
@@ -255,7 +255,7 @@ class _Parser:
             return self._connection.next_event()
         except h11.RemoteProtocolError as error:
             if self._closed:
-                raise Unanswered("the connection was closed before the answer was complete", sent=True) from error
+                raise Unanswered("the connection was closed before the response was complete", sent=True) from error
             if error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE:
                 raise ValueError("the headers do not end") from error
             # After a colon h11 quotes the line, which may hold a cookie.

@@ -19,6 +19,7 @@ from datetime import datetime
 from pathlib import PurePath
 from typing import Any
 
+from kubedrill import stored_words
 from kubedrill.images.store import HELLO
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE
@@ -215,7 +216,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
             if told and "cpu" in told:
                 costs[told["began"]] = told["cpu"] / (told["at"] - told["began"]) / told["lanes"]
             elif told:
-                detail = without_url(told["detail"])
+                detail = stored_words.current(without_url(told["detail"]))
                 sample = Sample(told["start"] - started_wall, told["end"] - started_wall, told["outcome"], detail)
                 lanes.setdefault(told["lane"], []).append(sample)
             elif text:

@@ -73,7 +73,7 @@ class OwnService:
     @property
     def title(self) -> str:
         """Title of the lane."""
-        return f"{self.name} from {'pods' if self.inside else 'this computer'}"
+        return f"{self.name} from {'pods' if self.inside else 'your machine'}"
 
     def is_called(self, name: str) -> bool:
         """Return whether a user may mean this service: 'shop/cart' is shop/cart:8080/ready, too."""
@@ -200,7 +200,7 @@ class OwnUrl(Probe):
             answer = ask_once(self._endpoint, "GET", self._path, timeout, dict(self._service.headers))
         except Unanswered as error:
             return unanswered_read(error)
-        return ("ok", "") if self._service.is_good(answer.status) else ("failed", f"answered {answer.status}")
+        return ("ok", "") if self._service.is_good(answer.status) else ("failed", f"returned {answer.status}")
 
 
 def require_good(service: OwnService) -> None:
@@ -222,7 +222,9 @@ def require_good(service: OwnService) -> None:
         return service.is_good(head.status)
 
     try:
-        until(ask, lambda good: (good, "no good answer"), within=_FIRST, every=1, what=f"an answer of {service.name}")
+        until(
+            ask, lambda good: (good, "no good response"), within=_FIRST, every=1, what=f"a response from {service.name}"
+        )
     except TimedOut:
         raise last[-1] from None
 
@@ -248,7 +250,7 @@ def _head(service: OwnService) -> Head:
         while (head := parse_head(data) if data else None) is None:
             received = link.receive(deadline)
             if not received:
-                raise Unanswered("the connection was closed without an answer", sent=True)
+                raise Unanswered("the connection was closed without a response", sent=True)
             data += received
         return head
     except ValueError as error:
@@ -258,7 +260,7 @@ def _head(service: OwnService) -> Head:
 
 
 def _refused(service: OwnService, head: Head) -> KubedrillError:
-    what = f"{service.name} answers {head.status}"
+    what = f"{service.name} returns {head.status}"
     accept = f"or count that as good: --good 200-299,{head.status}"
     if 300 <= head.status < 400 and (target := head.headers.get("location")):
         return KubedrillError(f"{what}: it redirects to {shown(target)}", todo=["watch that address instead", accept])
@@ -275,7 +277,7 @@ def _unanswered(service: OwnService, error: Unanswered) -> KubedrillError:
             "if a CA of your company has issued its certificate, name that CA's file: SSL_CERT_FILE=FILE invoke ...",
             "if the certificate is for another name: --host NAME",
         ]
-    return KubedrillError(f"{service.name} does not answer: {error.what}", todo=todo)
+    return KubedrillError(f"{service.name} does not respond: {error.what}", todo=todo)
 
 
 def _codes(text: str) -> tuple[tuple[int, int], ...]:

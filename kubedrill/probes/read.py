@@ -53,7 +53,7 @@ class ApiRead(Probe):
             else:
                 answer = ask_once(self._endpoint, "GET", f"{CONFIG_MAPS}/{name}", timeout)
             if answer.status != 200 and not (answer.status == 404 and self._history):
-                return "failed", f"answered {answer.status}: {brief(answer.body)}"
+                return "failed", f"returned {answer.status}: {brief(answer.body)}"
             seen = content(answer)
         except Unanswered as error:
             return unanswered_read(error)
@@ -112,11 +112,11 @@ def _hello(endpoint: Endpoint, path: str, timeout: float) -> Answered:
     except Unanswered as error:
         return unanswered_read(error)
     if answer.status != 200:
-        return "failed", f"answered {answer.status}: {brief(answer.body)}"
+        return "failed", f"returned {answer.status}: {brief(answer.body)}"
     try:
         return "ok", str(json.loads(answer.body)["pod"])
     except (ValueError, KeyError, TypeError):
-        return "failed", f"a wrong answer: {brief(answer.body)}"
+        return "failed", f"a wrong response: {brief(answer.body)}"
 
 
 def _path(url: str) -> str:

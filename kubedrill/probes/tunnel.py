@@ -62,7 +62,7 @@ def connect(host: str, port: int, proxy: str, deadline: float) -> socket.socket:
                 raise OSError(f"Tunnel connection failed: {answer.status} {answer.reason}")
     except http.client.HTTPException as error:
         opened.close()
-        raise OSError(f"the proxy gave a wrong answer: {type(error).__name__}") from error
+        raise OSError(f"the proxy gave a wrong response: {type(error).__name__}") from error
     except OSError:
         opened.close()
         raise

@@ -112,7 +112,7 @@ class Watch(Probe):
             except KubedrillError as error:
                 self._say(f"broken: {error.what}")
             except ValueError as error:
-                self._say(f"broken: a wrong answer: {error}")
+                self._say(f"broken: a wrong response: {error}")
             self._cpu = time.thread_time()
             self._ending.wait(_PAUSE)
 

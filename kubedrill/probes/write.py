@@ -146,7 +146,7 @@ class ApiWrite(Probe):
                 if seen is None:
                     raise KubedrillError(
                         "the writes of the drill could not be read back",
-                        evidence=[f"GET {slot.name} answered {answer.status}: {brief(answer.body)}"],
+                        evidence=[f"GET {slot.name} returned {answer.status}: {brief(answer.body)}"],
                     )
                 found[slot.name] = seen[1]
         finally:
@@ -171,8 +171,8 @@ class ApiWrite(Probe):
                     return "ok", slot.version or "0"
                 if answer.status >= 500:
                     slot.version = None
-                    return "unknown", f"answered {answer.status}: {brief(answer.body)}"
-                detail = f"answered {answer.status}: {brief(answer.body)}"
+                    return "unknown", f"returned {answer.status}: {brief(answer.body)}"
+                detail = f"returned {answer.status}: {brief(answer.body)}"
                 if answer.status not in (404, 409):
                     return lost, detail
                 if answer.status == 409:  # if something on the way repeats requests, perhaps with this very write
@@ -194,7 +194,7 @@ class ApiWrite(Probe):
         try:
             answer, seen = self._get(link, slot, deadline)
             if seen is None:
-                return f"reading the list before the write: answered {answer.status}: {brief(answer.body)}"
+                return f"reading the list before the write: returned {answer.status}: {brief(answer.body)}"
             if seen[0] and not slot.begun:
                 raise KubedrillError(
                     f"the ConfigMap {slot.name} already exists, but this run has not written it",

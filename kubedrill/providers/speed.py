@@ -99,7 +99,7 @@ def of(host: Computer) -> float:
     """Return how many times slower than real hardware a computer is; 1 if Kubernetes' defaults suffice."""
     if host.is_this_one:
         return this_machine()
-    return processor_factor((host.files / computer.SPEED).read_text(), "the engine's computer")
+    return processor_factor((host.files / computer.SPEED).read_text(), "Docker's host")
 
 
 def machine_factor(seconds: float) -> float:

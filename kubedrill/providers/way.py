@@ -45,6 +45,6 @@ def require_open(proxy: str, closed: KubedrillError) -> None:
         lambda why: (not why, why),
         within=_OPEN,
         every=0.2,
-        what=f"the lab's entrance at {way.hostname}:{way.port}",
+        what=f"the cluster's proxy at {way.hostname}:{way.port}",
         because=lambda: closed,
     )

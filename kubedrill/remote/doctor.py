@@ -57,7 +57,8 @@ def judge(
         nodes: all Node objects; empty if the user may not list them.
         hindered: what keeps a drill from running, by its name.
     """
-    ask = f"print the rights for an administrator: invoke doctor {where}{' --allow nodes' if on_nodes else ''} --rbac"
+    rbac = f"invoke doctor {where}{' --allow nodes' if on_nodes else ''} --rbac"
+    ask = f"print the permissions for an administrator: {rbac}"
     rows = _about(nodes) if nodes else [Finding("platform", "unknown: you may not list nodes", "fail", ask)]
     rows += [_drill(name, rules, lacking, hindered, ask) for name, rules in rights.BY_API.items()]
     if on_nodes:
@@ -127,7 +128,7 @@ def _by_api(lacking: Sequence[Right]) -> Finding:
         "faults by the API",
         ", ".join(possible) or "none",
         "warn" if rest else "ok",
-        f"not possible without more rights: {', '.join(rest)}" if rest else "",
+        f"not possible without more permissions: {', '.join(rest)}" if rest else "",
     )
 
 

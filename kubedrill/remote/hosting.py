@@ -73,15 +73,15 @@ def judge(
     return [
         Finding("rights", f"you may not {rights.described(lacking)}", "fail", ask)
         if lacking
-        else Finding("rights", "all that a lab needs", "ok"),
+        else Finding("rights", "all that a cluster of pods needs", "ok"),
         Finding("namespace", refusal.splitlines()[-1], "fail", "it needs the Pod Security level 'privileged'")
         if refusal
         else Finding("namespace", "can be created, with the Pod Security level 'privileged'", "ok"),
         *(_about(spec, nodes) if nodes else []),
-        Finding("way to the nodes", f"this computer reaches {answering[0]}", "ok", "node ports must be open, too")
+        Finding("way to the nodes", f"your machine reaches {answering[0]}", "ok", "node ports must be open, too")
         if answering
         else Finding(
-            "way to the nodes", "no kubelet answers", "warn", "their node ports must be open to this computer"
+            "way to the nodes", "no kubelet responds", "warn", "their node ports must be open to your machine"
         ),
     ]
 
@@ -101,6 +101,6 @@ def _about(spec: ClusterSpec, nodes: Sequence[Object]) -> list[Finding]:
             "room",
             f"{cores:g} cores and {memory:.0f} GiB, of which other pods use a part",
             "ok" if fits else "fail",
-            f"{spec.control_planes}+{spec.workers} nodes ask for {needed[0]:g} cores and {needed[1]:.1f} GiB",
+            f"{spec.control_planes}+{spec.workers} nodes request {needed[0]:g} cores and {needed[1]:.1f} GiB",
         ),
     ]

@@ -141,7 +141,7 @@ class RemoteComputers:
             hand = NodeShell(login.kubectl, one.name, cluster.image, cluster.pull_secret)
             return RemoteNode(one.name, "worker", one.address, hand)
 
-        return cls((LocalKubectl("this computer", "control-plane", "", login), *map(node, cluster.nodes)))
+        return cls((LocalKubectl("your machine", "control-plane", "", login), *map(node, cluster.nodes)))
 
     def node(self, name: str) -> Node:
         """Return a node by its name.

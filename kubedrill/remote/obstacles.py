@@ -61,7 +61,7 @@ def _of_nodes(drill: str, nodes: Sequence[Object], there: Sequence[str]) -> str:
     if not able:
         return "; ".join(dict.fromkeys(reasons[name] for name in workers)) or "there are no workers"
     if drill == "static-pods" and not kinds[able[0]].static_pods:
-        return f"the folder of static pods is unknown on {kinds[able[0]].name}"
+        return f"the directory of static pods is unknown on {kinds[able[0]].name}"
     if drill == "node-failure" and not set(able) & set(there):
         return f"{', '.join(able)} could bear the fault, but take no pods"
     return ""

@@ -62,7 +62,7 @@ _NO_SYSTEMD = "its nodes have no systemd, which would heal them"
 _PLATFORMS: tuple[tuple[Platform, Callable[[_Signs], bool]], ...] = (
     (Platform("Windows", _NO_SYSTEMD), lambda node: node.labels.get("kubernetes.io/os") == "windows"),
     (
-        Platform("virtual node", "there is no computer behind this node"),
+        Platform("virtual node", "there is no machine behind this node"),
         lambda node: (
             node.labels.get("type") == "virtual-kubelet"
             or HOLLOW in node.labels

@@ -179,7 +179,7 @@ def require(kubectl: Kubectl, drill: str) -> None:
     if lacking := missing(kubectl, {**BY_API, **ON_NODES}[drill]):
         level = "nodes" if drill in ON_NODES else "api"
         raise KubedrillError(
-            f"the drill {drill} needs rights that you lack: {described(lacking)}",
+            f"the drill {drill} needs permissions that you lack: {described(lacking)}",
             todo=[f"print them for an administrator: invoke doctor --context NAME --allow {level} --rbac"],
         )
 
@@ -303,9 +303,9 @@ def _ask(kubectl: Kubectl, rights: Sequence[Right]) -> list[bool]:
     said = kubectl("create", "--validate=false", "-f", "-", "-o", form, stdin=to_yaml(reviews)).stdout.split()
     if len(said) != len(rights):
         raise KubedrillError(
-            "the API did not answer which rights you have",
+            "the API did not say which permissions you have",
             evidence=said[-3:],
-            todo=["see whether kubectl gets an answer: kubectl auth can-i --list"],
+            todo=["see whether kubectl gets a response: kubectl auth can-i --list"],
         )
     return [answer == "true" for answer in said]
 

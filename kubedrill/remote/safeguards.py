@@ -24,7 +24,7 @@ def refusals(nodes: Sequence[Object]) -> Mapping[str, str]:
         if not runs_image(machines[name]):
             return f"it is {machines[name]}, and the image of drills is for linux/{facts.architecture()}"
         if name in planes and 2 * (len(planes) - 1) <= len(planes):
-            return "etcd would lose its majority"
+            return "etcd would lose its quorum"
         return needed(known, name)
 
     return {name_of(node): reason(name_of(node)) for node in nodes}

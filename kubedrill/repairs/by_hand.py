@@ -47,7 +47,7 @@ def _questions(cluster: Cluster) -> Generator[tuple[Question, float], None, None
     """Yield questions with the seconds to wait for a good answer. Each one relies on those before it."""
     keys = cluster.spec.node_keys()
     planes = [key for key in keys if key.startswith("control-plane")]
-    yield _question("the API answers on a control plane", "控制平面上的 API 有应答", "kubectl get --raw /readyz"), 5
+    yield _question("the API responds on a control plane", "控制平面上的 API 有响应", "kubectl get --raw /readyz"), 5
     for key in keys:
         node = f"{{{key}}}"
         yield _question(f"{node} has joined", f"{node} 已经加入", f"kubectl get node {node}"), 1

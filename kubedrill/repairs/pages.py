@@ -25,18 +25,18 @@ _WORDS = {
         "stuck": "if you are stuck: invoke course --hint; to give up: invoke course --undo",
         "hint": "hint {} of {}: {}",
         "no more": "there are no more hints; the solution: invoke course --solution",
-        "well": "well",
-        "not yet": "not yet",
+        "pass": "PASS",
+        "fail": "FAIL",
         "done": "solved after {}; hints used: {}",
         "unsolved": "not solved. If you have just fixed the cause, check again in two minutes: crashed containers, and "
         "kubelets that lost the API, wait that long before they retry",
-        "felt": "the shop was away for {:.1f} s meanwhile (at most {:.1f} s)",
+        "felt": "the shop was down for {:.1f} s meanwhile (at most {:.1f} s)",
         "spared": "no customer of the shop noticed anything",
-        "hurt": "its customers felt the fault itself, so each second of the repair counted",
-        "after": "to put the cluster back as it was: invoke course --undo",
+        "hurt": "the fault itself caused downtime, so each second of the repair counted",
+        "after": "to undo the lab: invoke course --undo",
         "solution": "The solution:",
         "teaches": "Why: {}",
-        "installed": "you have installed {0}, and every task works with it now: invoke scenario hello --name {0}",
+        "installed": "you have installed {0}, and every command works with it now: invoke scenario hello --name {0}",
         "unfinished": "this comes next; the steps: invoke course by-hand",
     },
     "zh": {
@@ -51,18 +51,18 @@ _WORDS = {
         "stuck": "没有思路时：invoke course --hint；放弃并还原：invoke course --undo",
         "hint": "提示 {}/{}：{}",
         "no more": "没有更多提示了；查看答案：invoke course --solution",
-        "well": "正常",
-        "not yet": "还不行",
+        "pass": "PASS",
+        "fail": "FAIL",
         "done": "已解决，用时 {}，看了 {} 条提示",
         "unsolved": "尚未解决。如果你刚刚修复了根因，请两分钟后再检查："
         "崩溃的容器和与 API 断开的 kubelet 要退避这么久才会重试",
         "felt": "在此期间商店有 {:.1f} 秒无法访问（最多 {:.1f} 秒）",
         "spared": "商店的顾客什么也没有察觉",
-        "hurt": "顾客会感受到这个故障本身，所以修复的每一秒都很重要",
+        "hurt": "故障本身就会造成停机，所以修复的每一秒都很重要",
         "after": "把集群恢复原样：invoke course --undo",
         "solution": "答案：",
         "teaches": "原因：{}",
-        "installed": "{0} 已经由你安装完成，现在所有任务都可以使用它：invoke scenario hello --name {0}",
+        "installed": "{0} 已经由你安装完成，现在所有命令都可以使用它：invoke scenario hello --name {0}",
         "unfinished": "下一步就是它；全部步骤：invoke course by-hand",
     },
 }
@@ -110,7 +110,7 @@ def answers(
     """Yield a row for each question: the verdict, the question, and what was seen."""
     words = _WORDS[language]
     for question, (good, seen) in found:
-        yield words["well" if good else "not yet"], on_cluster(question.says[language], cluster), seen
+        yield words["pass" if good else "fail"], on_cluster(question.says[language], cluster), seen
 
 
 def end(repair: Repair, seconds: float, hints: int, gaps: Sequence[Gap] | None, language: str) -> Iterator[str]:

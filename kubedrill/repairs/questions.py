@@ -49,7 +49,7 @@ def _succeeds(cluster: Computers, name: str, question: Question, within: float) 
     try:
         until(
             lambda: _run(cluster, name, question).status,
-            lambda status: (status == 0, "not yet"),
+            lambda status: (status == 0, "still waiting"),
             within=within,
             every=0.5,
             what="success",
@@ -101,7 +101,7 @@ def _nodes_without_answer(cluster: Computers, name: str, question: Question, wit
     def check(found: Sequence[str]) -> CheckResult:
         nonlocal left
         left = found
-        return not found, "not yet"
+        return not found, "still waiting"
 
     try:
         until(missing, check, within=within, every=0.5, what="the new pods", transient=(KubedrillError,))

@@ -53,9 +53,9 @@ def await_customer(cluster: Computers, node: str) -> None:
     """Wait until the customer gets answers."""
     until(
         lambda: _samples(cluster, node, 0.0)[-3:],
-        lambda last: (bool(last) and all(one.outcome == "ok" for one in last), "no answer yet"),
+        lambda last: (bool(last) and all(one.outcome == "ok" for one in last), "no response yet"),
         within=60,
-        what="an answer to the shop's customer",
+        what="a response to the shop's customer",
     )
 
 

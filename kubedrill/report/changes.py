@@ -19,6 +19,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
+from kubedrill import stored_words
 from kubedrill.host.cpu import DISTURBED
 from kubedrill.results.history import Record
 from kubedrill.versions import minor_of
@@ -131,7 +132,8 @@ def series(records: Iterable[Record]) -> list[Series]:
         if record.verdict == "inconclusive":
             continue
         for figure, value in record.figures.items():
-            key = Key(record.machine, record.name, record.cluster, figure, minor_of(record.kubernetes))
+            name = stored_words.current(figure)
+            key = Key(record.machine, record.name, record.cluster, name, minor_of(record.kubernetes))
             one = found.setdefault(key, Series(key))
             one.points.append(Point(record.at, value, record.verdict, record.kubernetes, record.stolen))
     return list(found.values())

@@ -13,9 +13,9 @@ PERIODS = ("before", "during", "after")
 COLUMNS = (
     "samples",
     "failed",
-    "of them unanswered",
+    "without response",
     "down in total",
-    "longest gap",
+    "longest outage",
     *(f"p50 / p95 {period}" for period in PERIODS),
     "sampler stalled",
     "sampler overhead",

@@ -49,7 +49,7 @@ def index(folder: Path) -> Path:
     """
     if (folder / "report.json").exists():
         raise KubedrillError(
-            f"{folder} is the folder of one run; an index would overwrite its page",
+            f"{folder} is the directory of one run; an index would overwrite its page",
             todo=["write an index of all runs: invoke report --list"],
         )
     folder.mkdir(parents=True, exist_ok=True)

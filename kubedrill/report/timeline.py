@@ -137,7 +137,7 @@ def _said(stretches: Sequence[Segment], figures: LaneFigures | None) -> str:
 
 
 def _hover(title: str, stretch: Segment) -> list[str]:
-    took = f"answered in {milliseconds(stretch.median)} (median), {milliseconds(stretch.slowest)} (slowest)"
+    took = f"responded in {milliseconds(stretch.median)} (median), {milliseconds(stretch.slowest)} (slowest)"
     return [
         title,
         f"{stretch.outcome}: {moment(stretch.start)} to {moment(stretch.end)} ({seconds(stretch.end - stretch.start)})",

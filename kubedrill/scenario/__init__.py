@@ -21,7 +21,7 @@ COUNTS = ("controlPlanes", "workers", "hollow")
 # Prefix of the reason when a drill has no usable cluster.
 NO_CLUSTER = "no usable cluster"
 # Prefix of the reason when a program that the drill uses could not be built.
-NOT_BUILT = "a program that the drill uses could not be built"
+NOT_BUILT = "a binary that the drill uses could not be built"
 
 
 @dataclass(frozen=True)

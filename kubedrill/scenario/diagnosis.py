@@ -56,8 +56,8 @@ class Diagnoser:
             port: a port of the Service.
             detail: the error of the newest request.
         """
-        if detail.startswith("answered "):
-            status = detail.removeprefix("answered ")
+        if detail.startswith("returned "):
+            status = detail.removeprefix("returned ")
             return Diagnosis(f"it responds with {status}; name another path, or accept that: --good 200-299,{status}")
         self._unread = [] if service else ["the Service"]
         if service and (found := self._of_endpoints(service, port, detail)):

@@ -419,7 +419,7 @@ class Lab:
 
     def read(self, read: Callable[[], T], *, within: float = 30) -> T:
         """Read something now. Repeat the read while the API is slow to respond, or raise TimedOut."""
-        return self.expect_quietly(read, lambda _: (True, "read"), within=within, what="an answer")
+        return self.expect_quietly(read, lambda _: (True, "read"), within=within, what="a response")
 
     # Requirements
 

@@ -113,7 +113,7 @@ class Services:
             found = self._lab.monitor.heard()
             if any(_OLD_PROBE in line for one in found for line in one.noise):
                 raise KubedrillError(
-                    "the probe in the cluster's image is too old to ask your services",
+                    "the probe in the cluster's image is too old to probe your services",
                     todo=["write the new image: invoke build --image probe.tar", "then load it: invoke load probe.tar"],
                 )
             heard = {one.lane: [each for pod in found for each in pod.lanes.get(one.lane, ())] for one in services}

@@ -50,7 +50,7 @@ def measurement(seconds: float) -> Scenario:
         lab.verify()
         _tell_outages(lab)
         if busy := lab.excuse():
-            lab.say(f"outages may be this computer's own: {busy}")
+            lab.say(f"outages may be caused by the host: {busy}")
         lab.require_writes()
 
     return Scenario(NAME, "Measure what users notice while somebody changes the cluster.", "", body, {"workers": 0})
@@ -73,9 +73,9 @@ def _wait(lab: Lab, seconds: float) -> None:
             since = lab.monitor.silent_for(name)
             if name not in silent and since > _SILENT:
                 silent[name] = lab.now() - since
-                lab.say(f"{lab.monitor.lane(name).title}: no answer")
+                lab.say(f"{lab.monitor.lane(name).title}: no response")
             elif name in silent and since <= _SILENT:
-                lab.say(f"{lab.monitor.lane(name).title}: answers again after {lab.now() - silent.pop(name):.1f} s")
+                lab.say(f"{lab.monitor.lane(name).title}: responds again after {lab.now() - silent.pop(name):.1f} s")
         return lab.now() - began
 
     until(look, _over(seconds), within=seconds + 60, every=0.2, what="the end of the measurement")

@@ -164,7 +164,7 @@ class Monitor:
             lanes = len(trial.probes) + len(self._pod_lanes())
         self._interval = max(interval(self._work(cost), lanes, free.cores), every * slow)
         return (
-            f"every {self._interval:g} s: a request takes {1000 * cost:.0f} ms, there are {lanes} lanes, and "
+            f"every {self._interval:g} s: a request takes {1000 * cost:.0f} ms, there are {lanes} probes, and "
             f"{free.cores:.1f} cores are free{'' if free.settled else f', with other work still ending after {REST} s'}"
         )
 
@@ -265,7 +265,7 @@ class Monitor:
     def unasked(self, name: str) -> str:
         """Return why a lane has no samples for a part of the run; '' if nothing but a busy computer explains that."""
         off = self._off and name in self.inside_names()
-        return f"{self._inside}, whose pod samples this lane, was down" if off else ""
+        return f"{self._inside}, whose pod samples this probe, was down" if off else ""
 
     def samples(self) -> dict[str, Sequence[Sample]]:
         """Return all samples, by lane."""
@@ -280,7 +280,7 @@ class Monitor:
         recording = self._recordings.get(name)
         if recording is None:
             raise KubedrillError(
-                f"the lane {name} has no samples", todo=["in the drill, call lab.verify() before requirements"]
+                f"the probe {name} has no samples", todo=["in the drill, call lab.verify() before requirements"]
             )
         return availability.figures(self.lane(name), recording.samples, faults, self._end, overhead=recording.overhead)
 

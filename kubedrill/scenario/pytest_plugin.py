@@ -183,7 +183,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
             "file with that context",
             "name of the drill's image",
             "Secret with which nodes pull the image",
-            "undo faults when a lane is silent: 'service 10s'",
+            "undo faults when a probe is silent: 'service 10s'",
             "api, or nodes for drills that break nodes, too",
         ),
         strict=True,

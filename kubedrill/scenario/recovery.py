@@ -57,7 +57,7 @@ def await_answer(
 
 
 def await_api(
-    lab: Lab, what: str = "the API answers", *, within: float, predicted: float | None = None, every: float = 0.2
+    lab: Lab, what: str = "the API responds", *, within: float, predicted: float | None = None, every: float = 0.2
 ) -> None:
     """Wait until the API says that it is ready."""
     lab.expect(what, lab.api.readyz, lambda said: (said == "ok", said), within=within, predicted=predicted, every=every)
@@ -66,7 +66,7 @@ def await_api(
 def await_apis(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the API of every control plane answers."""
     lanes = [name for name in lab.monitor.names() if name.startswith("cp-")] or ["api-read"]
-    await_answer(lab, "the API of every control plane answers", lanes, within=within, predicted=predicted)
+    await_answer(lab, "the API of every control plane responds", lanes, within=within, predicted=predicted)
 
 
 def await_members(lab: Lab, *, within: float, predicted: float | None = None) -> None:

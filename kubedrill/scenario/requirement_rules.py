@@ -100,7 +100,7 @@ def _beside(figures: LaneFigures, between: tuple[float, float] | None) -> str:
     if then != bad:
         told = f"; {then} requests failed then, {bad} of {figures.samples} in the whole run"
     if between and figures.longest > max((one.measured for one in found), default=0.0) + 0.005:
-        told += f"; another part of the run has a gap of {figures.longest:.2f} s"
+        told += f"; another part of the run has an outage of {figures.longest:.2f} s"
     return told
 
 
@@ -125,8 +125,8 @@ def _gap(
         "when": when,
         **({"in_a_row": in_a_row} if in_a_row else {}),
     }
-    what = f"no gap longer than {at_most:g} s" if at_most else "never away"
-    text, said = f"{title}: {what}{f' ({when})' if when else ''}", f"longest gap {measured:.2f} s"
+    what = f"no outage longer than {at_most:g} s" if at_most else "never down"
+    text, said = f"{title}: {what}{f' ({when})' if when else ''}", f"longest outage {measured:.2f} s"
     if between and figures.until is not None and between[0] >= figures.until:
         return _undecided(Requirement(text, "no request was sent then", False, rule), "other")
     if not at_most:
@@ -251,7 +251,7 @@ def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
     measured += f"; no requests on {', '.join(silent)}" if silent else ""
     rule = {"kind": "together", "what": what, "lanes": [one.lane for one in lanes]}
     ok = not length and not silent
-    one = Requirement(f"{what}: never two away at a time", measured, ok, rule, proven=length > 0)
+    one = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0)
     return one if len(lanes) > 1 else _undecided(replace(one, measured=f"only {len(lanes)} to compare"), "other")
 
 
@@ -306,7 +306,7 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
     if not sleeps:
         return None
     told = "; ".join(f"it slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps)
-    return _undecided(Requirement("this computer stays awake", told, False, {"kind": AWAKE}), "other")
+    return _undecided(Requirement("the host stays awake", told, False, {"kind": AWAKE}), "other")
 
 
 def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
@@ -321,7 +321,7 @@ def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
     if not dead:
         return None
     told = f"never, from beginning to end: {', '.join(dead)}"
-    return _undecided(Requirement("every lane is answered", told, False, {"kind": ANSWERED}), "other")
+    return _undecided(Requirement("every probe gets a response", told, False, {"kind": ANSWERED}), "other")
 
 
 def undecided(requirements: Iterable[Requirement]) -> list[str]:

@@ -148,12 +148,12 @@ def _run(
         if limit.lane in monitor.samples():
             lab.services.require_limit(limit.lane, limit.seconds)
         elif sampled:
-            doubts.append(f"nobody asked {limit.lane}, which has a limit: this drill runs no pod that could")
+            doubts.append(f"--within {limit.lane} was not checked: this drill has no probe pod")
     lab.require_trustworthy(clock.jumps())
     narrator.end()
     taken = watch.taken()
     if taken.words:
-        lab.fact("this computer's cores were", taken.words)
+        lab.fact("the host's CPU was", taken.words)
     judged = judge(ending, lab.requirements, doubts)
     if judged.verdict != "passed":
         caretaker.keep_logs(folder / "logs")
@@ -265,7 +265,7 @@ def _summary(done: Run, folder: Path, console: Console) -> None:
         )
         for one in done.figures
     ]
-    columns = ("lane", "samples", "failed", "of them unanswered", "down", "longest", "at most", "p50 before", "cost")
+    columns = ("probe", "samples", "failed", "without response", "down", "longest", "at most", "p50 before", "cost")
     console.table(columns, rows)
     console.line(f"{done.drill}: {done.verdict.upper()} in {done.duration:.0f} s: {notes.bare(done)}")
     for note in done.notes:

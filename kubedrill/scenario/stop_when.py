@@ -47,8 +47,8 @@ class Limit:
         if not own and name not in LANES:
             known = [*LANES, *(one.name for one in services)]
             raise InvalidSpec(
-                f"there is no lane '{shown(name)}'{nearest(shown(name), known)}",
-                evidence=[f"lanes: {', '.join(known)}"],
+                f"there is no probe '{shown(name)}'{nearest(shown(name), known)}",
+                evidence=[f"probes: {', '.join(known)}"],
                 todo=['write "service 10s"', "to sample a service of yours: --service shop/cart:8080/ready"],
             )
         return cls(own[0] if own else LANES[name], duration(seconds.strip()))
@@ -100,4 +100,4 @@ class Limit:
             signal.signal(signal.SIGINT, signal.SIG_DFL if before is None else before)
 
     def _broken(self) -> Unmet:
-        return Unmet(f"stopped: no answer on {self.lane} for more than {self.seconds:g} s")
+        return Unmet(f"stopped: no response on {self.lane} for more than {self.seconds:g} s")

@@ -96,7 +96,7 @@ class Trial:
             self._ask,
             lambda silent: (not silent, "; ".join(silent)),
             within=ANSWERED * patience,
-            what="an answer on each lane",
+            what="a response on each probe",
             clock=self._clock,
         )
         for _ in range(_TRIES):

@@ -43,7 +43,7 @@ class Watching:
         found = [own_service.of_url(text, good, headers, host) for text in urls]
         found += [own_service.of_service(text, good, headers, host) for text in services]
         if not found and (good or headers or host):
-            raise InvalidSpec("--good, --header and --host go with --url or --service", todo=["name what to ask"])
+            raise InvalidSpec("--good, --header and --host go with --url or --service", todo=["name what to probe"])
         if len({one.text for one in found}) < len(found):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
         distinct: list[OwnService] = []

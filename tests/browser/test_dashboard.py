@@ -74,7 +74,7 @@ def event(reason: str, message: str = "", at: float = 1) -> dict[str, Any]:
 def control(answers: bool = True, why: str = "", lost: dict[str, str] | None = None) -> dict[str, Any]:
     said = {"answers": answers, "since": 1, "why": why}
     servers = [{"node": f"lab-control-plane-{n}", **said, "answers": n < 3} for n in (1, 2, 3)]
-    roles = ("follows", "leads", "no answer")
+    roles = ("follows", "leads", "no response")
     members = [
         {"node": f"lab-control-plane-{n}", "role": role, "term": 3, "size": 2**21, "problems": ""}
         for n, role in enumerate(roles, 1)
@@ -221,7 +221,7 @@ def test_nodes_pods_roles_and_events_are_drawn(page: Chrome) -> None:
     assert "follows" in rows[0]
     assert "leads" in rows[1]
     assert "kube-scheduler" in rows[1]
-    assert rows[2].count("no answer") == 2, "neither its API server nor its member of etcd answers"
+    assert rows[2].count("no response") == 2, "neither its API server nor its member of etcd responds"
     assert "Unhealthy" in text(page, "#events tr")[0]
     assert text(page, "#about") == ["Kubernetes v1.37.2, 4 of 4 nodes Ready"]
     assert text(page, "#drill-title") == ["No drill is running"]
@@ -275,7 +275,7 @@ def test_the_lanes_and_the_story_of_a_running_drill(page: Chrome, hub: Hub) -> N
 def test_a_silent_api_a_removed_cluster_and_an_ended_dashboard_are_said_so(page: Chrome, hub: Hub) -> None:
     hub.publish("control", control(False, "refused"))
     wait(page, "document.getElementById('state').textContent === 'API silent'")
-    assert "The API has not answered since" in text(page, "#notices")[0]
+    assert "The API has not responded since" in text(page, "#notices")[0]
     hub.publish("control", control())
     wait(page, "document.getElementById('state').textContent === 'live'")
     assert text(page, "#notices") == [""]

@@ -113,7 +113,9 @@ class TestMatrix:
         jobs = yaml.safe_load(file.read_text())["jobs"]
         (plan,) = [step for step in jobs["plan"]["steps"] if step.get("id") == "plan"]
         assert ".venv/bin/invoke matrix --json >" in plan["run"]
-        matrices = {name: job["strategy"]["matrix"] for name, job in jobs.items() if "strategy" in job}
+        matrices = {
+            name: job["strategy"]["matrix"] for name, job in jobs.items() if "strategy" in job and name != "slow"
+        }
         assert matrices
         for name, matrix in matrices.items():
             found = re.fullmatch(r"\$\{\{ fromJSON\(needs\.plan\.outputs\.(builds|jobs)\) \}\}", matrix)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from documented import DOCS
 
-from kubedrill import course, paths, shell
+from kubedrill import paths, shell
 
 APPLICATION = (DOCS / "your-application.md").read_text()
 
@@ -23,6 +23,8 @@ def commands(title: str) -> list[str]:
 
 def followed(cluster: str, command: str, folder: Path) -> str:
     """What a command prints, run on a cluster of this name in a folder."""
-    line = re.sub(r"^invoke ", f"invoke --search-root {paths.repository()} ", course.on_cluster(command, cluster))
+    line = re.sub(r"^invoke ", f"invoke --search-root {paths.repository()} ", command)
     programs = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    return shell.run(["bash", "-ec", line], cwd=folder, env={"PATH": programs}, timeout=400).output
+    return shell.run(
+        ["bash", "-ec", line], cwd=folder, env={"PATH": programs, "KUBEDRILL_NAME": cluster}, timeout=400
+    ).output

@@ -30,4 +30,4 @@ def test_without_its_remedy_it_fails(lab: Cluster, console: Console) -> None:
     drill = control("node-failure", lambda lab: function("node-failure")(lab, grace=20, tolerate=5, replicas=1))
     run, _ = runner.run(drill, lab, console)
     demand(run, "failed")
-    assert "address: no gap longer than 10 s" in run.reason
+    assert "address: no outage longer than 10 s" in run.reason

@@ -29,7 +29,7 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
         pytest.param(
             "network-policy",
             lambda lab: function("network-policy")(lab, forbidden=False),
-            "the stranger still gets no answer",
+            "the stranger still gets no response",
             id="network-policy: nothing is forbidden",
         ),
         pytest.param(

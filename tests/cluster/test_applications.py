@@ -84,7 +84,7 @@ def test_its_service_gets_an_address_once_somebody_asks(lab: Cluster, place: Pla
         lambda: requests.get(f"http://{address}/", timeout=2).json(),
         lambda answer: (answer["pod"].startswith("db-"), str(answer)),
         within=60,
-        what=f"an answer at {address}",
+        what=f"a response at {address}",
         transient=(requests.RequestException,),
     )
     assert applications.without_address(lab) == []

@@ -32,13 +32,13 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
         pytest.param(
             "configuration-change",
             lambda lab: function("configuration-change")(lab, at_once=True),
-            "never two away at a time",
+            "never two down at a time",
             id="configuration-change: all at once",
         ),
         pytest.param(
             "dns",
             lambda lab: function("dns")(lab, alone=True),
-            "DNS from inside a pod: no gap longer than",
+            "DNS from inside a pod: no outage longer than",
             id="dns: one pod, and it dies",
         ),
         pytest.param(

@@ -87,7 +87,7 @@ def passes(drilled: Drilled, name: str) -> None:
         pytest.param(
             "node-failure",
             lambda lab: function("node-failure")(lab, grace=20, tolerate=5, replicas=1),
-            "no gap longer than 5 s",
+            "no outage longer than 5 s",
             id="node-failure: one replica",
         ),
         pytest.param(
@@ -99,7 +99,7 @@ def passes(drilled: Drilled, name: str) -> None:
         pytest.param(
             "ha-failover",
             lambda lab: function("ha-failover")(lab, balanced=False),
-            "itself: no gap longer than 3 s",
+            "itself: no outage longer than 3 s",
             id="ha-failover: no load balancer",
         ),
     ],

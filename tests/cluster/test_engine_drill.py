@@ -27,7 +27,7 @@ def may_be_stopped(lab: Cluster) -> None:
 def test_the_drill_passes(lab: Cluster, console: Console) -> None:
     run = passes(lab, console, NAME)
     assert [one.ok for one in run.requirements if "the API is back within" in one.text] == [True, True, True]
-    assert run.faults[-1].name == "engine off"
+    assert run.faults[-1].name == "Docker off"
 
 
 def test_a_node_that_the_engine_does_not_start_again_is_noticed_and_started(
@@ -36,9 +36,9 @@ def test_a_node_that_the_engine_does_not_start_again_is_noticed_and_started(
     plane = lab.node("control-plane-1").name
     place.engine.act("update_container", plane, restart_policy={"Name": "no"})
     try:
-        run = fails(lab, console, NAME, lambda one: function(NAME)(one, engine=True), "the API answers")
+        run = fails(lab, console, NAME, lambda one: function(NAME)(one, engine=True), "the API responds")
     finally:
         place.engine.act("update_container", plane, restart_policy={"Name": "unless-stopped"})
     # Both restarts before were well: those do not depend on the engine.
     assert [one.ok for one in run.requirements if "the API is back within" in one.text] == [True, True]
-    assert (run.faults[-1].name, run.faults[-1].healed is not None) == ("engine off", True)
+    assert (run.faults[-1].name, run.faults[-1].healed is not None) == ("Docker off", True)

@@ -20,7 +20,7 @@ SPEC = {"controlPlanes": 1, "workers": 1}
 def test_a_lost_second_control_plane_can_go(lab: Cluster, place: Platform, console: Console) -> None:
     two = scaling.add(place, lab, console, control_plane=True)
     with (
-        pytest.raises(FaultRefused, match="no majority"),
+        pytest.raises(FaultRefused, match="no quorum"),
         inject(LoseMember("control-plane-2"), two, Journal.of(lab.spec.name)),
     ):
         pass

@@ -33,7 +33,7 @@ HOST_PORT = 38082
 SPEC = {**yaml.safe_load(_FILE.replace("8080", str(HOST_PORT))), "workers": 2}
 EVERY_DAY = re.findall(r"^\| `([^`]+)` \|", README[README.index("## Every day") :], flags=re.MULTILINE)
 # Other tests follow these: drills, and the end of a cluster.
-ELSEWHERE = ("invoke scenario ha-failover", "invoke down")
+ELSEWHERE = ("kubedrill scenario ha-failover", "kubedrill down")
 
 
 @pytest.mark.parametrize("command", [one for one in EVERY_DAY if one not in ELSEWHERE])
@@ -82,7 +82,7 @@ def _answers(url: str) -> None:
         lambda: requests.get(url, timeout=5).json(),
         lambda answer: ("pod" in answer, str(answer)),
         within=30,
-        what=f"an answer at {url}",
+        what=f"a response at {url}",
         transient=(requests.RequestException,),
     )
 

@@ -39,7 +39,7 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
             "images",
             lambda lab: function("images")(lab, pointed=False),
             "the version that no node had is rolled out",
-            id="images: no node asks the lab's registry",
+            id="images: no node asks the cluster's registry",
         ),
         pytest.param(
             "certificates",

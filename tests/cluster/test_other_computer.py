@@ -48,7 +48,7 @@ def test_a_cluster_from_its_first_day_to_its_last(mac: OtherComputer, place: Pla
 
 def test_what_it_finds_out_about_the_engine(mac: OtherComputer) -> None:
     said = mac.invoke("doctor", check=False).stdout
-    assert "the engine runs in a VM" in said
+    assert "Docker runs in a VM" in said
     assert "memory" in said
 
 

@@ -37,7 +37,7 @@ def test_without_a_drain_requests_fail(lab: Cluster, console: Console) -> None:
 def test_without_leaving_the_balancer_first_reads_fail(lab: Cluster, console: Console) -> None:
     run, _ = runner.run(control("scale", lambda lab: function("scale")(lab, balanced=False)), lab, console)
     demand(run, "failed")
-    assert "through the load balancer while there is one, each on a new connection: never away" in run.reason
+    assert "through the load balancer while there is one, each on a new connection: never down" in run.reason
     assert Journal.of(lab.spec.name).is_empty()
     assert status.cluster_status(lab).healthy
 

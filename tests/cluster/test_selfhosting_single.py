@@ -35,5 +35,5 @@ def test_without_the_checkpoint_the_cold_boot_fails_and_is_healed(lab: Cluster, 
     )
     run, _ = runner.run(control, lab, console)
     demand(run, "failed")
-    assert "the API answers: the checkpoint started it" in run.reason
+    assert "the API responds: the checkpoint started it" in run.reason
     assert status.cluster_status(lab).healthy

@@ -88,7 +88,7 @@ def orders(address: str, new: str = "") -> list[str]:
         ask,
         lambda found: (found.ok, f"{found.status_code} {found.text[:200]}"),
         within=150,
-        what=f"an answer at {url}",
+        what=f"a response at {url}",
         transient=(requests.RequestException,),
     )
     return list(answer.json())
@@ -150,7 +150,7 @@ def test_the_manual(lab: Cluster, tmp_path: Path) -> None:
         lambda: followed(name, re.sub(r"(?<=:80:)[0-9.]+", ip, opened), tmp_path),
         lambda said: ('"pod"' in said, said),
         within=30,
-        what="an answer to the manual's command",
+        what="a response to the manual's command",
         transient=(CommandFailed,),
     )
 

@@ -177,7 +177,7 @@ def test_the_drill_fails_where_the_kubelet_is_not_started_at_boot(lab: Cluster, 
     )
     run, _ = runner.run(control, lab, console)
     demand(run, "failed")
-    assert "the API answers" in run.reason
+    assert "the API responds" in run.reason
     assert status.cluster_status(lab).healthy, "healed"
 
 

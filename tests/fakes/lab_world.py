@@ -163,7 +163,7 @@ class FakeKube:
         """Refuse as often as the test says."""
         self.questions.append(self.server)
         if refusals := self.lacking.get(self.server):
-            raise ApiUnavailable("it does not answer", evidence=[refusals.pop()])
+            raise ApiUnavailable("it does not respond", evidence=[refusals.pop()])
         return "ok"
 
     def pods(self, namespace: str, selector: str = "") -> tuple[PodSnapshot, ...]:
@@ -223,7 +223,7 @@ class World:
 
         def refuse(call: Call) -> Result | None:
             if call.line == f"systemctl start {node_unit}":
-                raise KubedrillError("the engine is gone")
+                raise KubedrillError("Docker is gone")
             return None
 
         self.broken = refuse

@@ -46,7 +46,7 @@ TROUBLE: Mapping[str, Sequence[tuple[float, float, Outcome, str]]] = {
     ],
     "cp-2": [(KILLED, BACK + 9.4, "failed", "connect: no route to host")],
     "nodeport": [(60.2, 60.6, "failed", "i/o timeout"), (CUT, JOINED - 0.4, "failed", "i/o timeout")],
-    "dns": [(CUT + 0.2, CUT + 1.1, "failed", "SERVFAIL"), (CUT + 1.1, CUT + 3.0, "unknown", "no answer within 1 s")],
+    "dns": [(CUT + 0.2, CUT + 1.1, "failed", "SERVFAIL"), (CUT + 1.1, CUT + 3.0, "unknown", "no response within 1 s")],
 }
 EVENTS = (
     (44.0, "Lease/kube-scheduler", "LeaderElection", "lab-control-plane-3 became leader"),
@@ -100,7 +100,7 @@ def failover() -> tuple[Run, Samples]:
             Step(0.2, "assumptions", "3 control planes and 2 workers are ready; etcd has 3 members."),
             Step(12.0, "baseline", "30 s without a fault, to compare with."),
             Step(KILLED, "fault", "kill node lab-control-plane-2, which leads etcd", "fault"),
-            Step(44.9, "fault", "The API answers again through the load balancer.", "wait", 30, 2.4),
+            Step(44.9, "fault", "The API responds again through the load balancer.", "wait", 30, 2.4),
             Step(46.0, "fault", "etcd has a new leader: lab-control-plane-3.", "wait", 3.0, 3.7),
             Step(81.9, "fault", "Kubernetes sees the node as not ready.", "wait", 45, 39.6),
             Step(BACK, "heal", "lab-control-plane-2 is started again.", "heal"),
@@ -134,7 +134,7 @@ def nothing() -> tuple[Run, Samples]:
         drill="ha-failover",
         title="Kill the control plane that leads etcd",
         verdict="inconclusive",
-        reason="An assumption does not hold: etcd has 2 members of 3 (lab-control-plane-3 does not answer).",
+        reason="An assumption does not hold: etcd has 2 members of 3 (lab-control-plane-3 does not respond).",
         started="2026-11-24T20:10:02+00:00",
         duration=4.2,
         cluster={},
@@ -151,8 +151,8 @@ def undecided() -> tuple[Run, Samples]:
     """The same run, but for a sampler that was late: one requirement is undecided."""
     run, samples = failover()
     open_one = Requirement(
-        "DNS: no gap longer than 3 s (lab-worker-1 is cut off)",
-        "longest gap 2.80 s, but it may have been 4.10 s, since requests were 1.20 s late; 3 s are allowed",
+        "DNS: no outage longer than 3 s (lab-worker-1 is cut off)",
+        "longest outage 2.80 s, but it may have been 4.10 s, since requests were 1.20 s late; 3 s are allowed",
         False,
         {"kind": "gap"},
         "busy",

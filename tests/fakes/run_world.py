@@ -87,7 +87,7 @@ class World:
 
     def write(self, run: Run, samples: dict[str, Sequence[Sample]], folder: Path) -> None:
         assert (folder / "report.json").exists()
-        self.did.append(f"page of {len(samples)} lanes")
+        self.did.append(f"page of {len(samples)} probes")
 
 
 def monitor_of(world: World) -> type:
@@ -204,5 +204,5 @@ def good(lab: Lab) -> None:
 def engine_gone(call: Call) -> Result | None:
     """Let no unit be started again."""
     if call.line == "systemctl start kubelet":
-        raise KubedrillError("the engine is gone")
+        raise KubedrillError("Docker is gone")
     return None

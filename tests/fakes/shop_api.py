@@ -39,6 +39,6 @@ class ShopApi:
     def items(self, path: str, labelSelector: str = "") -> list[dict[str, Any]]:
         *_, namespace, kind = path.split("/")
         if kind in self.forbidden:
-            raise ApiUnavailable(f"{path} answered 403")
+            raise ApiUnavailable(f"{path} returned 403")
         found = [one for one in self.objects[kind] if one["metadata"]["namespace"] == namespace]
         return [one for one in found if not labelSelector or labelSelector == f"app={one['metadata']['labels']['app']}"]

@@ -149,7 +149,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
 
         def command(self, argv: Sequence[str], environment: Mapping[str, str] | None = None, **_: Any) -> Result:
             if not made.reachable:
-                raise Unreachable("it does not answer", evidence=["No route to host"])
+                raise Unreachable("it does not respond", evidence=["No route to host"])
             made.said.append(" ".join(argv))
             if argv[-1] == "poweroff":
                 made.vms["kubedrill-lab-worker-1"] = "stopped"

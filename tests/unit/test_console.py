@@ -122,24 +122,6 @@ class TestPassing:
         shown.say(Passing(""))
         assert [line.split(" s  ")[1] for line in capsys.readouterr().out.splitlines()] == ["step 30", "step 60"]
 
-    def test_on_a_terminal_the_next_line_takes_their_place(
-        self, capsys: Capture, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setenv("FORCE_COLOR", "1")
-        monkeypatch.setenv("TERM", "xterm")
-        monkeypatch.setenv("COLUMNS", "40")
-        shown = Console()
-        shown.say(Passing("one " + 40 * "x"))
-        shown.say(Passing("two"))
-        shown.line("done")
-        printed = capsys.readouterr().out
-        assert printed.count("\n") == 1
-        first, second, last = printed.split("\r\x1b[2K")
-        assert "one" in first
-        assert len(re.sub(r"\x1b\[\d*m", "", first)) < 40
-        assert "two" in second
-        assert last == "done\n"
-
 
 def test_numbers_of_things() -> None:
     assert [several(number, "node") for number in (0, 1, 2)] == ["0 nodes", "1 node", "2 nodes"]

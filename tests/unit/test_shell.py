@@ -111,7 +111,7 @@ def test_a_failure_with_a_log_still_shows_the_output(script: str, status: int | 
 NASTY = ["", " ", "a b", "it's", '"quoted"', "$HOME", "`id`", "$(id)", "a;b", "*", "\\", "new\nline", "!x", "--", "é"]
 
 
-@pytest.mark.parametrize("cwd", [None, "it's a folder; $HOME"])
+@pytest.mark.parametrize("cwd", [None, "it's a directory; $HOME"])
 @pytest.mark.parametrize("env", [None, {"KUBEDRILL_A": "it's $HOME; `id`", "KUBEDRILL_B": ""}])
 def test_pasteable_round_trips_through_sh(cwd: str | None, env: dict[str, str] | None, tmp_path: Path) -> None:
     folder = tmp_path / cwd if cwd else None
@@ -169,7 +169,7 @@ def test_what_a_program_adds_to_a_commands_errors_is_left_out(capfdbinary: pytes
 
 
 def test_a_missing_program_is_no_traceback() -> None:
-    with pytest.raises(MissingPrerequisite, match="no program 'nosuch'"):
+    with pytest.raises(MissingPrerequisite, match="no command 'nosuch'"):
         shell.attached(["nosuch"])
 
 

@@ -23,7 +23,7 @@ from kubedrill.kube import kubeconfig_files
         (errno.EROFS, "read-only"),
         (errno.EACCES, "permission"),
         (errno.EMFILE, "open more files"),
-        (errno.ENOTDIR, "place of a folder"),
+        (errno.ENOTDIR, "place of a directory"),
     ],
 )
 def test_a_task_names_the_cause_and_the_next_step(number: int, said: str, capsys: pytest.CaptureFixture[str]) -> None:
@@ -96,7 +96,7 @@ def test_an_unknown_user_without_a_home_is_told(needs: Callable[[], object], mon
         raise RuntimeError("Could not determine home directory.")
 
     monkeypatch.setattr(Path, "home", unknown)
-    with pytest.raises(KubedrillError, match="no home folder") as caught:
+    with pytest.raises(KubedrillError, match="no home directory") as caught:
         needs()
     assert "export HOME=" in caught.value.todo[0]
 

@@ -220,7 +220,7 @@ def here(place: Platform, kubernetes: str, console: Console, *, several: bool) -
     docker = shutil.which("docker")
     if docker is None:
         raise MissingPrerequisite(
-            "kind needs the program `docker`",
+            "kind needs the command `docker`",
             evidence=[f"PATH={os.environ.get('PATH', '')}"],
             todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
         )

@@ -124,7 +124,7 @@ def helps(spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: boo
     if missing:
         names = ", ".join(sorted(missing))
         given += [
-            f"the engine lacks {names} and refuses --privileged: a wrapper of `docker` replaces the flag",
+            f"Docker lacks {names} and refuses --privileged: a wrapper of `docker` replaces the flag",
             "/sys/fs/cgroup in its nodes is mounted again, to make it writable",
             "/dev/kmsg in its nodes is a link to /dev/null: the kubelet needs a kernel log",
         ]

@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from kubedrill import versions
+from kubedrill import stored_words, versions
 from kubedrill.bench import compare, machine, measure, peer, user_commands
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, percent
@@ -50,9 +50,9 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
         _compare(console, given[0], given[1])
         return 0
     if json_file and not os.access(Path(json_file).absolute().parent, os.W_OK):
-        raise compare.unwritable(Path(json_file), "its folder cannot be written to")
+        raise compare.unwritable(Path(json_file), "its directory cannot be written to")
     if json_file and Path(json_file).is_dir():
-        raise compare.unwritable(Path(json_file), "it is a folder")
+        raise compare.unwritable(Path(json_file), "it is a directory")
     place = cluster.lab(console)
     described = machine.describe(place.engine.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT]))
     sheet = Sheet(described, wanted, Path(json_file) if json_file else None)
@@ -140,9 +140,9 @@ def _beside_kind(
         "ratio",
         "beyond the spread",
         "goal for the ratio",
-        "host took over 5 %",
+        "hypervisor took over 5 %",
     )
-    console.table(titles, peer.rows(ours, theirs))
+    _print(console, titles, peer.rows(ours, theirs))
     for one in compare.explained(compare.compare(theirs, ours)):
         console.line(one)
 
@@ -165,7 +165,9 @@ def _table(console: Console, bench: Bench) -> None:
         )
         for one in bench.figures
     ]
-    console.table(("figure", "median", "spread", "runs", "cores busy", "taken by the host, at most", "goal"), rows)
+    _print(
+        console, ("figure", "median", "spread", "runs", "cores busy", "taken by the hypervisor, at most", "goal"), rows
+    )
 
 
 def _compare(console: Console, old: Bench, new: Bench) -> None:
@@ -182,7 +184,7 @@ def _compare(console: Console, old: Bench, new: Bench) -> None:
         )
         for one in compare.compare(old.figures, new.figures)
     ]
-    console.table(("figure", "before", "now", "ratio", "beyond the spread", "host took over 5 %"), rows)
+    _print(console, ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %"), rows)
     for line in compare.unlike(old.machine, new.machine):
         console.line(f"the machines differ, so ratios say little: {line}")
     for line in compare.explained(compare.compare(old.figures, new.figures)):
@@ -192,3 +194,8 @@ def _compare(console: Console, old: Bench, new: Bench) -> None:
     for when, bench in (("before", old), ("now", new)):
         for what in bench.missing:
             console.line(f"missing {when}: {what}")
+
+
+def _print(console: Console, titles: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
+    """Print figures. Files name them in the words of their release."""
+    console.table(titles, [[stored_words.current(cell) for cell in row] for row in rows])

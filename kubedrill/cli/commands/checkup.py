@@ -169,7 +169,7 @@ def _summary(
     if replaced := dict.fromkeys(one.workload for one in counted for p in one.patches if "template" in p["spec"]):
         yield f"the patches replace the pods of {', '.join(replaced)}: data in their memory, /tmp and emptyDir is lost"
     if doubled := [one.workload for one in counted if one.patch and one.rule == "one-replica"]:
-        yield f"the patches ask for two pods of {', '.join(doubled)}: if you scale these yourself, write them again"
+        yield f"the patches set two pods of {', '.join(doubled)}: if you scale these yourself, write them again"
     if patched and patch:
         yield f"the patches are in {patch}: {commands.kubectl('apply', '--filename', patch)}"
     elif patched:

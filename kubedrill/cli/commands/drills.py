@@ -175,7 +175,7 @@ def scenario(
         elsewhere.check(watching or Watching())
     if name and flags.get("fresh") and not checkpoint:
         raise InvalidSpec(
-            f"--fresh asks for a new cluster, but the drills would break the existing cluster '{name}'",
+            f"--fresh means a new cluster, but the drills would break the existing cluster '{name}'",
             todo=["leave out --name or --fresh"],
         )
     arguments = [f"--drill={one}" for one in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
@@ -258,7 +258,8 @@ def show(console: Console) -> None:
         )
     if count.disturbed:
         console.line(
-            f"not judged: {count.disturbed} newest values, since the host took more than {DISTURBED:.0%} of the cores"
+            f"not judged: {count.disturbed} newest values, since the hypervisor took more than "
+            f"{DISTURBED:.0%} of the cores"
         )
     console.line(str(file))
     with live_line.suspended():  # a text browser takes the terminal

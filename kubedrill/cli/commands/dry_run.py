@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
+from kubedrill import stored_words
 from kubedrill.cli.commands.clusters import typed
 from kubedrill.console import Console, note, raw
 from kubedrill.errors import NotFound
@@ -43,7 +44,7 @@ def show_findings(console: Console, findings: Sequence[Finding], as_json: bool) 
     if as_json:
         raw(hinted(json.dumps([asdict(finding) for finding in findings], indent=1)) + "\n")
     else:
-        rows = [(found.verdict, found.name, found.found, found.follows) for found in findings]
+        rows = [(found.verdict, stored_words.current(found.name), found.found, found.follows) for found in findings]
         console.table(("", "what", "found", "what follows"), rows)
     return exit_code(findings)
 
@@ -72,7 +73,8 @@ def print_rbac(context: str, kubeconfig: str, *, allow: str, user: str, hosting_
         if rights.is_session(user):
             groups = ", ".join(rights.groups(kubectl)) or "none; an access entry of EKS can name some"
             note(
-                f"{user} is the name of one session: after the next login, the rights may be missing. Give them to a "
+                f"{user} is the name of one session: after the next login, the permissions may be missing. "
+                "Give them to a "
                 f"group instead: --user group:NAME (your groups: {groups})"
             )
     raw(rights.rbac(user, (rule for rules in needed.values() for rule in rules)))

@@ -103,7 +103,7 @@ def ensure_built(console: Console, kubernetes: str | None, source: str, *, extra
         built = building.ensure(place.engine, asked.wanted_kubernetes(), place.missing, console.say, source=source)
     console.say(f"node image {built.node_image}, image store {built.store.volume}")
     if extras or building.compiler_or_none() is not None:
-        with console.step("programs that drills use"):
+        with console.step("binaries that drills use"):
             for name in (
                 saving.AT_FIRST_USE if extras else (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT)
             ):

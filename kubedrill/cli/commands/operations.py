@@ -186,7 +186,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
         if spare := spare_images.named(image, there.spec.kubernetes, place.engine):
             file = spare_images.built(spare, there.spec.kubernetes, console.say)
         into = partial(registries.bring, say=console.say, proxy=there.proxy) if registry else None
-        where = f"the registry of {name}, which its nodes ask first" if registry else f"every node of {name}"
+        where = f"the registry of {name}, which its nodes try first" if registry else f"every node of {name}"
         with file as source, loading.found(place.engine, str(source), new_name) as archive:
             with console.step(f"loaded {', '.join(archive.names)} into {where}"):
                 loading.distribute(archive, there.nodes, into)
@@ -201,7 +201,7 @@ def run_registry(console: Console, name: str, source: str, upstream: str) -> Non
         lifecycle.require_running(there)
         binary = upstream_binary(there, "registry", console.say)
         if source:
-            with console.step(f"the cache of {source} is running, and the nodes of {name} ask it first"):
+            with console.step(f"the cache of {source} is running, and the nodes of {name} try it first"):
                 found = registries.mirror(there.nodes, source, upstream, console.say, binary)
             console.say(f"the cache is at {found.url}, and pulls missing images from {found.upstream}")
         else:

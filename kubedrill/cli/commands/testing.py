@@ -103,7 +103,7 @@ def in_emulated_host(processor: str, keyword: str, others: Mapping[str, bool]) -
 def _require_checkout() -> None:
     if paths.is_installed():
         raise MissingPrerequisite(
-            "the tests are not part of the installed program", todo=["run them in a clone: invoke test"]
+            "the tests are not part of the installed package", todo=["run them in a clone: invoke test"]
         )
 
 

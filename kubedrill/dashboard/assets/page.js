@@ -43,7 +43,7 @@ const drawControl = () => {
   fill(byId("control"), rows, (server) => server.node, (server) => {
     const member = members.find((one) => one.node === server.node);
     const held = known.leases.leaders.filter((lease) => lease.holder === server.node);
-    const answers = make("td", {}, server.apart ? make("span", { text: "none", kind: "dim" }) : badge(server.answers ? "answers" : "no answer", server.answers ? "good" : "bad"));
+    const answers = make("td", {}, server.apart ? make("span", { text: "none", kind: "dim" }) : badge(server.answers ? "responds" : "no response", server.answers ? "good" : "bad"));
     if (!server.apart) answers.append(make("small", {}, "for ", make("span", { at: server.since })));
     if (!server.apart && !server.answers) answers.append(make("small", { text: server.why, kind: "wrong" }));
     const store = make("td", {});
@@ -59,7 +59,7 @@ const drawControl = () => {
     );
   });
   const parts = [];
-  if (api) parts.push(api.answers ? `The API has answered since ${clock(api.since)}.` : `The API does not answer: ${api.why}.`);
+  if (api) parts.push(api.answers ? `The API has responded since ${clock(api.since)}.` : `The API does not respond: ${api.why}.`);
   if (etcd) parts.push(`etcd: ${etcd}.`);
   byId("endpoint").textContent = parts.join(" ");
 };
@@ -107,7 +107,7 @@ const drawEvents = () => {
 
 const drawLane = (going) => (lane) => {
   const [ok, failed, unknown] = lane.counts;
-  const words = `${ok} ok, ${failed} failed, ${unknown} without an answer so far`;
+  const words = `${ok} ok, ${failed} failed, ${unknown} without a response so far`;
   const asked = ok + failed + unknown > 0;
   const now = going && lane.sampled ? (lane.gap ? seconds(lane.gap) : "none") : asked ? "ended" : "at the end";
   return row(
@@ -166,14 +166,14 @@ const drawState = () => {
     notices.push(["bad", cluster.problem]);
   } else if (control?.api && !control.api.answers) {
     [word, kind] = ["API silent", "bad"];
-    notices.push(["bad", `The API has not answered since ${clock(control.api.since)} (${control.api.why}). The Kubernetes data below is from that time.`]);
+    notices.push(["bad", `The API has not responded since ${clock(control.api.since)} (${control.api.why}). The Kubernetes data below is from that time.`]);
   } else if (lost.length) {
     [word, kind] = ["catching up", "doubt"];
     notices.push(["doubt", `No updates of ${lost.join(", ")} yet: ${control.lost[lost[0]]}`]);
   }
   if (connection.lost) {
     [word, kind] = ["dashboard ended", "bad"];
-    notices.unshift(["bad", `The dashboard has not answered since ${clock(connection.lost)}. All data below is from that time. Restart the dashboard with: invoke dashboard`]);
+    notices.unshift(["bad", `The dashboard has not responded since ${clock(connection.lost)}. All data below is from that time. Restart the dashboard with: invoke dashboard`]);
   }
   document.body.classList.toggle("stale", Boolean(connection.lost));
   fill(byId("notices"), notices, ([, text]) => text, ([level, text]) => make("p", { kind: `notice ${level}`, text }));

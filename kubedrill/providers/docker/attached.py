@@ -148,7 +148,7 @@ def run(engine: Path, container: str, argv: Sequence[str], environment: Mapping[
     start = f'{{"Detach": false, "Tty": {str(terminal).lower()}}}'
     stream = docker_socket.take_over(engine, f"/exec/{made}/start", start, _TIMEOUT)
     if stream is None:
-        raise KubedrillError(f"Docker's engine did not start the command in {container}", todo=["see: invoke status"])
+        raise KubedrillError(f"Docker did not start the command in {container}", todo=["see: invoke status"])
 
     def tell(name: str) -> None:
         with contextlib.suppress(KubedrillError, OSError):
@@ -181,10 +181,10 @@ def _made(engine: Path, container: str, settings: Mapping[str, Any]) -> str:
         status, answer = docker_socket.call(engine, "POST", f"/containers/{container}/exec", asked)
     except OSError as error:
         raise EngineUnavailable(
-            "Docker's engine does not answer", evidence=[str(error)], todo=engine_check.remedies()
+            "Docker does not respond", evidence=[str(error)], todo=engine_check.remedies()
         ) from error
     if status != 201:
-        raise KubedrillError("Docker's engine refused the request", evidence=[str(answer.get("message", status))])
+        raise KubedrillError("Docker refused the request", evidence=[str(answer.get("message", status))])
     return str(answer["Id"])
 
 

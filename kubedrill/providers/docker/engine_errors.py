@@ -33,7 +33,7 @@ def translated() -> Iterator[None]:
     except docker.errors.NotFound as error:
         raise NotFound(_explanation(error)) from error
     except docker.errors.APIError as error:
-        raise KubedrillError("Docker's engine refused the request", evidence=[_explanation(error)]) from error
+        raise KubedrillError("Docker refused the request", evidence=[_explanation(error)]) from error
     except (requests.exceptions.RequestException, docker.errors.DockerException) as error:
         raise unavailable(error) from error
 
@@ -49,13 +49,13 @@ def unavailable(error: Exception) -> EngineUnavailable:
     text = str(error)
     if "Permission denied" in text or "PermissionError" in text:
         return EngineUnavailable(
-            "Docker's engine belongs to another user",
+            "Docker belongs to another user",
             evidence=[text],
             todo=["join its group (sudo usermod -aG docker $USER, then log in again), or become root"],
         )
     where = os.environ.get("DOCKER_HOST", "")
     return EngineUnavailable(
-        "Docker's engine does not answer",
+        "Docker does not respond",
         evidence=[*(docker_socket.failure() or [text]), *([f"DOCKER_HOST={where}"] if where else [])],
         todo=engine_check.remedies(),
     )

@@ -68,7 +68,7 @@ def of(engine: Engine) -> Computer:
     if not is_away(engine):
         return Computer()
     if (image := _image(engine)) is None:
-        raise KubedrillError("the engine has no image to look at its computer with", todo=["run: invoke build"])
+        raise KubedrillError("Docker has no image to inspect its host with", todo=["run: invoke build"])
     told = engine.info()
     # kind mounts nothing of /dev in Docker Desktop. Its nodes are privileged there, and so have the devices anyway.
     devices = [] if "Docker Desktop" in str(told.get("OperatingSystem")) else ["/dev:/host/dev:ro"]
@@ -81,9 +81,7 @@ def of(engine: Engine) -> Computer:
             raise
         result, copies = look(host=host)
     if result.status != 0:
-        raise KubedrillError(
-            "the computer of Docker's engine could not be looked at", evidence=result.output.splitlines()[-5:]
-        )
+        raise KubedrillError("Docker's host could not be looked at", evidence=result.output.splitlines()[-5:])
     folder = Path(tempfile.mkdtemp(prefix="kubedrill-"))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     files.unpack(copies, folder)

@@ -63,11 +63,11 @@ def ensure(engine: Engine, cluster: str, subnet: str, proxy: str, image: str, pl
         # A container that never started would pass for the entrance next time.
         engine.remove_container(name)
         raise
-    forward = f"let this computer reach port {asked.port} of {asked.hostname}"
+    forward = f"let your machine reach port {asked.port} of {asked.hostname}"
     way.require_open(
         proxy,
         KubedrillError(
-            "this computer does not reach a port that the engine publishes", evidence=[place.why], todo=[forward]
+            "your machine does not reach a port that Docker publishes", evidence=[place.why], todo=[forward]
         ),
     )
 

@@ -52,7 +52,7 @@ class DockerProvider:
         """Raise if the engine does not answer, or is rootless. A kubelet may not set the limits that it needs there."""
         if any("rootless" in str(option) for option in self._engine.info().get("SecurityOptions") or ()):
             raise EngineUnavailable(
-                "nodes need a container engine that runs as root, and this one is rootless",
+                "nodes need a Docker daemon that runs as root, and this one is rootless",
                 evidence=[f"DOCKER_HOST={os.environ.get('DOCKER_HOST') or 'not set'}"],
                 todo=["unset DOCKER_HOST, then run: invoke setup"],
             )

@@ -14,7 +14,7 @@ _AGAIN = "then run the command again"
 # Words of Docker and runc, and the advice for them.
 _ADVICE = {
     r"port is already allocated|bind: address already in use|ports are not available": (
-        f"another program or container has this port of the host: stop it, or choose another hostPort; {_AGAIN}"
+        f"another process or container has this port of the host: stop it, or choose another hostPort; {_AGAIN}"
     ),
     r"already in use by container": f"another container has this name: rename it (docker rename), {_AGAIN}",
     r"not a directory|directory onto a file": "mount a directory on a directory, and a file on a file: see `mounts`",

@@ -184,7 +184,7 @@ def require_way(proxy: str) -> None:
     way.require_open(
         proxy,
         KubedrillError(
-            "this computer does not reach node ports of the host cluster",
-            todo=["open them (30000 to 32767), or run kubedrill on a computer in the hosts' network"],
+            "your machine does not reach node ports of the host cluster",
+            todo=["open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"],
         ),
     )

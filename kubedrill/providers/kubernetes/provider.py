@@ -249,7 +249,7 @@ def _create(lab: Lab, each: Object) -> None:
     if made.status != 0:
         if "Error from server" not in made.stderr or "imeout" in made.stderr:
             raise KubedrillError(
-                f"{lab.host.context} does not answer",
+                f"{lab.host.context} does not respond",
                 evidence=made.output.splitlines()[-5:],
                 todo=["see whether kubectl reaches it, then run the command again"],
             )
@@ -292,13 +292,13 @@ def _wait_for(lab: Lab, which: str, given_up: threading.Event) -> None:
             return None
         if lacks == "leave":
             kind = Hopeless if stood >= _REFUSED else KubedrillError
-            return kind(f"{lab.host.context} refuses pods of the lab", evidence=[refusal], todo=[_SEE])
+            return kind(f"{lab.host.context} refuses pods of the cluster", evidence=[refusal], todo=[_SEE])
         if lacks == "room":
             kind = Hopeless if stood >= _ROOM else KubedrillError
             return kind(
-                f"{lab.host.context} has no room for a node of the lab",
+                f"{lab.host.context} has no room for a node of the cluster",
                 evidence=[last],
-                todo=["make room there, or ask for fewer nodes: --workers"],
+                todo=["make room there, or use fewer nodes: --workers"],
             )
         todo = [f"push it: invoke build --pod-image {lab.host.image}"]
         if own := objects.is_local(lab.host.image):
@@ -307,7 +307,7 @@ def _wait_for(lab: Lab, which: str, given_up: threading.Event) -> None:
         kind = Hopeless if own or stood >= _PULLED else KubedrillError
         return kind(f"{lab.host.context} lacks the image of nodes", evidence=[last], todo=todo)
 
-    until(read, runs, within=_STARTED, every=0.3, what="a pod of the lab", transient=(CommandFailed,), because=why)
+    until(read, runs, within=_STARTED, every=0.3, what="a pod of the cluster", transient=(CommandFailed,), because=why)
 
 
 def _refusal(lab: Lab) -> str:
@@ -321,8 +321,8 @@ def _refusal(lab: Lab) -> str:
 def _refuse(spec: NodeSpec) -> None:
     reasons = []
     if spec.publish:
-        reasons.append("ports: this computer reaches all ports of all nodes through the lab's proxy")
+        reasons.append("ports: your machine reaches all ports of all nodes through the cluster's proxy")
     if spec.mounts:
-        reasons.append("mounts: a pod has no folders of this computer; send files into the node")
+        reasons.append("mounts: a pod has no directories of your machine; send files into the node")
     if reasons:
         raise KubedrillError("nodes in pods have no published ports and no mounts", evidence=reasons)

@@ -214,7 +214,7 @@ class VagrantNode(NamedNode):
 
         until(
             answers,
-            lambda there: (there, "ssh answers" if there else "no ssh yet"),
+            lambda there: (there, "ssh responds" if there else "no ssh yet"),
             within=BOOT_TIMEOUT,
             every=1,
             what=f"the boot of {self.name}",
@@ -235,7 +235,7 @@ class VagrantNode(NamedNode):
         except Unreachable as error:
             self._running()
             raise NoAnswer(
-                f"the node {self.name} is running but does not answer",
+                f"the node {self.name} is running but does not respond",
                 evidence=error.evidence,
                 todo=["see: invoke logs"],
             ) from error

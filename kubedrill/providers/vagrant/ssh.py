@@ -133,9 +133,9 @@ class Ssh:
             try:
                 made = self.run(master, check=False, timeout=2 * self.connect_timeout + 10)
             except CommandFailed as error:
-                raise Unreachable(f"{self.address} does not answer", evidence=error.evidence) from error
+                raise Unreachable(f"{self.address} does not respond", evidence=error.evidence) from error
             if made.status != 0 and not self._connected():  # another process may have connected first
-                raise Unreachable(f"{self.address} does not answer", evidence=made.stderr.splitlines()[-5:])
+                raise Unreachable(f"{self.address} does not respond", evidence=made.stderr.splitlines()[-5:])
 
 
 def _line(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> str:

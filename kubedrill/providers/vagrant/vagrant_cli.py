@@ -46,7 +46,7 @@ class Machines:
             work(vagrant.Vagrant(root=str(self._folder), out_cm=output, err_cm=output, env=env))
         except RuntimeError as error:  # python-vagrant raises it if the program is missing
             raise MissingPrerequisite(
-                "there is no program 'vagrant' on this machine",
+                "there is no command 'vagrant' on this machine",
                 evidence=[str(error)],
                 todo=["run: invoke setup --provider vagrant"],
             ) from error

@@ -204,7 +204,7 @@ class TestCommand:
     def test_a_file_that_cannot_be_written_is_said_before_the_work(self, measured: Place, tmp_path: Path) -> None:
         with pytest.raises(KubedrillError, match="cannot be written"):
             self.bench(json_file=str(tmp_path / "none" / "it.json"))
-        with pytest.raises(KubedrillError, match="it is a folder"):
+        with pytest.raises(KubedrillError, match="it is a directory"):
             self.bench(json_file=str(tmp_path))
         assert measured.commands == []
 

@@ -99,7 +99,7 @@ class TestFailure:
         def ask() -> bool:
             asked.set()
             if not answers:
-                raise client.ApiUnavailable("no answer")
+                raise client.ApiUnavailable("no response")
             return False
 
         run.kubernetes.answers = answer

@@ -352,7 +352,7 @@ class TestGone:
         spec = self.up(world)
         for name in MEMBERS[1:]:
             world.provider.node(name).remove()
-        with pytest.raises(KubedrillError, match="lost lab-etcd-2, lab-etcd-3, and no majority of etcd is left"):
+        with pytest.raises(KubedrillError, match="lost lab-etcd-2, lab-etcd-3, and etcd has lost its quorum"):
             there.find_existing(world.provider, spec, Console())
 
     def test_a_half_made_one_begins_anew(self, world: World) -> None:

@@ -54,7 +54,7 @@ def test_one_that_cannot_be_reached_keeps_no_other_from_being_healed(
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     asked: list[str] = []
     answers: dict[str, Exception] = {
-        "a": KubedrillError("no answer", evidence=["timed out"], todo=["start it"]),
+        "a": KubedrillError("no response", evidence=["timed out"], todo=["start it"]),
         "c": PermissionError("root's"),
     }
 
@@ -73,7 +73,7 @@ def test_one_that_cannot_be_reached_keeps_no_other_from_being_healed(
     with pytest.raises(KubedrillError) as caught:
         drills.heal(Console(), "")
     assert asked == ["a", "b", "c", "d"]
-    assert caught.value.evidence == ("a: no answer; timed out", "c: root's")
+    assert caught.value.evidence == ("a: no response; timed out", "c: root's")
     assert caught.value.todo == ("start it", "when c can be reached, run: invoke heal --name c")
 
 

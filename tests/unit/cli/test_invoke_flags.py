@@ -176,8 +176,7 @@ def test_a_flag_without_effect_says_so(
 
 def test_the_help_promises_only_what_holds(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
-        main.program().run(["kubedrill", "--help"])
+        main.program().run(["kubedrill", "remove-node", "--help"])
     said = capsys.readouterr().out
-    assert "Change nothing" in said
-    assert "remove-node" in said
+    assert "change nothing" in said
     assert not any(flag in said for flag in ("--warn-only", "--command-timeout", "sudo", "--config"))

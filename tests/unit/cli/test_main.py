@@ -54,6 +54,7 @@ def test_its_version_is_written_once() -> None:
     ],
     ids=" ".join,
 )
+@pytest.mark.usefixtures("as_program")
 def test_whoever_asks_a_task_for_help_gets_help(
     words: list[str], monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
@@ -62,7 +63,7 @@ def test_whoever_asks_a_task_for_help_gets_help(
     with pytest.raises(SystemExit) as ended:
         main.program().run(sys.argv)
     assert ended.value.code == 0
-    assert capsys.readouterr().out.startswith(f"Usage: kubedrill [--core-opts] {words[0]} ")
+    assert capsys.readouterr().out.startswith(f"Usage: kubedrill {words[0]} ")
 
 
 def test_a_word_that_must_be_there_is_asked_for(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
@@ -70,7 +71,7 @@ def test_a_word_that_must_be_there_is_asked_for(monkeypatch: pytest.MonkeyPatch,
     with pytest.raises(SystemExit) as ended:
         main.program().run(sys.argv)
     assert ended.value.code == 1
-    assert "'command'" in capsys.readouterr().err
+    assert "exec needs COMMAND" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -132,4 +132,4 @@ def test_in_both_programs(name: str, tmp_path: Path) -> None:
     )
     assert done.status == 1
     assert "has no flag" not in done.stderr
-    assert "docker" in done.stderr.lower(), "the engine is asked, whose socket is missing"
+    assert "docker" in done.stderr.lower(), "Docker is asked, whose socket is missing"

@@ -114,7 +114,7 @@ def test_each_program_is_asked_and_none_gets_to_work(store: Path) -> None:
 
 def test_a_program_that_cannot_be_asked_is_no_answer(store: Path) -> None:
     missing = ask(store, "kube-controller-manager Gone=true")
-    assert (missing.status, missing.stdout) == (1, "no program kube-controller-manager in the image store\n")
+    assert (missing.status, missing.stdout) == (1, "no binary kube-controller-manager in the image store\n")
     (store / "bin/kubelet").write_text("#!/no/such/interpreter\n")
     assert ask(store, "kubelet Gone=true").status == 1
 

@@ -162,7 +162,7 @@ def test_a_folder_that_is_called_like_an_image(
         (tmp_path / name).mkdir()
     run("app:1", nodes)
     assert imports.taken == on_both("docker.io/library/app:1")
-    with pytest.raises(NotFound, match="the folder other is no OCI layout"):
+    with pytest.raises(NotFound, match="the directory other is no OCI layout"):
         run("other", nodes)
 
 

@@ -93,11 +93,11 @@ class Broken(FakeNode):
 
     def journal(self) -> str:
         """Fail."""
-        raise KubedrillError("the engine refused")
+        raise KubedrillError("Docker refused")
 
     def read_tree(self, path: str) -> bytes:
         """Fail."""
-        raise KubedrillError("the engine refused")
+        raise KubedrillError("Docker refused")
 
 
 class TestCollect:

@@ -150,7 +150,7 @@ class TestEvidence:
 
         def silent(node: FakeNode, path: str) -> bytes:
             if node.name == "lab-control-plane-1":
-                raise NoAnswer("it runs but does not answer")
+                raise NoAnswer("it runs but does not respond")
             return read(node, path)
 
         monkeypatch.setattr(FakeNode, "read_tree", silent)

@@ -56,7 +56,7 @@ class TestRemoveNode:
     @pytest.mark.parametrize(
         ("item", "file", "named"),
         [
-            (volume("pv-1", LAST), FILE, "pv-1 of the claim shop/data (Bound, Delete)"),
+            (volume("pv-1", LAST), FILE, "pv-1 of the PersistentVolumeClaim shop/data (Bound, Delete)"),
             (volume("pv-1", LAST, phase="Released", **RETAIN), FILE, "(Released, Retain)"),
             (volume("pv-1", LAST, "", phase="Available"), FILE, "pv-1 (Available"),
             (volume("pv-1", "", **ON_NODE), "/srv/data/file", "shop/data"),

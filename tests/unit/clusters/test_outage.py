@@ -40,7 +40,7 @@ def test_stopped_members_are_named_with_the_command_that_starts_them(world: Worl
         world.provider.node(f"lab-control-plane-{number}").kill()
     found = outage.why(world.cluster)
     assert found is not None
-    assert found.what == "etcd of lab has no majority: 1 of 3 members runs, 2 needed"
+    assert found.what == "etcd of lab has no quorum: 1 of 3 members runs, 2 needed"
     assert found.evidence == (
         "lab-control-plane-1: stopped",
         "lab-control-plane-2: its member runs",
@@ -53,7 +53,7 @@ def test_a_member_that_ends_again_and_again_says_why(world: World) -> None:
     silent(world, dead=("control-plane-1", "control-plane-2"))
     found = outage.why(world.cluster)
     assert found is not None
-    assert found.what.startswith("etcd of lab has no majority: 1 of 3 members runs")
+    assert found.what.startswith("etcd of lab has no quorum: 1 of 3 members runs")
     assert "failed to verify WAL" in found.evidence[0]
     assert "invoke exec --name lab lab-control-plane-1" in found.todo[0]
 
@@ -111,7 +111,7 @@ def test_tasks_that_need_the_api_say_so_at_once(world: World, task: str) -> None
         "remove_node": lambda: operations.remove_node(Console(), "worker-2", "lab"),
         "addons": lambda: inspect.addons(Console(), "lab", remove=False),
     }[task]
-    with pytest.raises(Hopeless, match="etcd of lab has no majority"):
+    with pytest.raises(Hopeless, match="etcd of lab has no quorum"):
         run()
 
 
@@ -128,5 +128,5 @@ def test_tasks_that_need_all_nodes_name_the_majority_first(world: World) -> None
         lifecycle.require_running(world.cluster)
     for number in (2, 3):
         world.provider.node(f"lab-control-plane-{number}").stop()
-    with pytest.raises(KubedrillError, match=r"^etcd of lab has no majority: 1 of 3(.*\n)*.*invoke start --name lab"):
+    with pytest.raises(KubedrillError, match=r"^etcd of lab has no quorum: 1 of 3(.*\n)*.*invoke start --name lab"):
         lifecycle.require_running(world.cluster)

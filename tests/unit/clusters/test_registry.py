@@ -203,7 +203,7 @@ class TestServing:
             raise TimedOut("the registry", evidence=["refused"])
 
         monkeypatch.setattr(registry, "until", late)
-        with pytest.raises(KubedrillError, match="does not answer") as caught:
+        with pytest.raises(KubedrillError, match="does not respond") as caught:
             registry.mirror(world.nodes, "docker.io", "", nobody)
         assert "panic: connection refused" in str(caught.value)
         assert "curl https://registry-1.docker.io/v2/" in str(caught.value)

@@ -265,7 +265,7 @@ class TestControlPlanes:
         first, *others = world.order(*steps)
         assert first == steps[0], "of the load balancer that knows the first control plane alone"
         assert others == [steps[0], admit, admit, admit, steps[2]], (
-            "asked again until it is the new process that answers"
+            "asked again until it is the new process that responds"
         )
         assert closed == ["lab-control-plane-2"]
         balancer = world.provider.node("lab-load-balancer")

@@ -61,7 +61,7 @@ class World:
         """
         self.asked.append("hollow")
         if not self.answers:
-            raise ApiUnavailable("the API does not answer")
+            raise ApiUnavailable("the API does not respond")
         return self.ready
 
     def status(self) -> status.ClusterStatus:
@@ -86,7 +86,7 @@ def test_all_are_ready(world: World) -> None:
     found = world.status()
     assert found.healthy
     assert (found.hollow_ready, found.hollow) == (1000, 1000)
-    assert found.summary == "answers; hollow nodes: 1000 of 1000 are Ready"
+    assert found.summary == "responds; hollow nodes: 1000 of 1000 are Ready"
     assert world.asked == ["nodes", "hollow"], "one request for all of them"
 
 
@@ -108,14 +108,14 @@ def test_an_api_that_answers_no_more(world: World) -> None:
     world.answers = False
     found = world.status()
     assert (found.healthy, found.hollow_ready) == (False, 0)
-    assert found.api.startswith("the API does not answer")
+    assert found.api.startswith("the API does not respond")
 
 
 def test_a_cluster_without_them_is_not_asked(monkeypatch: pytest.MonkeyPatch) -> None:
     world = world_of(monkeypatch, 0)
     found = world.status()
     assert found.healthy
-    assert found.summary == "answers"
+    assert found.summary == "responds"
     assert world.asked == ["nodes"]
 
 

@@ -73,7 +73,7 @@ class TestRefused:
             ("bare", NEW, "a-bare-pod"),
             ("gate", NEW, r"refuses feature gates that lab sets: Gone; nothing was changed"),
             ("quota", NEW, r"^the API refuses new pods: exceeded quota: tight(.|\n)*delete resourcequota tight"),
-            ("budget", NEW, r"lab-worker-2 cannot be drained: disruption budget shop/shop allows no eviction"),
+            ("budget", NEW, r"lab-worker-2 cannot be drained: PodDisruptionBudget shop/shop allows no eviction"),
         ],
     )
     def test_it_changes_nothing(self, make: type[World], what: str, to: str, why: str) -> None:
@@ -276,7 +276,7 @@ class TestBudgets:
         status.update(disruptionsAllowed=0, currentHealthy=1)  # the second pod is not ready
         with pytest.raises(KubedrillError) as caught:
             world.run()
-        assert caught.value.what == "lab-worker-1 cannot be drained: disruption budget shop/shop allows no eviction"
+        assert caught.value.what == "lab-worker-1 cannot be drained: PodDisruptionBudget shop/shop allows no eviction"
         assert caught.value.evidence == (
             "shop/shop-1: shop/shop needs 1 healthy pods, and has 1 of 2",
             "lab-worker-1 stays cordoned",

@@ -131,7 +131,7 @@ def test_etcd_members_lead_follow_or_do_not_answer() -> None:
     assert etcd.members(json.dumps(said), names) == (
         Member("a", "follows", 4),
         Member("b", "leads", 4, 100),
-        Member("c", "no answer"),
+        Member("c", "no response"),
         Member("d", "no leader", 4),
     )
     assert etcd.members("Error: no endpoints", names) == ()
@@ -144,10 +144,10 @@ def test_etcd_is_asked_where_a_control_plane_runs_and_for_every_one_by_its_addre
     made = [provider.create_node("lab", NodeSpec(f"cp-{n}", "control-plane", f"10.0.0.{n}", "x")) for n in (1, 2)]
     made[0].kill()
     found, why = etcd.ask(made)
-    assert (found, why) == ((Member("cp-1", "no answer"), Member("cp-2", "leads", 4)), "")
+    assert (found, why) == ((Member("cp-1", "no response"), Member("cp-2", "leads", 4)), "")
     made[1].kill()
     assert etcd.ask(made) == (
-        (Member("cp-1", "no answer"), Member("cp-2", "no answer")),
+        (Member("cp-1", "no response"), Member("cp-2", "no response")),
         "no node with etcd is running",
     )
 

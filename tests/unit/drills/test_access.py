@@ -100,11 +100,11 @@ class TestPutFolder:
         assert [one.argv for one in made.undo if isinstance(one, Command)] == [
             ("rm", "-rf", "/etc/kubernetes/kubedrill-audit")
         ]
-        assert made.healed[0] in made.before, "a folder that is there already is not this fault's to remove"
+        assert made.healed[0] in made.before, "a directory that is there already is not this fault's to remove"
         writes = [one for one in made.inject if isinstance(one, Command) and one.stdin]
         assert [one.stdin for one in writes] == ["a: 1\n"]
 
     @pytest.mark.parametrize("folder", ["/etc/kubernetes", "/", "/etc/kubernetes/kubedrill-x/..", "kubedrill-audit"])
     def test_no_other_folder_is_ever_removed(self, folder: str) -> None:
-        with pytest.raises(ValueError, match="is not a folder for drills"):
+        with pytest.raises(ValueError, match="is not a directory for drills"):
             PutFolder("worker-1", folder, ())

@@ -184,7 +184,7 @@ def test_an_unanswered_write_may_come_to_be_after_the_heal_and_is_told(drill: Mo
     lab.etcd.there = {name: ["minority-in-2"] for name in PLANES}
     drill.partition.body(lab)
     assert unmet(lab) == []
-    assert lab.facts == {"of the writes that the minority was asked for": "1 were done after the heal: minority-in-2"}
+    assert lab.facts == {"of the writes that the minority was sent": "1 were done after the heal: minority-in-2"}
 
 
 def test_a_refused_write_that_comes_to_be_is_noticed(drill: ModuleType, lab: FakeLab) -> None:

@@ -248,7 +248,7 @@ def test_its_other_control_drains_nothing(drill: ModuleType, world: World) -> No
 def test_a_kube_proxy_that_was_left_behind_is_noticed(drill: ModuleType, world: World) -> None:
     world.proxies = False
     drill.scale.body(world)
-    assert world.unmet == ["a new Service answers"]
+    assert world.unmet == ["a new Service responds"]
 
 
 @pytest.mark.parametrize(

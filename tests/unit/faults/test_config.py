@@ -99,7 +99,7 @@ class TestStaticPod:
         program(tmp_path, "crictl", "exit 0")
         assert perform(tmp_path, made.healed) == [0, 0]
         program(tmp_path, "crictl", "exit 1")
-        assert perform(tmp_path, made.healed) == [0, 1], "a runtime that does not answer says nothing"
+        assert perform(tmp_path, made.healed) == [0, 1], "a runtime that does not respond says nothing"
 
 
 @pytest.mark.parametrize(("namespace", "healed"), [("kube-system", 1), ("other", 0)])

@@ -68,7 +68,7 @@ def test_a_disk_is_filled_to_the_last_piece(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("folder", ["var", "/var; rm -rf /", "", "/"])
 def test_a_folder_that_is_none(folder: str) -> None:
-    with pytest.raises(ValueError, match="folder"):
+    with pytest.raises(ValueError, match="directory"):
         FillDisk("worker-1", folder)
 
 

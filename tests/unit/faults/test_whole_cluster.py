@@ -68,7 +68,7 @@ class World:
     def remove(self, _provider: object, there: Cluster, key: str, _console: object) -> Cluster:
         """One less; of one whose making was cut off, nothing is there."""
         if key == self.breaks_at:
-            raise KubedrillError("the engine is gone")
+            raise KubedrillError("Docker is gone")
         self.steps.append(f"-{key}")
         sizes = {"control_planes": there.spec.control_planes, "workers": there.spec.workers}
         sizes["control_planes" if key.startswith("control-plane") else "workers"] -= 1
@@ -216,11 +216,11 @@ class TestBlock:
 
     def test_a_way_back_that_fails_stays_in_the_journal(self, world: World) -> None:
         def back() -> None:
-            raise KubedrillError("the engine is gone")
+            raise KubedrillError("Docker is gone")
 
         notes, mine = Journal.of("lab"), ValueError("what the drill saw")
         with (
-            pytest.raises(HealFailed, match=r"the engine is gone(.|\n)*invoke heal") as caught,
+            pytest.raises(HealFailed, match=r"Docker is gone(.|\n)*invoke heal") as caught,
             going_back(ShrinkBack(1, 1), notes, back),
         ):
             raise mine
@@ -264,7 +264,7 @@ class TestHeal:
     def test_one_that_fails_is_told_and_goes_on_the_next_time(self, world: World) -> None:
         notes = self.grown(world)
         world.breaks_at = "worker-2"
-        with pytest.raises(HealFailed, match="the engine is gone"):
+        with pytest.raises(HealFailed, match="Docker is gone"):
             drills.heal(Console(), "lab")
         assert not notes.is_empty()
         world.breaks_at = ""

@@ -22,13 +22,13 @@ def test_without_a_proc(tmp_path: Path) -> None:
 
 
 def test_what_passed_between_two_moments() -> None:
-    assert cpu.between(CpuTime(100, 50, 0), CpuTime(300, 100, 20)) == "75% busy, 10% taken by its host"
+    assert cpu.between(CpuTime(100, 50, 0), CpuTime(300, 100, 20)) == "75% busy, 10% taken by the hypervisor"
     assert cpu.between(CpuTime(100, 50, 0), CpuTime(100, 50, 0)) == ""
 
 
 def test_full_cores_are_told_with_their_figures() -> None:
     assert cpu.saturated(CpuTime(100, 50, 0), CpuTime(300, 65, 8)) == (
-        "this computer's cores were 92% busy, 4% taken by its host: too busy for a verdict on this"
+        "the host's CPU was 92% busy, 4% taken by the hypervisor: too busy for a verdict on this"
     )
 
 
@@ -62,7 +62,7 @@ class TestStopwatch:
         times, cores = iter([7.0, 20.5]), iter([CpuTime(100, 50, 0), CpuTime(300, 100, 20)])
         taken = Stopwatch(lambda: next(times), lambda: next(cores)).taken()
         assert taken == Taken(13.5, 0.75, 0.1)
-        assert taken.words == "75% busy, 10% taken by its host"
+        assert taken.words == "75% busy, 10% taken by the hypervisor"
 
     def test_without_a_proc_seconds_are_known_all_the_same(self) -> None:
         times = iter([7.0, 20.5])
@@ -88,7 +88,7 @@ class TestDiary:
 
     def test_what_went_wrong_while_the_host_took_the_cores(self) -> None:
         assert self.diary().excuse([(10.4, 12.9)]) == (
-            "just then 60% or more of this computer's cores were taken by its host: too busy for a verdict on this"
+            "just then 60% or more of the host's CPU was taken by the hypervisor: too busy for a verdict on this"
         )
 
     @pytest.mark.parametrize("moments", [[], [(4.0, 7.5)], [(10.4, 12.9), (16.2, 16.4)], [(0.1, 0.2)], [(18.5, 30.0)]])
@@ -102,7 +102,7 @@ class TestDiary:
 
     def test_full_cores_excuse_it_whenever_it_was(self) -> None:
         times = iter([CpuTime(100, 50, 0), CpuTime(300, 65, 8)])
-        assert "92% busy, 4% taken by its host" in CpuLog(lambda: 0.0, lambda: next(times)).excuse()
+        assert "92% busy, 4% taken by the hypervisor" in CpuLog(lambda: 0.0, lambda: next(times)).excuse()
 
     def test_whether_they_are_at_rest_is_told_by_what_they_did_since_a_moment(self) -> None:
         second = [0]

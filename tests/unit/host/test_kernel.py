@@ -73,7 +73,7 @@ def test_a_feature_by_what_is_loaded_built_in_or_active(tmp_path: Path) -> None:
     [
         (Result(0, "", ""), "present"),
         (Result(2, "", "Error: Unknown device type.\n"), "absent"),
-        (Result(2, "", "RTNETLINK answers: Operation not permitted\n"), "unknown"),
+        (Result(2, "", "RTNETLINK responds: Operation not permitted\n"), "unknown"),
         (None, "unknown"),
     ],
 )

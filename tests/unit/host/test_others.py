@@ -50,7 +50,7 @@ def test_only_time_of_others_excuses_a_late_result(tmp_path: Path, file: str) ->
             log.note()
     assert log.taken([(3, 6)]) == ""
     assert log.taken([(14, 18)]).startswith(
-        "just then 80% or more of this computer's cores were taken by its host or other"
+        "just then 80% or more of the host's CPU was taken by the hypervisor or other"
     )
 
 

@@ -135,7 +135,7 @@ def test_setup_twice_is_harmless() -> None:
     done = setup.setup(lambda: True, look=lambda _: READY, run=recorder.run)
     assert recorder.lines == []
     assert "packages: nothing is missing" in done
-    assert "engine: answers" in done
+    assert "Docker: responds" in done
 
 
 def test_setup_looks_again_once_the_lists_are_fresh() -> None:
@@ -238,7 +238,7 @@ def ensure(engine: FakeEngine, tmp_path: Path, **more: Any) -> str:
 def test_an_engine_that_answers_is_left_alone(tmp_path: Path) -> None:
     engine = FakeEngine(after=-1)
     engine.started.append(["before"])
-    assert ensure(engine, tmp_path) == "Docker's engine answers"
+    assert ensure(engine, tmp_path) == "Docker responds"
     assert engine.started == [["before"]]
 
 

@@ -106,8 +106,8 @@ class TestNoPackage:
 
 def test_nothing_is_installed_twice() -> None:
     machine = Machine()
-    said = setup_vms.setup(missing=tuple, run=machine.run, start=lambda: "libvirt answers")
-    assert (said[-1], machine.lines) == ("libvirt answers", [])
+    said = setup_vms.setup(missing=tuple, run=machine.run, start=lambda: "libvirt responds")
+    assert (said[-1], machine.lines) == ("libvirt responds", [])
 
 
 @pytest.mark.parametrize(("root", "apt"), [(False, True), (True, False)])
@@ -121,7 +121,7 @@ def test_who_may_not_is_told_the_command(root: bool, apt: bool) -> None:
 class TestLibvirtd:
     def test_one_that_answers_is_left_alone(self, tmp_path: Path) -> None:
         machine = Machine()
-        assert libvirtd.ensure(machine.run, conf=tmp_path / "qemu.conf") == "libvirt answers"
+        assert libvirtd.ensure(machine.run, conf=tmp_path / "qemu.conf") == "libvirt responds"
         assert not (tmp_path / "qemu.conf").exists()
         assert not any("pool-define" in line for line in machine.lines)
 
@@ -196,7 +196,7 @@ class TestLibvirtd:
         assert libvirtd.with_settings("").startswith("# kubedrill")
 
     def test_who_asks_for_vms_is_told_what_to_do(self) -> None:
-        with pytest.raises(EngineUnavailable, match="libvirt does not answer") as caught:
+        with pytest.raises(EngineUnavailable, match="libvirt does not respond") as caught:
             libvirtd.check(lambda *_, **__: Result(1, "", ""))
         assert "invoke setup --provider vagrant" in caught.value.todo[0]
 

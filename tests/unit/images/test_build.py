@@ -25,11 +25,11 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
 
 CHOICES = [
     # source, reachable, built -> name, why
-    ("modules", True, (), "modules", "asked for"),
-    ("modules", True, ("packages",), "modules", "asked for"),
-    ("packages", False, ("modules",), "packages", "asked for"),
+    ("modules", True, (), "modules", "as requested"),
+    ("modules", True, ("packages",), "modules", "as requested"),
+    ("packages", False, ("modules",), "packages", "as requested"),
     ("auto", True, (), "packages", "reached the official sites"),
-    ("auto", False, (), "modules", "no answer from the official sites"),
+    ("auto", False, (), "modules", "no response from the official sites"),
     ("auto", True, ("modules",), "modules", "built already"),
     ("auto", False, ("modules",), "modules", "built already"),
     ("auto", False, ("packages",), "packages", "built already"),
@@ -83,7 +83,7 @@ def test_the_quickest_source_that_has_the_version_is_taken(
 
 
 def test_a_version_that_nobody_has_is_refused(machine: Machine) -> None:
-    with pytest.raises(InvalidSpec, match=r"Kubernetes 1\.32 cannot be had here(.|\n)*invoke build --list"):
+    with pytest.raises(InvalidSpec, match=r"Kubernetes 1\.32 is not available here(.|\n)*invoke build --list"):
         machine.ensure("1.32", sites=False)
 
 
@@ -92,7 +92,7 @@ def test_the_default_is_named_and_stays_whatever_is_built(machine: Machine) -> N
     assert machine.ensure(DEFAULT, sites=False).store.kubernetes == "v1.34.3"
     assert machine.said == [
         "Kubernetes 1.34.3 is the default; for the newest, 1.37: invoke up --kubernetes latest",
-        "nodes are made from conda-forge: no answer from the official sites",
+        "nodes are made from conda-forge: no response from the official sites",
     ]
 
 

@@ -67,7 +67,7 @@ class FakeEngine:
     def remove_volume(self, name: str) -> None:
         """Note it, or refuse."""
         if name.startswith("kubedrill-store-busy"):
-            raise KubedrillError("Docker's engine refused", evidence=["volume is in use"])
+            raise KubedrillError("Docker refused", evidence=["volume is in use"])
         self.removed.append(name)
 
 

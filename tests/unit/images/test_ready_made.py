@@ -75,7 +75,7 @@ class TestChannel:
         assert conda_forge.releases() == {}
         assert conda_forge.known() == before
         assert releases.of_conda_forge("1.34") == "1.34.3"
-        with pytest.raises(BuildFailed, match=r"has no Kubernetes 1\.33\.2, or does not answer"):
+        with pytest.raises(BuildFailed, match=r"has no Kubernetes 1\.33\.2, or does not respond"):
             conda_forge.programs("1.33.2", print)
 
     def test_arm64_has_no_kubernetes_and_the_channel_is_not_asked(self, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -68,7 +68,7 @@ def keyring(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[bool],
 
 
 def never_asked() -> bool:
-    raise AssertionError("the archive was asked for without a need")
+    raise AssertionError("the archive was sent without a need")
 
 
 class TestChoiceForMmdebstrap:
@@ -105,7 +105,7 @@ class TestChoiceForMmdebstrap:
         etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822})
         suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
         assert (suite.distribution, suite.codename) == ("debian", "bookworm")
-        assert "does not answer" in suite.why
+        assert "does not respond" in suite.why
         assert "http://debian.test/debian" in suite.sources
 
     def test_debian_where_ubuntu_cannot_be_verified(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:

@@ -315,7 +315,7 @@ class TestPriorityClass:
     @pytest.mark.parametrize("status", [200, 403, 500])
     def test_it_is_not_taken(self, api: Api, kube: Kube, status: int) -> None:
         api.answers[self.PATH] = (status, b"not yet ready")
-        with pytest.raises(ApiUnavailable, match=rf"(?s)answered {status}.*not yet ready"):
+        with pytest.raises(ApiUnavailable, match=rf"(?s)returned {status}.*not yet ready"):
             kube.make_priority_class(init_phases.PRIORITY_CLASSES[0])
 
 
@@ -324,13 +324,13 @@ class TestNoAnswer:
         api.answers["/readyz"] = (200, b"ok")
         assert kube.readyz() == "ok"
         api.answers["/readyz"] = (500, b"[+]ping ok\n[-]etcd failed: reason withheld\n" + b"[+]a later check ok\n" * 30)
-        with pytest.raises(ApiUnavailable, match="/readyz answered 500") as raised:
+        with pytest.raises(ApiUnavailable, match="/readyz returned 500") as raised:
             kube.readyz()
         assert list(raised.value.evidence) == ["[-]etcd failed: reason withheld"]
 
     def test_a_refusal_with_its_reason(self, api: Api, kube: Kube) -> None:
         api.answers["/api/v1/nodes"] = (403, b'{"message": "nodes is forbidden"}')
-        with pytest.raises(ApiUnavailable, match=r"(?s)/api/v1/nodes answered 403.*nodes is forbidden"):
+        with pytest.raises(ApiUnavailable, match=r"(?s)/api/v1/nodes returned 403.*nodes is forbidden"):
             kube.nodes()
 
     @pytest.mark.parametrize("body", [b"<html>", b"{}", b"[]", b""])
@@ -351,14 +351,14 @@ class TestNoAnswer:
     def test_nobody_listens(self, api: Api, kube: Kube) -> None:
         api.shutdown()
         api.server_close()
-        with pytest.raises(ApiUnavailable, match="the API does not answer"):
+        with pytest.raises(ApiUnavailable, match="the API does not respond"):
             kube.nodes()
 
     def test_a_broken_handshake(self, api: Api) -> None:
-        with pytest.raises(ApiUnavailable, match="does not answer"):
+        with pytest.raises(ApiUnavailable, match="does not respond"):
             client_of(api.server_port, scheme="https").nodes()
 
     def test_one_that_says_nothing(self) -> None:
         silent = socket.create_server(("127.0.0.1", 0))
-        with silent, pytest.raises(ApiUnavailable, match=r"(?s)does not answer.*timed out"):
+        with silent, pytest.raises(ApiUnavailable, match=r"(?s)does not respond.*timed out"):
             client_of(silent.getsockname()[1], timeout=0.2).nodes()

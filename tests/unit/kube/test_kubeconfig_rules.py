@@ -227,7 +227,7 @@ def test_a_lock_that_may_not_be_read_is_a_lock(config: Path, monkeypatch: pytest
     with pytest.raises(KubedrillError, match="cannot write"):  # the folder may not be written
         kubeconfig.require_writable(config)
     config.with_name("config.lock").touch(0)
-    with pytest.raises(Busy, match="locked by another program"):
+    with pytest.raises(Busy, match="locked by another process"):
         kubeconfig.require_writable(config)
 
 

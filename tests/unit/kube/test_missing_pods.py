@@ -39,7 +39,7 @@ class Api:
 
     def events(self, namespace: str) -> tuple[EventSnapshot, ...]:
         if not self.answers:
-            raise ApiUnavailable("no answer")
+            raise ApiUnavailable("no response")
         return tuple(self.told)
 
     def pods(self, namespace: str | None = None, selector: str = "") -> tuple[PodSnapshot, ...]:

@@ -77,7 +77,7 @@ def test_a_login_that_the_api_refuses_for_good_is_an_outage(
     server.before = only("another")
     monkeypatch.setattr(credentials, "_PAUSE", PLENTY)
     outcome, detail = probe.ask(PLENTY)
-    assert (outcome, "answered 401" in detail) == ("failed", True)
+    assert (outcome, "returned 401" in detail) == ("failed", True)
 
 
 def test_a_token_that_has_ended_for_good_breaks_the_probe_and_is_no_outage(server: Server, keys: Path) -> None:
@@ -99,7 +99,7 @@ def test_a_server_without_a_known_certificate(keys: Path) -> None:
         return ApiRead(lane(), access(config).endpoint()).ask(PLENTY)
 
     outcome, detail = ask(yaml.safe_dump(unknown))
-    assert (outcome, "certificate" in detail) == ("failed", True), "this computer's CAs do not know it"
+    assert (outcome, "certificate" in detail) == ("failed", True), "your machine's CAs do not know it"
     assert ask(text)[0] == "failed"
     assert ask(changed(text, **{"tls-server-name": "127.0.0.9"})) == ("ok", "")
     assert ask(changed(yaml.safe_dump(unknown), **{"insecure-skip-tls-verify": True})) == ("ok", "")
@@ -208,6 +208,6 @@ def test_a_name_is_resolved_again_now_and_then_and_its_last_addresses_stay(monke
     assert [connected() for _ in range(3)] == ["10.0.0.1"] * 3
     assert asked == ["resolved.example"]
     clock.time += 6
-    assert connected() == "10.0.0.1", "the resolver does not answer"
+    assert connected() == "10.0.0.1", "the resolver does not respond"
     clock.time += 6
     assert (connected(), connected("10.9.9.9")) == ("10.0.0.2", "10.9.9.9")

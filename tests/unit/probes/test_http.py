@@ -114,7 +114,7 @@ def test_responses_that_end_their_connection(sent: bytes) -> None:
 
 @pytest.mark.parametrize("sent", [b"", HINTS, HEAD[:-4], HEAD + b"o", CHUNKED + b"2\r\nok\r\n"])
 def test_a_response_that_is_cut_off_is_missing_not_wrong(sent: bytes) -> None:
-    with link_to([sent], closes=True) as link, pytest.raises(Unanswered, match="closed before the answer") as raised:
+    with link_to([sent], closes=True) as link, pytest.raises(Unanswered, match="closed before the response") as raised:
         ask(link)
     assert not isinstance(raised.value, WrongAnswer)
 
@@ -122,7 +122,7 @@ def test_a_response_that_is_cut_off_is_missing_not_wrong(sent: bytes) -> None:
 def test_an_invalid_header_is_not_quoted() -> None:
     with link_to([b"HTTP/1.1 200 OK\r\nSet Cookie secret\r\n\r\n"]) as link, pytest.raises(WrongAnswer) as raised:
         ask(link)
-    assert raised.value.what == "a wrong answer: not HTTP: illegal header line"
+    assert raised.value.what == "a wrong response: not HTTP: illegal header line"
 
 
 def test_a_large_body_is_parsed_once() -> None:

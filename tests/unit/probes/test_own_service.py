@@ -66,12 +66,12 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     ("path", "more", "outcome", "why"),
     [
         ("/health?deep=1", {}, "ok", ""),
-        ("/down", {}, "failed", "answers 503"),
-        ("/moved", {}, "failed", "answers 302: it redirects to https://login.example/"),
+        ("/down", {}, "failed", "returns 503"),
+        ("/moved", {}, "failed", "returns 302: it redirects to https://login.example/"),
         ("/moved", {"good": "200-299,302"}, "ok", ""),
-        ("/login", {}, "failed", "answers 401: it wants a login"),
+        ("/login", {}, "failed", "returns 401: it wants a login"),
         ("/login", {"headers": ["Authorization: Bearer x"]}, "ok", ""),
-        ("/named", {}, "failed", "answers 404"),
+        ("/named", {}, "failed", "returns 404"),
         ("/named", {"host": "shop.example"}, "ok", ""),
     ],
 )
@@ -101,7 +101,7 @@ def test_a_certificate_of_a_company(keys: Path, monkeypatch: pytest.MonkeyPatch)
 
 
 def test_nobody_there(shop: str) -> None:
-    with pytest.raises(KubedrillError, match="does not answer: connecting: connection refused"):
+    with pytest.raises(KubedrillError, match="does not respond: connecting: connection refused"):
         require_good(of_url("http://127.0.0.1:1"))
     assert OwnUrl(lane(), of_url("http://127.0.0.1:1")).ask(SHORT)[0] == "failed"
 

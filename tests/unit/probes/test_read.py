@@ -34,7 +34,9 @@ def other(handler: Handler) -> bool:
 
 
 @pytest.mark.parametrize("connection", ["new", "kept"])
-@pytest.mark.parametrize(("how", "expected", "_", "why"), [*MISBEHAVIOUR, (other, "failed", "failed", "wrong answer")])
+@pytest.mark.parametrize(
+    ("how", "expected", "_", "why"), [*MISBEHAVIOUR, (other, "failed", "failed", "wrong response")]
+)
 def test_reads_are_classified(
     server: Server,
     way: Access,
@@ -161,7 +163,7 @@ def test_services_are_asked_in_turn_and_tell_their_pod() -> None:
     place.server_close()
     assert answers[0] == answers[5] == ("ok", "hello-1")
     assert [outcome for outcome, _ in answers[1:5]] == ["failed"] * 4
-    for (_, detail), why in zip(answers[1:5], ("refused", "wrong answer", "wrong answer", "500"), strict=True):
+    for (_, detail), why in zip(answers[1:5], ("refused", "wrong response", "wrong response", "500"), strict=True):
         assert why in detail
         assert detail.startswith("127.0.0.1: ")
 

@@ -22,7 +22,7 @@ def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock
     def run_once(*_: object, host: dict[str, Any], **__: object) -> tuple[Result, bytes]:
         sources = [bind.split(":")[0] for bind in host["binds"]] + [one["Source"] for one in host.get("mounts", ())]
         if denied := set(sources) - shared:
-            raise KubedrillError("Docker's engine refused the request", evidence=[f"{min(denied)} is not shared"])
+            raise KubedrillError("Docker refused the request", evidence=[f"{min(denied)} is not shared"])
         mounted.extend(sources)
         tar = io.BytesIO()
         tarfile.open(fileobj=tar, mode="w").close()

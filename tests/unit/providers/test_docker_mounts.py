@@ -68,7 +68,7 @@ def test_existing_nodes_are_not_checked(engine: Mock, tmp_path: Path) -> None:
 
 
 def test_docker_on_another_host_is_asked(engine: Mock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engine_host, "place", lambda _: Place("the engine is on big", "big", "0.0.0.0"))
+    monkeypatch.setattr(engine_host, "place", lambda _: Place("Docker is on big", "big", "0.0.0.0"))
     engine.run_once.side_effect = KubedrillError("refused", evidence=["stat /kubedrill-trial: no such file"])
     check(engine, (tmp_path / "only-there", "/data"))
     said = f"bind source path does not exist: {tmp_path}/project"

@@ -50,7 +50,7 @@ def test_a_silent_host_hides_no_lab_and_keeps_no_other_cluster_from_coming_up(
     ("says", "hint", "left"),
     [
         ("Error from server (Forbidden): namespaces is forbidden", "invoke doctor --provider kubernetes", []),
-        ("Unable to connect to the server: net/http: TLS handshake timeout", "does not answer", ["lab"]),
+        ("Unable to connect to the server: net/http: TLS handshake timeout", "does not respond", ["lab"]),
     ],
 )
 def test_what_may_be_there_is_remembered(
@@ -116,7 +116,7 @@ class TestAPodWithoutRoom:
         monkeypatch.setattr("kubedrill.wait._SEARCHED", 0.1)
         with pytest.raises(KubedrillError) as caught:
             full.create_node("lab", self.WORKER)
-        assert "big refuses pods of the lab" in str(caught.value)
+        assert "big refuses pods of the cluster" in str(caught.value)
         assert said in str(caught.value)
 
     def test_is_given_up_when_something_else_fails(self, full: KubernetesProvider, tmp_path: Path) -> None:

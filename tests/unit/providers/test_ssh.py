@@ -80,7 +80,7 @@ def test_a_socket_whose_connection_is_dead_is_replaced(client: Client, tmp_path:
     ssh = way(client, tmp_path)
     ssh.command(["printf", "x"])
     client.answers = False
-    with pytest.raises(Unreachable, match=r"172\.28\.7\.11 does not answer"):
+    with pytest.raises(Unreachable, match=r"172\.28\.7\.11 does not respond"):
         ssh.command(["printf", "x"])
     client.answers = True
     assert ssh.command(["printf", "x"]).stdout == "x"

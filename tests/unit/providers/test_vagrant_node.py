@@ -43,7 +43,7 @@ class TestCommands:
     def test_one_that_runs_but_does_not_answer(self, world: World) -> None:
         node = world.node()
         world.reachable = False
-        with pytest.raises(NotFound, match="is running but does not answer"):
+        with pytest.raises(NotFound, match="is running but does not respond"):
             node.run(["true"])
 
     def test_one_that_is_paused_is_not_asked(self, world: World) -> None:

@@ -27,7 +27,7 @@ class Api:
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         if not self.allowed:
-            raise ApiUnavailable("/api/v1/nodes answered 403")
+            raise ApiUnavailable("/api/v1/nodes returned 403")
         return tuple(
             NodeSnapshot(name, True, "", plane, False, (), "10.0.0.1", "v1.33.4")
             for name, plane in (("a", True), ("b", False))

@@ -37,10 +37,10 @@ def test_node_faults_must_be_allowed() -> None:
 def test_a_missing_right_stops_only_the_drills_that_need_it() -> None:
     found = rows(FakeKubectl(kubeadm(1, 2), denied=[("create", "pods/eviction", "")]))
     assert found["drain"].found == "you may not create pods/eviction"
-    assert found["drain"].follows == "print the rights for an administrator: invoke doctor --context shop --rbac"
+    assert found["drain"].follows == "print the permissions for an administrator: invoke doctor --context shop --rbac"
     assert found["hello"].verdict == found["dns"].verdict == "ok"
     assert found["faults by the API"].found == "cordon, taint, change CoreDNS"
-    assert found["faults by the API"].follows == "not possible without more rights: drain"
+    assert found["faults by the API"].follows == "not possible without more permissions: drain"
     assert exit_code(list(found.values())) == 1
 
 

@@ -36,13 +36,13 @@ def node() -> RemoteNode:
 
 
 def test_files_come_and_go_unchanged(node: RemoteNode, tmp_path: Path) -> None:
-    file = tmp_path / "a folder" / "it's"
+    file = tmp_path / "a directory" / "it's"
     node.write([File(str(file), "ü\n", 0o640)])
     assert (file.read_text(), file.stat().st_mode & 0o777) == ("ü\n", 0o640)
     (tmp_path / "bytes").write_bytes(b"\xff\0")
     node.send(tmp_path / "bytes", str(file))
     with tarfile.open(fileobj=io.BytesIO(node.read_tree(str(file.parent)))) as tar:
-        found = tar.extractfile("a folder/it's")
+        found = tar.extractfile("a directory/it's")
         assert found
         assert found.read() == b"\xff\0"
     with pytest.raises(NotFound):
@@ -62,7 +62,7 @@ def desk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> LocalKubectl:
     tool.write_text('#!/bin/sh\necho "$KUBECONFIG" "$@"\n')
     tool.chmod(0o755)
     monkeypatch.setattr(kubectl, "program", lambda: str(tool))
-    return LocalKubectl("this computer", "control-plane", "", Login("my shop", "", "", (Path("/a"), Path("/b"))))
+    return LocalKubectl("your machine", "control-plane", "", Login("my shop", "", "", (Path("/a"), Path("/b"))))
 
 
 @pytest.mark.parametrize("argv", [("kubectl", "get", "pods"), ("sh", "-c", 'said=$(kubectl get pods) && echo "$said"')])
@@ -89,9 +89,9 @@ def test_the_api_is_called_from_here_whatever_control_planes_there_are(cluster: 
 
 
 def test_only_nodes_that_may_be_broken_are_reached(cluster: ForeignCluster) -> None:
-    computers = RemoteComputers.of(cluster, {"cp": "no majority", "worker-1": ""})
+    computers = RemoteComputers.of(cluster, {"cp": "no quorum", "worker-1": ""})
     assert isinstance(computers.node("worker-1"), RemoteNode)
-    with pytest.raises(KubedrillError, match="no fault is possible on cp: no majority"):
+    with pytest.raises(KubedrillError, match="no fault is possible on cp: no quorum"):
         computers.node("cp").run(["systemctl", "stop", "kubelet"])
     with pytest.raises(KubedrillError, match="worker-1: use --allow nodes"):
         RemoteComputers.of(cluster).node("worker-1").run(["true"])

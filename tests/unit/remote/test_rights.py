@@ -87,7 +87,7 @@ def test_missing_rights_are_found_and_named() -> None:
         Right("patch", "", "nodes"),
     ]
     with pytest.raises(
-        KubedrillError, match="drain needs rights that you lack: create pods/exec in kubedrill; patch nodes"
+        KubedrillError, match="drain needs permissions that you lack: create pods/exec in kubedrill; patch nodes"
     ):
         rights.require(kubectl, "drain")
     rights.require(FakeKubectl(), "drain")
@@ -111,7 +111,7 @@ def test_a_user_whose_name_the_api_does_not_tell() -> None:
 def test_an_api_that_answers_only_some_questions() -> None:
     kubectl = FakeKubectl()
     kubectl.script = lambda *_: Result(0, "true\n", "")
-    with pytest.raises(KubedrillError, match="did not answer"):
+    with pytest.raises(KubedrillError, match="did not say"):
         rights.missing(kubectl, rights.BY_API["hello"])
 
 

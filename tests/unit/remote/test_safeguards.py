@@ -17,8 +17,8 @@ CORDONED = [*kubeadm(1, 1), node("worker-2", cordoned=True)]
     [
         (kubeadm(1, 2), "worker-1", ""),
         (kubeadm(3, 1), "cp-2", ""),
-        (kubeadm(1, 2), "cp-1", "majority"),
-        (kubeadm(2, 2), "cp-1", "majority"),
+        (kubeadm(1, 2), "cp-1", "quorum"),
+        (kubeadm(2, 2), "cp-1", "quorum"),
         (kubeadm(1, 1), "worker-1", "no other node"),
         (CORDONED, "worker-1", "no other node"),
         (CORDONED, "worker-2", ""),

@@ -56,7 +56,7 @@ def own_state(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> None:
 @pytest.mark.parametrize(
     ("broken", "first"),
     [
-        ("/readyz", "the API answers on a control plane"),
+        ("/readyz", "the API responds on a control plane"),
         ("get node lab-worker-2", "{worker-2} has joined"),
         ("node/lab-control-plane-1", "{control-plane-1} is Ready"),
         ("rollout status", "a Deployment gets its pods"),

@@ -85,12 +85,12 @@ def test_what_the_repair_cost() -> None:
     gap = Gap(1.0, 1.2, 1.4, 5.4, 4.0, bad=20)
     assert list(pages.end(REPAIR, 460, 1, [gap], "en"))[:2] == [
         "solved after 7 min 40 s; hints used: 1",
-        "the shop was away for 4.2 s meanwhile (at most 4.4 s)",
+        "the shop was down for 4.2 s meanwhile (at most 4.4 s)",
     ]
     assert "no customer of the shop noticed anything" in list(pages.end(REPAIR, 60, 0, [], "en"))
     assert list(pages.end(REPAIR, 60, 0, None, "en")) == [
         "solved after 1 min 0 s; hints used: 0",
-        "to put the cluster back as it was: invoke course --undo",
+        "to undo the lab: invoke course --undo",
     ]
 
 

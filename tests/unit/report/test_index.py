@@ -95,11 +95,11 @@ def test_text_is_escaped(tmp_path: Path) -> None:
 
 
 def test_no_runs_at_all(tmp_path: Path) -> None:
-    assert "no run below this folder" in report.index(tmp_path / "new").read_text()
+    assert "no run below this directory" in report.index(tmp_path / "new").read_text()
 
 
 def test_the_page_of_a_run_is_not_overwritten(tmp_path: Path) -> None:
     put(report_demo.failover()[0], tmp_path / "one")
-    with pytest.raises(KubedrillError, match="the folder of one run"):
+    with pytest.raises(KubedrillError, match="the directory of one run"):
         report.index(tmp_path / "one")
     assert (tmp_path / "one" / "index.html").read_text() == "the page"

@@ -191,7 +191,7 @@ class TestPage:
         found = [*values(*USUAL, stolen=0.012), record(10, 20, stolen=0.21)]
         assert trends.write(found, tmp_path / "t.html") == []
         html = (tmp_path / "t.html").read_text()
-        assert "Not judged: 1 newest values, since the host took more than 5 % of this computer's cores" in html
+        assert "Not judged: 1 newest values, since the hypervisor took more than 5 % of the host's CPU" in html
         assert '<span class="badge inconclusive">disturbed</span>' in html
         assert "20.0 s, 21.0 % of the cores taken by the host" in html
         trends.write(values(*USUAL, 10, 10), tmp_path / "t.html")
@@ -257,7 +257,7 @@ class TestCommand:
         command_.show(Console())
         printed = capsys.readouterr().out.splitlines()
         assert printed[0].startswith("beyond the noise: ha-failover")
-        assert printed[1] == "not judged: 1 newest values, since the host took more than 5% of the cores"
+        assert printed[1] == "not judged: 1 newest values, since the hypervisor took more than 5% of the cores"
         assert printed[2] == str(state / "runs" / "trends.html")
         assert opened == [(state / "runs" / "trends.html").as_uri()]
         assert 'href="trends.html"' in report.index(state / "runs").read_text()

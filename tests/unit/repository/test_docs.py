@@ -18,7 +18,7 @@ PAGES = [README, *sorted(DOCS.glob("*.md"))]
 
 
 def test_tasks() -> None:
-    assert documented.table(DOCS / "commands.md", "task") == documented.tasks_table()
+    assert documented.table(DOCS / "commands.md", "command") == documented.tasks_table()
 
 
 def test_drills() -> None:
@@ -34,9 +34,13 @@ def test_configuration_keys() -> None:
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_commands_are_tasks_and_drills(page: Path) -> None:
     drills = {drill.name for drill in discovery.drills(ROOT / "scenarios")} | {"NAME", "empty-a-worker"}
-    for command in re.findall(r"(?:^    |`)invoke ((?:[^`#\n]|(?<=\\)`)+)", page.read_text(), flags=re.MULTILINE):
+    for command in re.findall(
+        r"(?:^    |`)(?:invoke|kubedrill) ((?:[^`#\n]|(?<=\\)`)+)", page.read_text(), flags=re.MULTILINE
+    ):
         task, *words = command.split()
-        assert task in program_name.TASKS or task in ("TASK", "--help", "--list"), command
+        assert task in program_name.TASKS or task in ("COMMAND", "--help", "--list", "--print-completion-script"), (
+            command
+        )
         if task == "scenario" and words and not words[0].startswith("-"):
             assert words[0] in drills, command
 
@@ -55,6 +59,16 @@ def test_the_readme_is_short_and_names_every_page() -> None:
     text = README.read_text()
     assert len(text.splitlines()) <= 150
     assert {f"docs/{page.name}" for page in DOCS.glob("*.md")} <= set(documented.links(text))
+
+
+def test_the_manual_is_short() -> None:
+    assert sum(len(page.read_text().split()) for page in PAGES) <= 16_000
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_no_cell_of_a_table_is_a_paragraph(page: Path) -> None:
+    cells = [cell for line in page.read_text().splitlines() if line.startswith("|") for cell in line.split(" | ")]
+    assert [cell for cell in cells if len(cell.split()) > 30] == []
 
 
 def test_the_drills_of_the_manual_are_drills(tmp_path: Path) -> None:

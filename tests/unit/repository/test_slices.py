@@ -5,6 +5,7 @@ from __future__ import annotations
 import deadline
 import pytest
 import slices
+import yaml
 
 from kubedrill import paths
 from kubedrill.cli.commands import testing
@@ -26,13 +27,21 @@ ALWAYS = {
 # Turns that are no drills.
 OTHERS = {
     "nodes from a distribution's image",
-    "a lab in pods",
+    "a cluster in pods",
+    "a long pause",
+    "an external etcd",
+    "an upgrade behind the load balancer",
+    "an upgrade with an external etcd",
+    "kind in turn",
+    "lost members of etcd",
+    "released drills",
+    "the first lessons",
     "a saved build",
     "a shop behind an Ingress",
     "addresses of Services",
     "another network plugin",
     "check-ups",
-    "ha-failover from another computer",
+    "ha-failover from another machine",
     "minikube",
     "official packages",
     "the lines of guides",
@@ -98,6 +107,13 @@ def test_first_the_drills_then_the_other_quick_tests_then_slow_ones_in_turn(pyte
     assert {name.removeprefix("cluster/") for name in testing.FIRST_DRILLS} <= set(ALWAYS.values())
     turns = {turn for number in range(len(slices.SLICES)) for turn in slices.of(number)}
     assert [turn for turn in turns if not any(meant(turn, name) for name in found.slow)] == []
+    files = {name.partition("::")[0] for name in found.slow} - {name.partition("::")[0] for name in found.quick}
+    assert files - {turn.test.partition("::")[0] for turn in turns} == set(), "each slow file needs a turn"
+
+
+def test_every_slice_runs_each_night() -> None:
+    workflow = yaml.safe_load((paths.repository() / ".github/workflows/nightly.yml").read_text())
+    assert workflow["jobs"]["slow"]["strategy"]["matrix"]["slice"] == list(range(len(slices.SLICES)))
 
 
 def meant(turn: slices.Turn, name: str) -> bool:

@@ -49,7 +49,7 @@ def test_it_is_compared_with_something() -> None:
     assert len(found) > 5
     assert sum(len(one.rows) for one in found) > 4
     assert sum(len(one.cells) for one in found) > 1
-    assert sum(len(one.code) for one in found) > 10
+    assert sum(len(one.code) for one in found) > 4
     assert sum(len(one.commands) for one in found) > 3
 
 

@@ -17,7 +17,7 @@ TOLD = "17 of 60, longest outage 2.50 s"
 
 def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> Run:
     """A run in which 17 requests of a lane had no response."""
-    limit = Requirement("no gap longer than 5 s", "2.50 s", True, {"kind": "gap", "lane": lane})
+    limit = Requirement("no outage longer than 5 s", "2.50 s", True, {"kind": "gap", "lane": lane})
     return replace(
         Run(drill, "A title.", "passed", "1 requirement met", "2026-01-01T00:00:00", 9, {}, "v1.34.3", "a machine"),
         lanes=(Lane(lane, "The title", 0.1, "service", "new"),),

@@ -34,23 +34,23 @@ def judged(one: Requirement) -> tuple[str, str, object]:
 @pytest.mark.parametrize(
     ("figures", "at_most", "expected"),
     [
-        pytest.param(asked(), 2, ("met", "longest gap 0.00 s", ""), id="never-away"),
+        pytest.param(asked(), 2, ("met", "longest outage 0.00 s", ""), id="never-away"),
         pytest.param(
             asked(late=[(12, 13.3)]),
             2,
-            ("met", "longest gap 0.00 s, at most 1.30 s", ""),
+            ("met", "longest outage 0.00 s, at most 1.30 s", ""),
             id="late-by-1.2-s",
         ),
-        pytest.param(asked(away=[(11, 12.5)]), 2, ("met", "longest gap 1.50 s, at most 1.60 s", ""), id="in-time"),
+        pytest.param(asked(away=[(11, 12.5)]), 2, ("met", "longest outage 1.50 s, at most 1.60 s", ""), id="in-time"),
         pytest.param(
-            asked(away=[(11, 14.5)]), 3, ("not met", "longest gap 3.50 s, at least 3.40 s", ""), id="too-long"
+            asked(away=[(11, 14.5)]), 3, ("not met", "longest outage 3.50 s, at least 3.40 s", ""), id="too-long"
         ),
         pytest.param(
             asked(away=[(11, 12.5)], late=[(10, 11), (20, 21)]),
             2,
             (
                 "undecided",
-                "longest gap 1.50 s, but it may have been 2.50 s, since requests were 0.90 s late; 2 s are allowed",
+                "longest outage 1.50 s, but it may have been 2.50 s, since requests were 0.90 s late; 2 s are allowed",
                 "busy",
             ),
             id="late-before-it",
@@ -60,7 +60,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest gap 3.00 s, but it may have been only 1.00 s, since requests were 1.90 s late; "
+                "longest outage 3.00 s, but it may have been only 1.00 s, since requests were 1.90 s late; "
                 "2 s are allowed",
                 "busy",
             ),
@@ -71,7 +71,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest gap 1.50 s, but it may have been 4.00 s, since requests were 3.90 s late; 2 s are allowed",
+                "longest outage 1.50 s, but it may have been 4.00 s, since requests were 3.90 s late; 2 s are allowed",
                 "busy",
             ),
             id="late-elsewhere",
@@ -79,28 +79,28 @@ def judged(one: Requirement) -> tuple[str, str, object]:
         pytest.param(
             asked(away=[(11, 13)]),
             2,
-            ("undecided", "longest gap 2.00 s, but it may have been only 1.90 s; 2 s are allowed", "other"),
+            ("undecided", "longest outage 2.00 s, but it may have been only 1.90 s; 2 s are allowed", "other"),
             id="too-close-for-any-sampler",
         ),
         pytest.param(
             asked(away=[(3, 7)], late=[(20, 24)]),
             2,
-            ("not met", "longest gap 4.00 s, at least 3.90 s", ""),
+            ("not met", "longest outage 4.00 s, at least 3.90 s", ""),
             id="late-elsewhere-excuses-nothing",
         ),
         pytest.param(
             asked(late=[(12, 13.3)]),
             0,
-            ("met", "longest gap 0.00 s", ""),
+            ("met", "longest outage 0.00 s", ""),
             id="each-question-was-answered",
         ),
-        pytest.param(asked(away=[(11, 11.1)]), 0, ("not met", "longest gap 0.10 s", ""), id="one-was-not"),
+        pytest.param(asked(away=[(11, 11.1)]), 0, ("not met", "longest outage 0.10 s", ""), id="one-was-not"),
         pytest.param(
             asked(late=[(12, 15.3)]),
             0,
             (
                 "undecided",
-                "longest gap 0.00 s, but requests were 3.20 s late: an outage of that length may have gone "
+                "longest outage 0.00 s, but requests were 3.20 s late: an outage of that length may have gone "
                 "unseen; 2 s are allowed",
                 "busy",
             ),
@@ -116,10 +116,10 @@ def test_a_gap(figures: LaneFigures, at_most: float, expected: tuple[str, str, o
 
 def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
     one = rules.gap("API", asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
-    assert (one.text, one.ok) == ("API: no gap longer than 3 s (while one is down)", True)
+    assert (one.text, one.ok) == ("API: no outage longer than 3 s (while one is down)", True)
     assert one.measured == (
-        "longest gap 1.00 s, at most 1.10 s; 10 requests failed then, 160 of 300 in the whole run; "
-        "another part of the run has a gap of 15.00 s"
+        "longest outage 1.00 s, at most 1.10 s; 10 requests failed then, 160 of 300 in the whole run; "
+        "another part of the run has an outage of 15.00 s"
     )
 
 
@@ -137,7 +137,7 @@ def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
     """It is asked less often where the computer cannot bear more: that is time on busy cores, too."""
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
     figures = availability.figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
-    said = "longest gap 2.00 s, but it may have been 3.00 s, since requests were 1 s apart; 2.5 s are allowed"
+    said = "longest outage 2.00 s, but it may have been 3.00 s, since requests were 1 s apart; 2.5 s are allowed"
     assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", f"{said}; 2 of 30 requests failed", "busy")
     assert rules.gap("API", figures, 4, None).ok
 

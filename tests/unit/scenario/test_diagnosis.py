@@ -75,7 +75,7 @@ def test_a_policy_in_the_namespace_of_the_probes() -> None:
         ([pod()], {"ports": [{"port": 80, "targetPort": "http"}]}, REFUSED, "no port of that name", False),
         ([pod()], {"ports": [{"port": 80, "protocol": "UDP"}]}, TIMEOUT, "is for UDP", False),
         ([pod()], {}, REFUSED, "refuse connections to its targetPort 8080:", False),
-        ([pod()], {}, "answered 401", "--good 200-299,401", False),
+        ([pod()], {}, "returned 401", "--good 200-299,401", False),
     ],
 )
 def test_endpoints_and_ports(pods: list[Any], spec: dict[str, Any], detail: str, says: str, down: bool) -> None:

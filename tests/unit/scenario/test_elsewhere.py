@@ -92,4 +92,4 @@ def test_heal_undoes_what_a_killed_drill_left(kubeconfig: str, monkeypatch: pyte
     monkeypatch.setattr(drills.foreign, "attach", lambda found, *_: foreign(found))
     monkeypatch.setattr(drills.injection, "heal", lambda there, notes: healed.append(there.nodes[0].name) or ["healed"])
     drills.heal(Console(), elsewhere.foreign.short_name(login))
-    assert healed == ["this computer"]
+    assert healed == ["your machine"]

@@ -46,9 +46,9 @@ class TestExpect:
     )
     def test_what_it_means_when_it_is_not_seen(self, world: World, phase: str, error: type[Exception]) -> None:
         world.narrator.enter(phase)
-        with pytest.raises(error, match=r"^the API answers: not within 5 s .*last seen: 0$"):
-            world.lab.expect("the API answers", lambda: 0, at_least(1), within=5)
-        assert world.kinds()[-1] == (phase, "fail", "the API answers: not seen within 5 s; last seen: 0")
+        with pytest.raises(error, match=r"^the API responds: not within 5 s .*last seen: 0$"):
+            world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
+        assert world.kinds()[-1] == (phase, "fail", "the API responds: not seen within 5 s; last seen: 0")
         assert world.clock.time == pytest.approx(5)
 
     @pytest.mark.parametrize(("away", "error"), [((0, 9), Inconclusive), ((2, 9), Unmet), ((0, 4), Unmet)])
@@ -60,7 +60,7 @@ class TestExpect:
         with pytest.raises(
             error, match=r"last seen: 0" + (r" \(the host had them\)$" if error is Inconclusive else "$")
         ):
-            world.lab.expect("the API answers", lambda: 0, at_least(1), within=5)
+            world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
 
     @pytest.mark.parametrize(
         "error",
@@ -82,15 +82,15 @@ class TestExpect:
                 raise answer
             return answer
 
-        assert world.lab.expect("it answers", read, at_least(7), within=5) == 7
+        assert world.lab.expect("it responds", read, at_least(7), within=5) == 7
         assert answers == []
 
     def test_an_error_of_another_kind_is_not_waited_for(self, world: World) -> None:
         def read() -> int:
-            raise KubedrillError("the engine is gone")
+            raise KubedrillError("Docker is gone")
 
-        with pytest.raises(KubedrillError, match="the engine is gone"):
-            world.lab.expect("it answers", read, at_least(7), within=5)
+        with pytest.raises(KubedrillError, match="Docker is gone"):
+            world.lab.expect("it responds", read, at_least(7), within=5)
         assert world.clock.time == 0
 
     def test_a_line_now_and_then_while_it_waits(self, world: World) -> None:
@@ -146,7 +146,9 @@ class TestFault:
         ]
 
     @pytest.mark.parametrize(
-        "error", [Unmet("no answer"), IndexError("a bug"), KeyboardInterrupt()], ids=lambda error: type(error).__name__
+        "error",
+        [Unmet("no response"), IndexError("a bug"), KeyboardInterrupt()],
+        ids=lambda error: type(error).__name__,
     )
     def test_an_exception_in_the_block_heals_too(self, world: World, error: BaseException) -> None:
         with pytest.raises(type(error)) as raised, world.lab.fault(WORKER):
@@ -172,7 +174,7 @@ class TestFault:
 
     def test_a_heal_that_fails(self, world: World) -> None:
         world.cannot_start("kubelet")
-        with pytest.raises(HealFailed, match="the engine is gone"), world.lab.fault(WORKER):
+        with pytest.raises(HealFailed, match="Docker is gone"), world.lab.fault(WORKER):
             world.clock.sleep(5)
         assert world.lab.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
         assert not world.journal.is_empty()
@@ -190,8 +192,8 @@ class TestFault:
 
     def test_a_heal_that_fails_does_not_hide_what_ended_the_block(self, world: World) -> None:
         world.cannot_start("kubelet")
-        unmet = Unmet("the API answers: not within 5 s")
-        with pytest.raises(HealFailed, match="the API answers: not within 5 s") as raised, world.lab.fault(WORKER):
+        unmet = Unmet("the API responds: not within 5 s")
+        with pytest.raises(HealFailed, match="the API responds: not within 5 s") as raised, world.lab.fault(WORKER):
             raise unmet
         assert raised.value.during is unmet
 
@@ -277,7 +279,7 @@ class TestPhases:
         assert FakeKube.questions == [f"https://172.28.0.1{number}:6443" for number in (1, 2, 3)] * 3
         world.monitor.inside.clear()
         FakeKube.lacking[third] = ["connection refused"] * 1000
-        with pytest.raises(Inconclusive, match=r"lab-control-plane-3: it does not answer; connection refused$"):
+        with pytest.raises(Inconclusive, match=r"lab-control-plane-3: it does not respond; connection refused$"):
             world.lab.baseline(0)
         assert world.monitor.inside == []
 

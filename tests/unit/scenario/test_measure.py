@@ -45,8 +45,8 @@ def test_the_story_tells_when_a_lane_falls_silent_and_when_it_answers(
     measure.measurement(20).body(world.lab)
     assert world.clock.time == pytest.approx(25, abs=0.5), "with the baseline"
     silent, back = [step for step in world.narrator.steps if "The api-read" in step.text]
-    assert (silent.text, silent.time) == ("The api-read: no answer", pytest.approx(11.2, abs=0.3))
-    assert back.text.startswith("The api-read: answers again after 4.")
+    assert (silent.text, silent.time) == ("The api-read: no response", pytest.approx(11.2, abs=0.3))
+    assert back.text.startswith("The api-read: responds again after 4.")
 
 
 @pytest.mark.parametrize("sampling", [True, False])

@@ -215,10 +215,10 @@ def test_a_lane_that_is_never_answered_ends_a_run_before_it_begins(
     monitor: Monitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def never(_trial: Trial, _patience: float) -> float:
-        raise TimedOut("an answer on each lane: not within 60 s", evidence=["last seen: watch: timed out"])
+        raise TimedOut("a response on each probe: not within 60 s", evidence=["last seen: watch: timed out"])
 
     monkeypatch.setattr(Trial, "cost", never)
-    with pytest.raises(Inconclusive, match=r"^before any fault: an answer on each lane: .*last seen: watch: timed"):
+    with pytest.raises(Inconclusive, match=r"^before any fault: a response on each probe: .*last seen: watch: timed"):
         monitor.start("")
     assert monitor.names() == []
 

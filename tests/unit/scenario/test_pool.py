@@ -69,7 +69,7 @@ class Machine:
         self.specs[valid_name(spec.name)] = spec
         return Cluster(spec, (), 6443)
 
-    def down(self, provider: object, name: str, console: object) -> bool:
+    def down(self, provider: object, name: str, console: object, *, quiet: bool = False) -> bool:
         assert provider is self
         self.downs.append(name)
         return self.specs.pop(name, None) is not None

@@ -260,7 +260,7 @@ class TestBuilds:
         write(pytester, scenarios__x=drills(a="passed").replace("slow=False", "builds=['broken']"))
         result = pytester.runpytest_inprocess("scenarios")
         assert result.ret == 3
-        assert "a program that the drill uses could not be built: broken could not be built" in result.stdout.str()
+        assert "a binary that the drill uses could not be built: broken could not be built" in result.stdout.str()
         assert (fakes.clusters, fakes.ran) == ([], [])
 
 

@@ -36,8 +36,8 @@ def whole(make: Make, monkeypatch: pytest.MonkeyPatch) -> World:
 
 
 WAITS: dict[str, Callable[[Lab], None]] = {
-    "the API answers": lambda lab: recovery.await_api(lab, within=5),
-    "the API of every control plane answers": lambda lab: recovery.await_apis(lab, within=5),
+    "the API responds": lambda lab: recovery.await_api(lab, within=5),
+    "the API of every control plane responds": lambda lab: recovery.await_apis(lab, within=5),
     "all members of etcd are healthy": lambda lab: recovery.await_members(lab, within=5),
     "the load balancer uses every control plane": lambda lab: recovery.await_balancer(lab, within=5),
     "all nodes are Ready": lambda lab: recovery.await_nodes(lab, within=5),
@@ -56,7 +56,7 @@ def test_what_is_missing_is_named(whole: World, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(recovery.etcd, "healthy", lambda _: PLANES[:1])
     monkeypatch.setattr(recovery.targets, "behind_balancer", lambda _: [Target(PLANES[1], "")])
     for what, why in {
-        "the API of every control plane answers": "silent for 7.0 s",
+        "the API of every control plane responds": "silent for 7.0 s",
         "all members of etcd are healthy": "healthy: lab-control-plane-1",
         "the load balancer uses every control plane": "it uses lab-control-plane-2",
         "all nodes are Ready": "not registered yet: lab-control-plane-1, ",

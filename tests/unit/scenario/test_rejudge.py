@@ -53,13 +53,13 @@ def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) 
     saved, now = rejudge(folder)
     assert saved.verdict == "inconclusive"
     reads, writes, service, kept = now.requirements
-    assert writes.measured == "longest gap 1.40 s, at most 1.60 s; 7 of 60 requests failed"
-    assert (service.state, service.measured) == ("met", "longest gap 0.00 s")
+    assert writes.measured == "longest outage 1.40 s, at most 1.60 s; 7 of 60 requests failed"
+    assert (service.state, service.measured) == ("met", "longest outage 0.00 s")
     assert kept.measured.startswith("53 acknowledged, 0 lost")
     if name == "late":
         assert (now.verdict, now.cause) == ("passed", "")
         assert now.reason.startswith("4 requirements met; failed requests in the whole run: api-read (6 of 60")
-        assert reads.measured == "longest gap 1.20 s, at most 1.40 s; 6 of 60 requests failed"
+        assert reads.measured == "longest outage 1.20 s, at most 1.40 s; 6 of 60 requests failed"
     else:
         assert (now.verdict, now.cause, reads.state) == ("inconclusive", "busy", "undecided")
         assert notes.bare(now).endswith("taken by its host: too busy for a verdict on this)")
@@ -74,14 +74,16 @@ def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path)
     history.save(replace(run, requirements=(replace(reads, rule={**reads.rule, "at_most": 0.5}), *others)), folder)
     _, now = rejudge(folder)
     assert (now.verdict, now.cause) == ("failed", "")
-    assert "no gap longer than 0.5 s (from 4 s to 9 s of the run): longest gap 1.20 s, at least 1.00 s" in now.reason
+    assert (
+        "no outage longer than 0.5 s (from 4 s to 9 s of the run): longest outage 1.20 s, at least 1.00 s" in now.reason
+    )
 
 
 @pytest.mark.parametrize("name", ["late"], indirect=True)
 @pytest.mark.parametrize(
     ("reason", "ended"),
     [
-        ("the drill broke off: the engine is gone", "the drill broke off: the engine is gone"),
+        ("the drill broke off: Docker is gone", "the drill broke off: Docker is gone"),
         ("the probe of watch broke: KeyError; service: a question was 1.20 s late, at most 1 s is allowed", ""),
         ("the cluster is not healthy after the drill: no", ""),
     ],
@@ -140,4 +142,4 @@ def test_an_old_run_with_a_dead_lane_does_not_pass(folder: Path) -> None:
     for _ in range(2):
         now = rejudge(folder)[1]
         assert (now.verdict, len(now.requirements)) == ("inconclusive", 2)
-        assert now.reason.startswith("every lane is answered: never, from beginning to end: Service")
+        assert now.reason.startswith("every probe gets a response: never, from beginning to end: Service")

@@ -223,7 +223,7 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
     """Also to a user with one Role, who may not list nodes."""
 
     def forbidden() -> None:
-        raise ApiUnavailable("/api/v1/nodes answered 403")
+        raise ApiUnavailable("/api/v1/nodes returned 403")
 
     there, _ = make({})
     monkeypatch.setattr(there.api, "nodes", forbidden, raising=False)

@@ -41,7 +41,7 @@ class TestRequire:
             ((), None, "0.00", True),
             (((10, 13),), None, "3.00", True),
             (((10, 13.01),), None, "3.01", False),
-            (((1, 2), (10, 17), (20, 21)), (0, 10), "1.00 s; another part of the run has a gap of 7.00", True),
+            (((1, 2), (10, 17), (20, 21)), (0, 10), "1.00 s; another part of the run has an outage of 7.00", True),
             (((1, 2), (10, 17), (20, 21)), (10, 20), "7.00", False),
         ],
     )
@@ -56,8 +56,8 @@ class TestRequire:
         world.monitor.gaps = gaps
         world.lab.require_downtime("api-read", 3, between=between)
         part = f" (from {between[0]} s to {between[1]} s of the run)" if between else ""
-        text = f"The api-read: no gap longer than 3 s{part}"
-        assert world.required() == [(text, f"longest gap {longest} s", ok, "gap")]
+        text = f"The api-read: no outage longer than 3 s{part}"
+        assert world.required() == [(text, f"longest outage {longest} s", ok, "gap")]
 
     @pytest.mark.parametrize(
         ("bad", "measured", "ok"),
@@ -153,7 +153,7 @@ class TestRequire:
     def test_never_together(self, full: World, other: tuple[tuple[float, float], ...], measured: str, ok: bool) -> None:
         full.monitor.refused = {"api-read": ((1.0, 4.0), (10.0, 20.0)), "service": other}
         full.lab.require_never_together(["api-read", "service"], "API servers")
-        assert full.required() == [("API servers: never two away at a time", measured, ok, "together")]
+        assert full.required() == [("API servers: never two down at a time", measured, ok, "together")]
         (one,) = full.lab.requirements
         assert rules.proven(one) != ok, "no cores were too full for it"
         figures = {name: full.monitor.figures(name, ()) for name in full.monitor.names()}
@@ -225,7 +225,9 @@ class TestFullCores:
         world.monitor.gaps, world.monitor.cores.away = ((1.0, 2.5), (10.0, 17.0), (30.0, 32.5)), (9.0, 40.0)
         world.lab.require_downtime("api-read", 2)
         (doubt,) = world.lab.excuses
-        assert doubt.endswith("longest gap 7.00 s (the host had them)"), "the gap that was short enough needs no excuse"
+        assert doubt.endswith("longest outage 7.00 s (the host had them)"), (
+            "the gap that was short enough needs no excuse"
+        )
 
     def test_the_host_took_them_at_another_time(self, world: World) -> None:
         world.monitor.gaps, world.monitor.cores.away = ((10.0, 17.0), (30.0, 32.5)), (9.0, 20.0)

@@ -77,7 +77,7 @@ class TestReport:
         assert [step.kind for step in done.steps] == ["wait", "say", "fault", "wait", "heal", "say"]
         assert (done.lanes, done.figures) == ((LANE,), (FIGURES,))
         assert done.facts["a fact"] == "7"
-        assert done.facts["this computer's cores were"] == "75% busy, 10% taken by its host"
+        assert done.facts["the host's CPU was"] == "75% busy, 10% taken by the hypervisor"
         (kept,) = history.read()
         assert (kept.busy, kept.stolen) == (0.75, 0.1)
         assert [one.text for one in done.requirements] == ["no write is lost"]

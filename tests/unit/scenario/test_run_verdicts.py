@@ -34,7 +34,7 @@ def unseen(lab: Lab) -> None:
     """Something is not seen."""
     lab.baseline(0)
     with lab.fault(KUBELET):
-        lab.expect("the API answers", lambda: 1, lambda _: (False, "refused"), within=5)
+        lab.expect("the API responds", lambda: 1, lambda _: (False, "refused"), within=5)
 
 
 def unmet(lab: Lab) -> None:
@@ -69,7 +69,7 @@ def broken_off(lab: Lab) -> None:
     """The drill itself fails."""
     lab.baseline(0)
     lab.require("no write is lost", False, "2 lost")
-    raise KubedrillError("the engine is gone")
+    raise KubedrillError("Docker is gone")
 
 
 class TestVerdicts:
@@ -85,7 +85,7 @@ class TestVerdicts:
             "fetch",
             "look",
             "fetch",
-            "page of 1 lanes",
+            "page of 1 probes",
             "index of all",
             "clear",
         ]
@@ -117,13 +117,13 @@ class TestVerdicts:
     @pytest.mark.parametrize(
         ("body", "judged", "reason"),
         [
-            (unseen, "failed", "the API answers: not within 5 s"),
+            (unseen, "failed", "the API responds: not within 5 s"),
             (unmet, "failed", "not met: no write is lost: 2 lost"),
             (empty, "inconclusive", "the drill has no requirements"),
             (unsampled, "inconclusive", "nothing was sampled"),
             (no_assumption, "inconclusive", "there are two pods: 1"),
             (refused, "inconclusive", "refused: this fault cannot be injected"),
-            (broken_off, "inconclusive", "the drill broke off: the engine is gone"),
+            (broken_off, "inconclusive", "the drill broke off: Docker is gone"),
         ],
     )
     def test_one_that_does_not(self, world: World, body: Callable[[Lab], None], judged: str, reason: str) -> None:
@@ -139,7 +139,7 @@ class TestVerdicts:
     def test_one_that_broke_off_while_the_host_had_the_cores(self, world: World) -> None:
         world.taken = "the host had them"
         done, _ = world.run(broken_off)
-        assert done.reason == done.ended == "the drill broke off: the engine is gone (the host had them)"
+        assert done.reason == done.ended == "the drill broke off: Docker is gone (the host had them)"
 
     @pytest.mark.parametrize("body", [good, unseen, unmet])
     def test_a_broken_probe_wins(self, world: World, body: Callable[[Lab], None]) -> None:
@@ -190,7 +190,7 @@ class TestVerdicts:
         done, _ = world.run(good)
         assert done.verdict == "inconclusive"
         assert done.reason.startswith("the heal failed: could not heal: stop kubelet on worker-1")
-        assert "the engine is gone" in done.reason
+        assert "Docker is gone" in done.reason
         assert [span.healed for span in done.faults] == [None]
         assert not Journal.of("lab").is_empty()
 
@@ -277,7 +277,7 @@ def test_a_run_that_slept_has_no_verdict(
     monkeypatch.setattr(runner, "RunClock", partial(RunClock, read))
     done, folder = world.run(sleeps)
     assert (done.verdict, done.cause) == ("inconclusive", "other")
-    assert done.reason.startswith("this computer stays awake: it slept for 10.0 s, until 10 s after the start")
+    assert done.reason.startswith("the host stays awake: it slept for 10.0 s, until 10 s after the start")
     monkeypatch.setattr(rejudge, "report", runner.report)
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
@@ -304,16 +304,16 @@ def test_lanes_that_were_dead_all_the_time_come_first(
 ) -> None:
     dead = replace(run_world.FIGURES, samples=9, failed=6, unknown=3)
     monkeypatch.setattr(run_world, "FIGURES", dead)
-    first = "every lane is answered: never, from beginning to end: API read"
+    first = "every probe gets a response: never, from beginning to end: API read"
     done, _ = world.run(body)
     assert (done.verdict, done.reason) == (verdict, f"{first}{further}")
 
 
 MET = Requirement("no write is lost", "0 lost", True)
-UNMET = Requirement("no gap longer than 3 s", "longest gap 7.50 s", False)
+UNMET = Requirement("no outage longer than 3 s", "longest outage 7.50 s", False)
 UNMET_TOO = Requirement("no failed request", "4 of 90", False)
 WENT_WELL = Ending()
-BROKE = Ending("the API answers: not within 30 s")
+BROKE = Ending("the API responds: not within 30 s")
 WORTHLESS = Ending("before any fault, all requests failed on: watch", untrustworthy=True)
 DOUBT = "watch: 3 samples, 30 are needed"
 
@@ -328,7 +328,7 @@ class TestVerdict:
                 [UNMET, MET, UNMET_TOO],
                 [],
                 "failed",
-                "not met: no gap longer than 3 s: longest gap 7.50 s; no failed request: 4 of 90",
+                "not met: no outage longer than 3 s: longest outage 7.50 s; no failed request: 4 of 90",
             ),
             (BROKE, [UNMET], [], "failed", BROKE.error),
             (WENT_WELL, [MET], [DOUBT, "dns: no samples"], "inconclusive", f"{DOUBT}; dns: no samples"),

@@ -41,7 +41,7 @@ class TestSlowNodes:
         slow.lab.require_downtime("service", 2)
         (doubt,) = slow.lab.excuses
         assert "17 times slower" in doubt
-        assert "longest gap" in doubt, "with the figure"
+        assert "longest outage" in doubt, "with the figure"
 
     def test_what_was_lost_is_lost_on_slow_nodes_too(self, slow: World) -> None:
         slow.lab.require("it is there", False, "nothing")

@@ -56,7 +56,7 @@ def test_the_drill_is_interrupted_once_the_lane_is_silent_for_too_long(sigint: o
                 healed.append(True)
 
     began = time.monotonic()
-    with pytest.raises(Unmet, match="no answer on pod-service for more than 5 s"):
+    with pytest.raises(Unmet, match="no response on pod-service for more than 5 s"):
         drill()
     assert time.monotonic() - began < PLENTY / 2
     assert (asked, healed) == (["pod-service"] * 2, [True])
@@ -82,4 +82,4 @@ def test_a_failed_undo_after_it_is_no_ctrl_c_of_the_user(world: World, monkeypat
 
     run, _ = world.run(body)
     assert run.verdict == "inconclusive"
-    assert "no answer on pod-service for more than 5 s" in run.reason
+    assert "no response on pod-service for more than 5 s" in run.reason

@@ -42,7 +42,7 @@ class Probe:
     def ask(self, timeout: float) -> tuple[str, str]:
         self.clock.sleep(next(self.seconds))
         outcome = next(self.outcomes)
-        return outcome, "" if outcome == "ok" else "no answer: timed out"
+        return outcome, "" if outcome == "ok" else "no response: timed out"
 
     def own_cpu(self) -> float:
         return 0.0
@@ -71,7 +71,7 @@ def test_a_lane_that_is_never_answered_is_named_with_its_reason() -> None:
     ]
     with pytest.raises(TimedOut) as caught:
         Trial(probes, 1.0, clock).cost(patience=2)  # type: ignore[arg-type]
-    assert caught.value.evidence == ("last seen: watch: no answer: timed out",)
+    assert caught.value.evidence == ("last seen: watch: no response: timed out",)
     assert 120 <= clock.time < 123
 
 

@@ -51,6 +51,6 @@ def test_the_moment_until_a_policy_admits_a_new_probe_is_no_outage(lane: str, ou
 
 def test_who_asks() -> None:
     services = Watching.of([URL], [CART]).services
-    assert [probe.lane.title for probe in service_lanes.own_probes(services, 0.1)] == [f"{URL} from this computer"]
+    assert [probe.lane.title for probe in service_lanes.own_probes(services, 0.1)] == [f"{URL} from your machine"]
     *_, own = service_lanes.pod_lanes("drill", services, 0.1)
     assert own.argument().startswith('own,own-shop-cart-8080-ready,0.1s,{"url": ')

@@ -1,0 +1,195 @@
+"""Help, mistakes, the habits of other tools, and the cluster of a command without --name."""
+
+from __future__ import annotations
+
+import shlex
+import signal
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from invoke.collection import Collection
+
+from kubedrill import paths, program_name, shell
+from kubedrill.cli import default_cluster, main, tasks
+from kubedrill.cli.commands import clusters
+from kubedrill.console import Console
+
+Capture = pytest.CaptureFixture[str]
+Ran = list[tuple[str, dict[str, Any]]]
+COMMANDS = Collection.from_module(tasks).tasks
+
+
+@pytest.fixture
+def ran(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ran]:
+    """The commands that ran, with their flags. None does anything."""
+    calls: Ran = []
+    for name, task in COMMANDS.items():
+
+        def body(*words: Any, of: str = name, real: Any = task.body, **flags: Any) -> None:
+            calls.append((of, {**dict(zip(real.__wrapped__.__code__.co_varnames, words, strict=False)), **flags}))
+
+        body.__wrapped__ = task.body  # type: ignore[attr-defined]
+        body.__name__, body.__doc__ = task.body.__name__, task.body.__doc__
+        monkeypatch.setattr(task, "body", body)
+    monkeypatch.setenv(program_name.VARIABLE, "yes")
+    before = signal.getsignal(signal.SIGTERM)
+    yield calls
+    signal.signal(signal.SIGTERM, before)
+
+
+def status_of(line: str) -> int:
+    try:
+        main.program().run(["kubedrill", *shlex.split(line)])
+    except SystemExit as ended:
+        return int(ended.code or 0)
+    return 0
+
+
+@pytest.mark.parametrize("line", ["", "--help", "-h", "help"])
+def test_the_help_fits_a_screen_and_names_every_command(line: str, ran: Ran, capsys: Capture) -> None:
+    assert (status_of(line), ran) == (0, [])
+    said = capsys.readouterr().out
+    assert len(said.splitlines()) < 24
+    assert max(map(len, said.splitlines())) <= 80
+    assert set(COMMANDS) <= set(said.replace(",", " ").split())
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_each_example_runs_its_command(command: str, ran: Ran, capsys: Capture) -> None:
+    assert status_of(f"help {command}") == 0
+    said = capsys.readouterr().out
+    assert "STRING" not in said
+    examples = said.partition("Examples:\n")[2].splitlines()
+    assert examples
+    for example in examples:
+        assert status_of(example.partition("  #")[0].partition(" >")[0].removeprefix("  kubedrill")) == 0
+    assert [name for name, _ in ran] == len(examples) * [command]
+
+
+@pytest.mark.parametrize(
+    ("line", "command", "flags"),
+    [
+        ("get clusters", "status", {"name": None}),
+        ("list -o json", "status", {"json": True}),
+        ("cluster list --output=json", "status", {"json": True}),
+        ("status shop -ojson", "status", {"name": "shop", "json": True}),
+        ("create cluster --name shop --config kind.yaml", "up", {"name": "shop", "config": "kind.yaml"}),
+        ("cluster create shop", "up", {"name": "shop"}),
+        ("up -o json", "up", {"config": "json"}),
+        ("down shop", "down", {"name": "shop"}),
+        ("ssh", "shell", {"node": "control-plane-1"}),
+        ("ssh worker-1", "shell", {"node": "worker-1"}),
+        ("load docker-image shop:1 --name shop", "load", {"image": "shop:1", "name": "shop"}),
+        ("load docker-image", "load", {"image": "docker-image"}),
+        ("get kubeconfig", "kubeconfig", {"merge": False}),
+        ("course --list", "course", {"lesson": None}),
+    ],
+)
+def test_a_habit_works(line: str, command: str, flags: dict[str, Any], ran: Ran) -> None:
+    assert status_of(line) == 0
+    ((name, given),) = ran
+    assert name == command
+    assert {flag: given[flag] for flag in flags} == flags
+
+
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("delete cluster --name shop", "run: kubedrill down --name shop"),
+        ("cluster delete shop", "run: kubedrill down --name shop"),
+        ("delete --all", "run: kubedrill down --all"),
+        ("stauts", "did you mean: kubedrill status"),
+        ("--help stauts", "did you mean: kubedrill status"),
+        ("up tset", "did you mean: kubedrill test"),
+        ("status --nmae x", "did you mean: --name"),
+        ("up --agents 3", "did you mean: --workers"),
+        ("up --nodes 3", "--control-planes 1 --workers 2"),
+        ("status -o yaml", "did you mean: --json"),
+        ("down --name shop web", "down does not expect 'web'"),
+        ("down shop --name web", "two clusters"),
+        ("shell", "shell needs NODE"),
+        ("checkpoint old --remove", "--remove needs a value: --remove CHECKPOINT"),
+        ("bench --runs many", "--runs needs a value: --runs N"),
+    ],
+)
+def test_a_mistake_runs_nothing_and_gets_advice(line: str, advice: str, ran: Ran, capsys: Capture) -> None:
+    assert (status_of(line), ran) == (1, [])
+    assert advice in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("line", "variable", "there", "name"),
+    [
+        ("stop", "", ["shop"], "shop"),
+        ("stop", "", ["lab", "shop"], "lab"),
+        ("stop", "", ["shop", "web"], "lab"),
+        ("stop", "web", ["lab"], "web"),
+        ("stop --name lab", "web", ["shop"], "lab"),
+        ("course --hint", "", ["shop"], "shop"),
+        ("course down", "", ["shop"], "lab"),
+        ("measure", "", ["shop"], "shop"),
+        ("measure --context prod", "web", ["shop"], ""),
+        ("scenario hello", "", ["shop"], ""),
+        ("scenario --all", "web", ["shop"], "web"),
+        ("scenario hello --fresh", "web", [], ""),
+        ("status", "web", ["shop"], None),
+        # These delete data.
+        ("down", "", ["shop"], "lab"),
+        ("restore old", "", ["shop"], "lab"),
+        ("remove-node worker-2", "", ["shop"], "lab"),
+        ("checkpoint --remove old", "", ["shop"], "lab"),
+        ("down", "web", ["lab", "web"], "web"),
+        ("down --all", "web", ["web"], None),
+        ("down --name ''", "web", ["lab"], ""),
+    ],
+)
+def test_which_cluster(
+    line: str, variable: str, there: list[str], name: str | None, ran: Ran, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBEDRILL_NAME", variable)
+    monkeypatch.setattr(default_cluster, "existing", lambda: there)
+    assert status_of(line) == 0
+    assert ran[0][1]["name"] == name
+
+
+@pytest.mark.parametrize(("file", "name"), [("workers: 1", "web"), ("name: shop", "shop")])
+def test_the_name_in_a_file_goes_before_the_variable(
+    file: str, name: str, tmp_path: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def bring_up(_place: object, asked: Any, *_: object, **__: object) -> None:
+        raise LookupError(asked.name)
+
+    monkeypatch.setenv("KUBEDRILL_NAME", "web")
+    monkeypatch.setattr(clusters, "bring_up", bring_up)
+    (tmp_path / "a.yaml").write_text(file)
+    with pytest.raises(LookupError, match=f"^{name}$"):
+        clusters.up(Console(), str(tmp_path / "a.yaml"), {}, source="auto", keep=False)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "variable", "hint", "printed"),
+    [
+        ("shop", "", "remove it: invoke down", "remove it: invoke down --name shop"),
+        ("shop", "", "invoke exec w ls; invoke logs --name a", "invoke exec --name shop w ls; invoke logs --name a"),
+        ("lab", "web", "invoke course --check", "invoke course --name lab --check"),
+        ("lab", "", "invoke down", None),
+        ("shop", "", "invoke down --all", None),
+        ("shop", "", "kept until `invoke down`", None),
+        ("shop", "", "invoke up --kubernetes latest", None),
+        ("a; rm -r /", "", "invoke down", None),
+    ],
+)
+def test_printed_commands_carry_the_name(
+    cluster: str, variable: str, hint: str, printed: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBEDRILL_NAME", variable)
+    program_name.about(cluster)
+    assert program_name.hinted(hint) == (printed or hint)
+
+
+@pytest.mark.parametrize("line", ["invoke --list", "kubedrill --list", "kubedrill --help", "invoke up --help"])
+def test_no_traceback_if_nobody_reads_the_help(line: str) -> None:
+    script = f"{{ sleep 0.2; {sys.executable} -m {line}; }} | true"
+    assert shell.run(["sh", "-c", script], cwd=paths.repository(), timeout=60).stderr == ""

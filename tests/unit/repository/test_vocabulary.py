@@ -1,0 +1,79 @@
+"""What users read has the field's words."""
+
+from __future__ import annotations
+
+import ast
+import re
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kubedrill import paths, stored_words
+
+ROOT = paths.repository()
+# Not these, but: host or node; Docker; outage; downtime; probe; respond; permissions; quorum; prebuilt; upstream;
+# directory; fix; proxy; fake; event log; is available; FAIL.
+PRIVATE = re.compile(
+    r"(?<![\w$/.=-])(computers?|engines?|gaps?|feels?|felt|lanes?|answer(s|ed|ing)?|unanswered|rights|majority"
+    r"|ready-made|makers?|folders?|mend(s|ed)?|entrance|stand-in|story|be had|not yet|(is|was|never) away)(?![\w/=-])"
+)
+# Stored names, which `stored_words` translates, and texts of Kubernetes.
+KEPT = ("until an application with a volume answers", "longest gap: ", "CSINode is not yet initialized", "computer: ")
+
+
+def _strings(file: Path) -> Iterator[str]:
+    """Sentences in a module: its strings of one line, and the docstrings that are help or titles of drills."""
+    tree = ast.parse(file.read_text())
+    shown = file.parent.name in ("tasks", "scenarios")
+    hidden = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
+    for node in ast.walk(tree):
+        if shown and isinstance(node, ast.FunctionDef) and node.decorator_list:
+            yield (ast.get_docstring(node) or "").partition("Args:")[0]
+        is_text = isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in hidden
+        if is_text and " " in node.value and "\n" not in node.value.strip():
+            yield node.value
+
+
+def _values(data: Any) -> Iterator[str]:
+    if isinstance(data, dict | list):
+        for one in data.values() if isinstance(data, dict) else data:
+            yield from _values(one)
+    elif isinstance(data, str) and " " in data:
+        yield data
+
+
+def _texts() -> Iterator[tuple[Path, str]]:
+    for file in [*(ROOT / "kubedrill").rglob("*.py"), *(ROOT / "scenarios").glob("*.py")]:
+        if file.name != "stored_words.py":
+            yield from ((file, text) for text in _strings(file))
+    for file in (ROOT / "kubedrill").rglob("*.toml"):
+        yield from ((file, text) for text in _values(tomllib.loads(file.read_text())))
+    for file in [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]:
+        yield from ((file, re.sub(r"`[^`]*`", "", line)) for line in file.read_text().splitlines())
+
+
+def test_no_private_word() -> None:
+    found = [
+        f"{file.name}: '{word[0]}' in {text[:100]!r}"
+        for file, text in _texts()
+        if (word := PRIVATE.search(text)) and not any(kept in text for kept in KEPT)
+    ]
+    assert found == []
+
+
+@pytest.mark.parametrize(
+    ("stored", "shown"),
+    [
+        ("longest gap: API write", "longest outage: API write"),
+        ("the API answers through the load balancer", "the API responds through the load balancer"),
+        ("the API does not answer", "the API does not respond"),
+        ("answered 503", "returned 503"),
+        ("engine", "Docker"),
+        ("took", "took"),
+    ],
+)
+def test_stored_texts_are_shown_in_the_words_of_today(stored: str, shown: str) -> None:
+    assert stored_words.current(stored) == shown == stored_words.current(shown)
