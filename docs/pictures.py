@@ -79,7 +79,9 @@ def on_terminal(*words: str) -> str:
     line = f"stty cols {COLUMNS} rows {ROWS}; {shlex.join([sys.executable, '-m', 'kubedrill', *words])}"
     command = ["script", "--quiet", "--command", line, "/dev/null"]
     said = shell.run(command, env={"TERM": "xterm", "KUBEDRILL_NAME": NAME}, timeout=900, check=False).stdout
-    said = re.sub(rf"(?m)^.*{re.escape(live_line.ERASE[1:])}", "", said.replace("\r", ""))
+    # The live line begins with a carriage return, which has become a line break here.
+    erase = re.escape(live_line.ERASE.replace("\r", "\n"))
+    said = re.sub(rf"(?:{erase}.*)*{erase}", "", said)
     return f"$ kubedrill {shlex.join(words)}\n{said}"
 
 

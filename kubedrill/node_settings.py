@@ -104,7 +104,9 @@ def _host_port(port: int) -> int:
 class Frozen(BaseModel):
     """Immutable part of a configuration that rejects unknown keys."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True, strict=True, validate_default=True)
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", populate_by_name=True, strict=True, validate_default=True, defer_build=True
+    )
 
     @model_validator(mode="before")
     @classmethod

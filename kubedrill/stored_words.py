@@ -15,13 +15,14 @@ _TODAY = (
     (r"\b(not|longer) answer\b", r"\1 respond"),
     (r"\banswers\b", "responds"),
     (r"^engine$", "Docker"),
+    (r"\bentrance\b", "proxy"),
     (r"^rights$", "permissions"),
     (r"^lanes$", "probes"),
 )
 
 
 def current(text: str) -> str:
-    """Return the name of a figure or of a finding, or the detail of a sample, as a person reads it."""
+    """Return the name of a figure, finding or part, or the detail of a sample, as a person reads it."""
     for old, new in _TODAY:
         text = re.sub(old, new, text)
     return text

@@ -14,7 +14,7 @@ _COMMAND = (
     r"(?:'[^']*'|\"[^\"]*\"|(?!; (?:or|to|then|in) |\. [A-Z]|[。；]).)*"
 )
 _WIDE = r"[\u2e80-\u9fff][\u3000-\u303f\uff00-\uffef]*"
-_PIECES = re.compile(rf"\s+|(?:{_COMMAND})[^\s\u2e80-\u9fff]*|{_WIDE}|\(?[^\s\u2e80-\u9fff]+")
+_PIECES = rf"\s+|(?:{_COMMAND})[^\s\u2e80-\u9fff]*|{_WIDE}|\(?[^\s\u2e80-\u9fff]+"
 # Verdicts: in capitals, at the beginning of a line, or alone in a column.
 _ALONE = r"(?:^|(?<=  ))(?:{})(?=  |:|$)"
 COLORS = (
@@ -45,7 +45,7 @@ def _wrapped(line: str, width: int, indent: int) -> str:
     lead = re.match(r" *(?:-> |- |\S+  +(?=\S))?", line)
     hanging = " " * min(indent + (lead.end() if lead else 0), width // 3)
     lines, used, gap = [""], indent, ""
-    for piece in _PIECES.findall(line):
+    for piece in re.findall(_PIECES, line):
         if piece.isspace():
             gap = piece
             continue

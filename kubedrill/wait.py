@@ -6,8 +6,6 @@ import time
 from collections.abc import Callable
 from typing import Protocol, TypeVar
 
-import tenacity
-
 from kubedrill.errors import Hopeless, KubedrillError, TimedOut
 
 # Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds before the end.
@@ -64,6 +62,8 @@ def until(
         TimedOut: the check did not pass in time. The evidence is the last reason.
         Hopeless: `because` found a reason that does not go away by waiting.
     """
+    import tenacity  # late: `status` never waits
+
     started = searched = clock.monotonic()
     hopeless: float | None = None
     last = "nothing was read yet"

@@ -88,6 +88,7 @@ _SLICES = (
         *_ETCD,
     ),
     (
+        Turn("the quick start", "test_quick_start.py", 5),
         _CONFIGURATION,
         _DNS,
         Turn("another network plugin", "test_own_network.py", 5),

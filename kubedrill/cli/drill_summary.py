@@ -96,10 +96,8 @@ class Summary:
         finally:
             items = getattr(session, "items", [])
             lines = [self._ended.get(item.nodeid) or self._unfinished(item) for item in items]
-            for text in ["", *summary(lines)] if lines else []:
+            for text in ["", *(_for_a_person if self._console.on_terminal else summary)(lines)] if lines else []:
                 self._console.line(text)
-            if self._console.on_terminal and any(line.report for line in lines):
-                self._console.line("open the report: invoke report")
 
     def _unfinished(self, item: pytest.Item) -> Line:
         return Line(_name(item), "interrupted" if item.nodeid == self._begun else "not run")
@@ -128,6 +126,13 @@ def summary(lines: Sequence[Line]) -> list[str]:
     counts = Counter(one.verdict for one in lines)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     return [*text, f"{len(lines)} drill{'' if len(lines) == 1 else 's'}: {told}"]
+
+
+def _for_a_person(lines: Sequence[Line]) -> list[str]:
+    """Return the summary with the way to the report. A single drill has just printed its details."""
+    if len(lines) == 1 and lines[0].report:
+        return [f"{lines[0].drill}: {lines[0].verdict.upper()}; to open its report: invoke report"]
+    return [*summary(lines), *(["to open the reports: invoke report --list"] * any(one.report for one in lines))]
 
 
 def _line(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport) -> Line:

@@ -4,33 +4,50 @@ from __future__ import annotations
 
 import sys
 from types import ModuleType
-
-from invoke.collection import Collection
-from invoke.program import Program
+from typing import TYPE_CHECKING
 
 import kubedrill
 from kubedrill import program_name
-from kubedrill.cli import tasks as all_tasks
 from kubedrill.program_name import NAME
+
+if TYPE_CHECKING:
+    from invoke.program import Program
 
 
 def tasks() -> ModuleType:
     """Return the module that declares all commands."""
+    from kubedrill.cli import tasks as all_tasks
+
     return all_tasks
-
-
-class _Kubedrill(Program):
-    def task_list_opener(self, extra: str = "") -> str:
-        return "Commands"
 
 
 def program() -> Program:
     """Create the program in which `kubedrill COMMAND` does what `invoke COMMAND` does."""
+    from invoke.collection import Collection
+    from invoke.program import Program
+
+    class Kubedrill(Program):
+        def task_list_opener(self, extra: str = "") -> str:
+            return "Commands"
+
     collection = Collection.from_module(tasks())
-    return _Kubedrill(name=NAME, binary=NAME, binary_names=[NAME], version=kubedrill.__version__, namespace=collection)
+    return Kubedrill(name=NAME, binary=NAME, binary_names=[NAME], version=kubedrill.__version__, namespace=collection)
 
 
 def main() -> None:
     """Run the command that the command line names."""
     program_name.called()
-    program().run([NAME, *sys.argv[1:]])
+    # Scripts poll `status`, and Invoke would take a quarter of its processor time.
+    if sys.argv[1:] in (["status"], ["status", "--json"]):
+        from kubedrill.cli.exit_status import friendly
+
+        friendly(_status)(as_json=len(sys.argv) > 2)
+    else:
+        program().run([NAME, *sys.argv[1:]])
+
+
+def _status(*, as_json: bool) -> int:
+    from kubedrill.cli.commands.status import status
+    from kubedrill.console import Console
+
+    return status(Console(), None, as_json=as_json)

@@ -28,6 +28,7 @@ class CertificateLogin:
 
     server: str
     tls: ssl.SSLContext
+    server_name: str | None = None
 
     @classmethod
     def of(cls, kubeconfig: str) -> CertificateLogin | None:
@@ -39,6 +40,7 @@ class CertificateLogin:
             if (context["name"], context["context"]) != (config["current-context"], named):
                 return None
             cluster, user = cluster["cluster"], user["user"]
+            name = cluster.pop("tls-server-name", None)
             if (set(cluster), set(user)) != (_CLUSTER, _USER) or not cluster["server"].startswith("https://"):
                 return None
             with tempfile.TemporaryDirectory() as private:  # ssl reads keys from files only
@@ -49,7 +51,7 @@ class CertificateLogin:
                 tls.load_cert_chain(files["client-certificate-data"], files["client-key-data"], password="")
         except (yaml.YAMLError, OSError, LookupError, TypeError, ValueError, AttributeError):
             return None
-        return cls(cluster["server"].rstrip("/"), tls)
+        return cls(cluster["server"].rstrip("/"), tls, name)
 
     def headers(self) -> Mapping[str, str]:
         """Return no header: the certificate is the login."""
@@ -63,4 +65,4 @@ class CertificateLogin:
         """Return connections to the API."""
         import urllib3
 
-        return urllib3.PoolManager(ssl_context=self.tls, maxsize=_KEPT)
+        return urllib3.PoolManager(ssl_context=self.tls, server_hostname=self.server_name, maxsize=_KEPT)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from markupsafe import Markup
 from plotly.offline import get_plotlyjs
 
+from kubedrill import stored_words
 from kubedrill.parts import fingerprint
 from kubedrill.program_name import hinted
 from kubedrill.report import figures, formatting
@@ -113,7 +114,8 @@ def _script(source: str) -> Markup:
 
 
 def _about(run: Run) -> list[tuple[str, str]]:
-    listed = f"{', '.join(part.words() for part in run.parts)}; in trends: parts={fingerprint(run.parts)}"
+    parts = stored_words.current(", ".join(part.words() for part in run.parts))
+    listed = f"{parts}; in trends: parts={fingerprint(run.parts)}"
     return [
         ("Drill", run.drill),
         ("Started", formatting.calendar(run.started)),

@@ -6,7 +6,7 @@ import json
 from dataclasses import asdict
 
 from kubedrill import dashboard as board
-from kubedrill import inspect, live_line, spec
+from kubedrill import inspect, live_line, spec, stored_words
 from kubedrill.cli.commands.course import course as course
 from kubedrill.clusters import cluster, lifecycle, outage
 from kubedrill.console import Console, raw
@@ -59,7 +59,10 @@ def components(console: Console, name: str, node: str | None, component: str, *,
                 console.line(line)
         if there.parts and not (node or component):
             console.line(f"\nParts of the nodes (in trends: parts={fingerprint(there.parts)})")
-            rows = [(part.name, part.version or "-", part.how(), part.digest[:19] or "-") for part in there.parts]
+            rows = [
+                (stored_words.current(part.name), part.version or "-", part.how(), part.digest[:19] or "-")
+                for part in there.parts
+            ]
             console.table(("part", "version", "origin", "digest"), rows)
     return 0 if all(one.healthy is not False for one in shown) else 1
 

@@ -43,3 +43,8 @@ def test_a_list_of_tasks_needs_nothing_of_what_they_do(heavy: str) -> None:
 def test_all_that_is_late_is_there() -> None:
     """Else a module that was renamed would be late for ever."""
     assert all(importlib.util.find_spec(module) for module in LATE)
+
+
+def test_status_imports_only_what_it_needs() -> None:
+    there = imported("kubedrill.cli.main, kubedrill.cli.commands.status")
+    assert not there & {"invoke", "kubernetes", "rich", "kubedrill.clusters.up", "kubedrill.images.build"}

@@ -36,6 +36,7 @@ OTHERS = {
     "lost members of etcd",
     "released drills",
     "the first lessons",
+    "the quick start",
     "a saved build",
     "a shop behind an Ingress",
     "addresses of Services",

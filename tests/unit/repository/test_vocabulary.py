@@ -18,7 +18,8 @@ ROOT = paths.repository()
 # directory; fix; proxy; fake; event log; is available; FAIL.
 PRIVATE = re.compile(
     r"(?<![\w$/.=-])(computers?|engines?|gaps?|feels?|felt|lanes?|answer(s|ed|ing)?|unanswered|rights|majority"
-    r"|ready-made|makers?|folders?|mend(s|ed)?|entrance|stand-in|story|be had|not yet|(is|was|never) away)(?![\w/=-])"
+    r"|ready-made|makers?|folders?|mend(s|ed)?|entrance|stand-in|story|be had|not yet|(is|was|never) away)(?![\w/=-])",
+    re.IGNORECASE,
 )
 # Stored names, which `stored_words` translates, and texts of Kubernetes.
 KEPT = ("until an application with a volume answers", "longest gap: ", "CSINode is not yet initialized", "computer: ")
@@ -51,6 +52,8 @@ def _texts() -> Iterator[tuple[Path, str]]:
             yield from ((file, text) for text in _strings(file))
     for file in (ROOT / "kubedrill").rglob("*.toml"):
         yield from ((file, text) for text in _values(tomllib.loads(file.read_text())))
+    for file in (ROOT / "kubedrill").rglob("*.html"):
+        yield file, re.sub(r"\{[{%#].*?[}%#]\}|<.*?>", " ", file.read_text(), flags=re.DOTALL)
     for file in [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]:
         yield from ((file, re.sub(r"`[^`]*`", "", line)) for line in file.read_text().splitlines())
 
