@@ -13,7 +13,7 @@ from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.wait import until
 
 NAME = notes.MEASURE
-_UNITS = {"h": 3600, "m": 60, "s": 1}
+_UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 # Seconds without an answer after which the story says so.
 _SILENT = 1.0
 
@@ -24,10 +24,10 @@ def duration(text: str) -> float:
     Raises:
         InvalidSpec: the text is no duration.
     """
-    parts = re.findall(r"(\d+)([hms])", text)
+    parts = re.findall(r"(\d+(?:\.\d+)?)(ms|[hms])", text)
     if not parts or "".join(map("".join, parts)) != text:
-        raise InvalidSpec(f"'{text}' is not a duration", todo=["write 90s, 10m or 1h30m"])
-    return float(sum(int(number) * _UNITS[unit] for number, unit in parts))
+        raise InvalidSpec(f"'{text}' is not a duration", todo=["write 0.5s, 90s, 10m or 1h30m"])
+    return sum(float(number) * _UNITS[unit] for number, unit in parts)
 
 
 def measurement(seconds: float) -> Scenario:
