@@ -14,7 +14,7 @@ _TODAY = (
     (r"\b(no|wrong) answer\b", r"\1 response"),
     (r"\b(not|longer) answer\b", r"\1 respond"),
     (r"\banswers\b", "responds"),
-    (r"^engine$", "Docker"),
+    (r"^engine( Docker|$)", "Docker"),
     (r"\bentrance\b", "proxy"),
     (r"^rights$", "permissions"),
     (r"^lanes$", "probes"),

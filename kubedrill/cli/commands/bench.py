@@ -148,7 +148,7 @@ def _beside_kind(
 
 
 def _machine(console: Console, described: Mapping[str, str]) -> None:
-    console.line("; ".join(f"{key} {value}" for key, value in described.items()))
+    console.line("; ".join(stored_words.current(f"{key} {value}") for key, value in described.items()))
 
 
 def _table(console: Console, bench: Bench) -> None:
