@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 # Columns of a table in a file or in CI, which have no width; 80 would break every row.
 _WIDTH = 180
+# Columns of the longest word that a table keeps whole.
+_WORD = 24
 # Bell, backspace, vertical tab, form feed and carriage return are dropped, as on a terminal.
 _CONTROLS = dict.fromkeys((7, 8, 11, 12, 13))
 # If the output is not a terminal: seconds without output before a temporary line is printed.
@@ -253,23 +255,33 @@ class Console:
             and sum(widths) + 2 * len(widths) <= _WIDTH
             and "\n" not in "".join(map("".join, lines))
         ):
-            for row in lines:
-                padded = (
-                    cell + " " * (width - terminal_text.width_of(cell))
-                    for cell, width in zip(row, widths, strict=False)
-                )
-                _print(_OUT, None, "  ".join(padded))
+            self._rows(lines, widths)
             return
         from rich.console import Console as RichConsole
         from rich.table import Column, Table
 
         # A word longer than its column continues on the next line, so nothing is cut off.
         headers = [Column(name, overflow="fold") for name in columns]
+        if self._terminal and cells:
+            words = [max(map(len, " ".join(column).split()), default=0) for column in zip(*lines, strict=False)]
+            if sum(min(one, _WORD) + 2 for one in words) > self._terminal.width:
+                self._rows(lines, widths)  # an address that is cut in two looks like another one
+                return
+            for header, width, word in list(zip(headers, widths, words, strict=False))[:-1]:
+                if sum(widths) > self._terminal.width and widths[-1] > 2 * width:  # leave room for a long last column
+                    header.max_width = max(word, _WORD)
         table = Table(*headers, box=None, pad_edge=False, header_style="bold", show_header=any(columns))
         for row in cells:
             table.add_row(*map(_colored, row))
         with live_line.erased():
             (self._terminal or RichConsole(file=_OUT, width=_WIDTH, highlight=False, emoji=False)).print(table)
+
+    def _rows(self, lines: Sequence[Sequence[str]], widths: Sequence[int]) -> None:
+        for row in lines:
+            padded = (
+                cell + " " * (width - terminal_text.width_of(cell)) for cell, width in zip(row, widths, strict=False)
+            )
+            _print(_OUT, None, "  ".join(padded))
 
 
 def raw(text: str) -> None:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping
 from typing import Any
+
+from kubedrill.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 _Flags = Mapping[str, Any]
 
@@ -24,7 +27,8 @@ def _cluster(flags: _Flags) -> str:
         return f"the current cluster of {flags['kubeconfig']}"
     if flags.get("config") and not flags.get("name"):
         return f"the cluster of {flags['config']}"
-    return f"cluster '{flags.get('name') or 'lab'}'"
+    name = flags.get("name")
+    return f"cluster '{os.environ.get(CLUSTER_VARIABLE) or DEFAULT_CLUSTER if name is None else name}'"
 
 
 def _first(otherwise: str, **effects: str) -> Callable[[_Flags], str]:

@@ -6,6 +6,7 @@ A habit that only reads or creates is translated. For any other, the error has t
 from __future__ import annotations
 
 import difflib
+import re
 import shlex
 from collections.abc import Collection, Sequence
 
@@ -44,7 +45,7 @@ _INSTEAD = {
     "stop": ("cluster stop", "halt"),
     "logs": ("export logs",),
     "add-node": ("node add", "node create"),
-    "remove-node": ("node delete",),
+    "remove-node": ("node delete", "delete node"),
     "scenario": ("drill", "run"),
     "scenario --list": ("drills", "scenarios"),
     "checkpoint": ("snapshot",),
@@ -64,6 +65,7 @@ _FLAGS = {
     "--retain": "--keep",
     "--servers": "--control-planes",
     "-o": "--json",
+    "-p": "--name",
 }
 
 
@@ -75,8 +77,10 @@ def translated(words: Sequence[str]) -> list[str]:
     """
     if len(words) > 2 and words[0] == "load" and words[1] in ("docker-image", "image-archive"):
         return ["load", *words[2:]]
-    if words[:1] == ["ssh"] and all(word.startswith("-") for word in words[1:2]):
+    if words[:1] == ["ssh"] and all(word.startswith("-") for word in words[1:2]) and not {"-n", "--node"} & {*words}:
         return ["shell", "control-plane-1", *words[1:]]
+    if words[0:1] == ["create"] and (image := re.search(r"--image[ =]kindest/node:v(\d+\.\d+)", " ".join(words))):
+        raise refusal("kubedrill builds its own node images", f"instead of --image, write: --kubernetes {image[1]}")
     for size in (2, 1):
         first, rest = " ".join(words[:size]), list(words[size:])
         for ours, theirs in _SAME.items():
@@ -84,16 +88,26 @@ def translated(words: Sequence[str]) -> list[str]:
                 return [*ours.split(), *rest]
         for ours, theirs in _INSTEAD.items():
             if first in theirs:
-                named = ["--name"] if ours in ("down", "start", "stop") and rest and rest[0][:1] != "-" else []
-                line = shlex.join([*ours.split(), *named, *(_FLAGS.get(word, word) for word in rest)])
-                raise refusal(f"there is no command '{first}'", f"run: {program()} {line}")
+                raise refusal(f"there is no command '{first}'", _instead(ours, rest))
     return list(words)
+
+
+def _instead(command: str, rest: Sequence[str]) -> str:
+    """Return the advice to run a command of ours. If the other words do not clearly fit it, point to its help."""
+    words = [_FLAGS.get(part, part) for word in rest for part in (word.split("=", 1) if word[:1] == "-" else [word])]
+    if command in ("down", "start", "stop"):
+        words = ["--name", *words] if words and words[0][:1] != "-" else words
+        if not (words in ([], ["--all"]) or (len(words) == 2 and words[0] in ("--name", "-n"))):
+            return f"for a cluster, see: {program()} {command} --help"
+    return f"run: {program()} {shlex.join([*command.split(), *words])}"
 
 
 def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:
     """Return the error for a word that is no command. `after` is the command before it, which took no such word."""
     close = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
     meant = [f"did you mean: invoke {one}" for one in close]
+    if after == "down" and word and not is_mistyped(word, commands):
+        meant = [f"to delete that cluster: invoke down --name {shlex.quote(word)}"]
     if after:
         return refusal(f"{after} does not expect '{word}'", *meant, f"see its arguments: invoke {after} --help")
     if word == "kubectl":
@@ -115,4 +129,10 @@ def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
     meant = [f"did you mean: {one}" for one in close]
     if flag == "--nodes" and close == ["--workers"]:
         meant = ["count them by role: --control-planes 1 --workers 2"]
+    if command == "start" and flag in _FLAGS and not close:
+        meant = ["to create a cluster: invoke up"]
+    if command == "exec" and flag in ("-i", "-t"):
+        meant = ["it needs none for input or a terminal. For a shell: invoke shell NODE"]
+    if close == ["--json"] and flag in _FLAGS:
+        return refusal(f"{command} prints only text and JSON", "did you mean: --json")
     return refusal(f"{command} has no flag {flag}", *meant, f"see its flags: invoke {command} --help")

@@ -82,7 +82,8 @@ def usage(name: str, task: Task[Any], arguments: Sequence[Argument]) -> str:
     if word := getattr(task, "word", ""):
         many = any(one.name == word and one.kind is list for one in arguments)
         words.append(f"[{word.upper()}{'...' if many else ''}]")
-    return " ".join([program(), name, *words, "[FLAGS]"])
+    # What follows the command of `exec` belongs to that command.
+    return " ".join([program(), name, *(["[FLAGS]", *words] if name == "exec" else [*words, "[FLAGS]"])])
 
 
 def value(command: str, argument: Argument) -> str:

@@ -198,10 +198,8 @@ def _flagged(
             missing = [one for one in missing if one.kind is list or one not in given]
         elif (
             not missing
-            or (missing[0].kind is list and given and left[0] in tasks)
-            or (
-                isinstance(task, MayNameCluster) and (left[0] in tasks or habits.is_mistyped(left[0], tasks.task_names))
-            )
+            or (missing[0].kind is list and given and left[0] in tasks.task_names)
+            or (isinstance(task, MayNameCluster) and _is_no_name(left[0], tasks))
         ):
             break
         else:
@@ -216,6 +214,10 @@ def _flagged(
         needed = " and ".join(help_texts.value(name, one) for one in lacking)
         raise refusal(f"{name} needs {needed}", f"for example: {help_texts.example(task)}")
     return done, of_invoke
+
+
+def _is_no_name(word: str, tasks: Collection) -> bool:
+    return not word or word in tasks or habits.is_mistyped(word, tasks.task_names)
 
 
 def _name(task: Task[Any]) -> str:

@@ -23,6 +23,7 @@ _NO_EFFECT = {
 # After a command, these flags would swallow a word that was meant for it: `down -c shop` would remove another cluster.
 _SWALLOWING = ("collection", "search-root", "list-format", "hide", "print-completion-script")
 _FOR_A_CLUSTER = (*default_cluster.DESTROYING, "logs", "pause", "resume", "start", "status", "stop")
+_WITHOUT_A_CLUSTER = ("checkup", "course", "heal", "measure", "scenario", "status", "up")
 
 
 def check(program: Program) -> None:
@@ -85,4 +86,11 @@ def _require_no_cluster_as_command(program: Program) -> None:
             raise refusal(
                 f"'{second.name}' is both a cluster and a command",
                 f"say which cluster {first.name} is meant for: --name {second.name}",
+            )
+        # `down logs` would delete the cluster lab, and then fail to collect its logs.
+        same = "name" in second.args and not second.args["name"].got_value and second.name not in _WITHOUT_A_CLUSTER
+        if first.name == "down" and not named and same:
+            raise refusal(
+                f"'{second.name}' is a command, which cannot follow down",
+                f"to delete a cluster of that name: invoke down --name {second.name}",
             )

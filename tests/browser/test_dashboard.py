@@ -217,7 +217,7 @@ def test_nodes_pods_roles_and_events_are_drawn(page: Chrome) -> None:
     assert text(page, ".place:first-child .pod")[0].startswith("etcd kube") is False
     assert text(page, ".place:first-child .pod")[0].startswith("etcd default")
     rows = text(page, "#control tr")
-    assert "answers" in rows[0]
+    assert "responds" in rows[0]
     assert "follows" in rows[0]
     assert "leads" in rows[1]
     assert "kube-scheduler" in rows[1]

@@ -173,10 +173,7 @@ def logs(c: Context, name: str = UNNAMED, out: str | None = None) -> None:
     clusters.logs(console(), name, out)
 
 
-@task(
-    help={"name": NO_GUESS, "all": "delete all clusters, and everything that interrupted runs left"},
-    klass=MayNameCluster,
-)
+@task(help={"name": NO_GUESS, "all": "delete all clusters, and everything that interrupted runs left"})
 @friendly
 def down(c: Context, name: str | None = None, all: bool = False) -> None:
     """Delete a cluster with all its data.
