@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 from kubedrill.clusters import cluster, fault_journals
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.status import ClusterStatus, cluster_status, without_address
+from kubedrill.clusters.status import ANSWERS, ClusterStatus, cluster_status, without_address
 from kubedrill.console import Console, fail, raw
 from kubedrill.errors import KubedrillError
 from kubedrill.program_name import hinted
@@ -50,6 +50,8 @@ def _print(console: Console, one: ClusterStatus, waiting: list[str]) -> None:
             console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")
     if fault_journals.has_lab(one.name):
         console.line(f"a lab is open here, for you to repair: invoke course --check --name {one.name}")
+    elif one.api != ANSWERS and "invoke " not in one.api + one.kubernetes:
+        console.line(f"if it is not starting just now, repair it: invoke up --name {one.name}")
     for claim in one.lost_claims:
         console.line("\n".join(claim.lines()))
     if one.waits:

@@ -13,6 +13,7 @@ from fake_node import Stored
 from fake_provider import FakeProvider
 
 from kubedrill.cli.commands import clusters
+from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import applications, cluster, status
 from kubedrill.console import Console
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
@@ -167,3 +168,9 @@ def test_services_that_wait_for_an_address_are_named(monkeypatch: pytest.MonkeyP
         for name, found in addresses.items()
     ]
     assert applications.without_address(cluster.attach(world.provider, "lab")) == ["shop/web"]
+
+
+def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> None:
+    seen = status.ClusterStatus("shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ())
+    status_command._print(Console(), seen, [])
+    assert capsys.readouterr().out.endswith("repair it: invoke up --name shop\n")
