@@ -30,7 +30,7 @@ _SAME = {
         "profile list",
         "node list",
     ),
-    "up": ("create cluster", "cluster create", "create"),
+    "up": ("create cluster", "cluster create"),
     "shell": ("ssh",),
     "kubeconfig": ("get kubeconfig", "kubeconfig get"),
     "kubeconfig --merge": ("export kubeconfig", "kubeconfig merge", "update-context"),
@@ -41,6 +41,7 @@ _SAME = {
 }
 _INSTEAD = {
     "down": ("delete cluster", "delete clusters", "cluster delete", "delete", "destroy", "rm", "remove"),
+    "up --help": ("create",),
     "start": ("cluster start",),
     "stop": ("cluster stop", "halt"),
     "logs": ("export logs",),
@@ -85,7 +86,9 @@ def translated(words: Sequence[str]) -> list[str]:
         first, rest = " ".join(words[:size]), list(words[size:])
         for ours, theirs in _SAME.items():
             if first in theirs:
-                return [*ours.split(), *rest]
+                # `cluster create test` names a cluster, although `test` is a command, too.
+                named = ours in ("up", "status") and rest and not rest[0].startswith("-")
+                return [*ours.split(), *(["--name"] if named else []), *rest]
         for ours, theirs in _INSTEAD.items():
             if first in theirs:
                 raise refusal(f"there is no command '{first}'", _instead(ours, rest))
@@ -95,6 +98,8 @@ def translated(words: Sequence[str]) -> list[str]:
 def _instead(command: str, rest: Sequence[str]) -> str:
     """Return the advice to run a command of ours. If the other words do not clearly fit it, point to its help."""
     words = [_FLAGS.get(part, part) for word in rest for part in (word.split("=", 1) if word[:1] == "-" else [word])]
+    if command.endswith("--help"):
+        return f"for a cluster, see: {program()} {command}"
     if command in ("down", "start", "stop"):
         words = ["--name", *words] if words and words[0][:1] != "-" else words
         if not (words in ([], ["--all"]) or (len(words) == 2 and words[0] in ("--name", "-n"))):

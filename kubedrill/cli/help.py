@@ -106,7 +106,12 @@ def of_command(name: str, task: Task[Any], arguments: Sequence[Argument]) -> str
         if one.default and one.kind is not bool and "default" not in said:
             said += f" (default: {one.default})"
         if one.name == getattr(task, "word", "") != "name" or (one.positional and one.kind is not list):
-            words.append((value(name, one) if one.positional and one.kind is not list else str(one.name).upper(), said))
+            words.append(
+                (
+                    value(name, one) if one.positional and one.kind is not list else str(one.name).upper(),
+                    f"{said} (also: {_flag(one)})",
+                )
+            )
             continue
         short = next((f"-{other}, " for other in one.names if len(other) == 1), "    ")
         flag = _flag(one).replace("--", "--no-", 1) if one.default is True else _flag(one)

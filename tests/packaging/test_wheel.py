@@ -67,7 +67,7 @@ def run(environment: Path, *words: str, status: int = 0, program: str = "kubedri
 
 def test_its_tasks(environment: Path) -> None:
     listed = run(environment, "--list")
-    assert "Subcommands" in listed
+    assert "Commands:" in listed
     assert {"up", "down", "scenario", "report"} <= set(listed.split())
     assert "--kubernetes" in run(environment, "build", "--help")
     assert run(environment, "--version").strip() == f"kubedrill {kubedrill.__version__}"

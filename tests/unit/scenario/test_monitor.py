@@ -180,9 +180,9 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
 @pytest.mark.parametrize(
     ("seconds", "free", "slow", "interval", "told"),
     [
-        (0.002, 3.0, 1.0, 0.1, "every 0.1 s: a request takes 2 ms, there are 7 lanes, and 3.0 cores are free"),
-        (0.01, 0.5, 1.0, 0.3, "every 0.3 s: a request takes 10 ms, there are 7 lanes, and 0.5 cores are free"),
-        (0.01, 0.5, 12.0, 1.2, "every 1.2 s: a request takes 10 ms, there are 7 lanes, and 0.5 cores are free"),
+        (0.002, 3.0, 1.0, 0.1, "every 0.1 s: a request takes 2 ms, there are 7 probes, and 3.0 cores are free"),
+        (0.01, 0.5, 1.0, 0.3, "every 0.3 s: a request takes 10 ms, there are 7 probes, and 0.5 cores are free"),
+        (0.01, 0.5, 12.0, 1.2, "every 1.2 s: a request takes 10 ms, there are 7 probes, and 0.5 cores are free"),
     ],
 )
 def test_how_often_lanes_are_asked_follows_from_the_cost_of_a_question_and_the_free_cores(
