@@ -77,5 +77,5 @@ def test_they_stand_just_before_pytests_closing_line() -> None:
     *_, told, closing = result.stdout.splitlines()
     assert told == f"Not begun, since CI's time ran out: {', '.join(turns)}"
     assert re.match(rf"=+ {len(turns)} skipped, \d+ deselected in ", closing)
-    assert "slow tests in turn at 0: upgrade, the newest version, compiled" in result.stdout
+    assert f"slow tests in turn at 0: upgrade, {slices.SLICES[0][0].drill}, " in result.stdout
     assert "::warning" not in result.stdout
