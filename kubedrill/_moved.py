@@ -6,15 +6,17 @@ import sys
 from collections.abc import Callable
 from functools import wraps
 from importlib import import_module
-from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
 from types import ModuleType
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+if TYPE_CHECKING:
+    from importlib.abc import Loader
 
 _Class = TypeVar("_Class", bound=type)
 
-_LAB = ("kubedrill.scenario.lab", "kubedrill.scenario.excuses")
+_LAB = ("kubedrill.scenario.lab", "kubedrill.scenario.excuses", "kubedrill.scenario._released")
 # From the old name to the modules that now hold what it held.
 # kubedrill.trends held only modules.
 MOVED: dict[str, tuple[str, ...]] = {
@@ -208,9 +210,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.providers.places": {"Places": "AllProviders"},
     "kubedrill.registries": {"found": "registries_on"},
     "kubedrill.scenario.demands": {"Demands": "Lab"},
-    "kubedrill.scenario.lab_expectations": {"Expectations": "Lab"},
-    "kubedrill.scenario.lab_requirements": {"Requirements": "Lab"},
-    "kubedrill.scenario.requirements": {"Requirements": "Lab"},
     "kubedrill.scenario.node_lab": {"NodeCaretaker": "RemoteCaretaker", "NodeLab": "RemoteLab"},
     "kubedrill.scenario.orders": {"take": "retry_until_answered"},
     "kubedrill.status": {"of": "cluster_status"},
@@ -220,13 +219,16 @@ RENAMED: dict[str, dict[str, str]] = {
 }
 
 
-class _Moved(MetaPathFinder, Loader):
-    """Import an old module name as the module that replaced it."""
+class _Moved:
+    """Import an old module name as the module that replaced it. The base classes for that are slow to import."""
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Let Python create the module."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         """Answer for old names alone."""
         # Some of them had modules below them, which Python looks for in packages only.
-        return ModuleSpec(name, self, is_package=True) if name in MOVED else None
+        return ModuleSpec(name, cast("Loader", self), is_package=True) if name in MOVED else None
 
     def exec_module(self, module: ModuleType) -> None:
         """Fill a module with what it held."""

@@ -8,8 +8,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from filelock import FileLock, Timeout
-
 from kubedrill import paths
 from kubedrill.errors import Busy
 
@@ -40,6 +38,8 @@ def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
 def _locked(name: str, seconds: float, doing: str, todo: str) -> Iterator[None]:
     folder = paths.state() / "locks"
     folder.mkdir(exist_ok=True)
+    from filelock import FileLock, Timeout
+
     lock = FileLock(folder / f"{name}.lock", timeout=seconds)
     try:
         lock.acquire()
@@ -106,3 +106,12 @@ def _boot(proc: Path) -> str:
     with contextlib.suppress(OSError):
         return (proc / "sys/kernel/random/boot_id").read_text().strip()
     return ""
+
+
+@contextlib.contextmanager
+def file_lock(path: str | Path) -> Iterator[None]:
+    """Hold a lock file, and wait for it as long as it takes."""
+    from filelock import FileLock  # slow to import, and `status` needs none
+
+    with FileLock(path):
+        yield

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import secrets
 import shlex
 import time
 from pathlib import Path
@@ -88,7 +87,7 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
 def write_whole(file: Path, text: str) -> None:
     """Replace the text of a file in one step, and create missing folders. A full disk leaves the file as it was."""
     file.parent.mkdir(parents=True, exist_ok=True)
-    unfinished = file.with_name(f".{file.name}-{secrets.token_hex(4)}")
+    unfinished = file.with_name(f".{file.name}-{os.urandom(4).hex()}")
     try:
         unfinished.write_text(text)
         unfinished.replace(file)

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from filelock import FileLock
+from kubedrill.locks import file_lock
 
 # Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin with a dot.
 _LOCKED = ".work"
@@ -59,7 +59,7 @@ def ensure(
     if target.exists():
         return target
     target.parent.mkdir(parents=True, exist_ok=True)
-    with FileLock(f"{target}.lock"):
+    with file_lock(f"{target}.lock"):
         if target.exists():
             return target
         with workplace(target.parent) as place:

@@ -8,11 +8,13 @@ import shlex
 import time
 from collections.abc import Iterator
 from pathlib import Path
-
-import filelock
+from typing import TYPE_CHECKING
 
 from kubedrill.errors import Busy, TimedOut
 from kubedrill.wait import until
+
+if TYPE_CHECKING:
+    import filelock
 
 # Seconds to wait for another writer; kubectl holds its lock for a few milliseconds.
 PATIENCE = 10.0
@@ -41,6 +43,8 @@ def held(path: Path) -> Iterator[None]:
         Busy: another program still held the lock after PATIENCE seconds.
         OSError: a lock cannot be created in that folder.
     """
+    import filelock
+
     # kubectl does not resolve links before it locks, so a linked file has two locks.
     wanted = sorted({lock_of(path), lock_of(Path(os.path.realpath(path)))})
     locks = [filelock.SoftFileLock(lock, is_singleton=False) for lock in wanted]

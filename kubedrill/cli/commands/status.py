@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from dataclasses import asdict
 
 from kubedrill.clusters import cluster, fault_journals
@@ -15,6 +16,8 @@ from kubedrill.program_name import hinted
 
 def status(console: Console, name: str | None, *, as_json: bool) -> int:
     """Print clusters and their nodes; return 0 if all are healthy, else 1."""
+    # pydantic would read the metadata of every installed package to look for plugins.
+    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     place = cluster.lab(console)
     place.provider.check()
     found, broken = [], False

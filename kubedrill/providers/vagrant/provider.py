@@ -9,11 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from filelock import FileLock
-
 from kubedrill import paths, shell
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import facts, libvirtd
+from kubedrill.locks import file_lock
 from kubedrill.node_settings import SIZES
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer
@@ -247,14 +246,14 @@ class VagrantProvider:
         machines, hypervisor = Machines(folder, kept.vagrants_provider), self._hypervisor(kept)
         if kept.driver == "virtualbox":
             # Vagrant itself creates these one at a time. At once, each would get a host-only network of its own.
-            with FileLock(paths.state() / "virtualbox.lock"):
+            with file_lock(paths.state() / "virtualbox.lock"):
                 machines.up(vm.name)
             return
         if hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
             machines.up(vm.name)
             return
         with ThreadPoolExecutor(max_workers=1) as pool:
-            with FileLock(paths.state() / f"box-{vm.box}.lock"):
+            with file_lock(paths.state() / f"box-{vm.box}.lock"):
                 up = pool.submit(machines.up, vm.name)
                 until(
                     lambda: up.done() or hypervisor.exists(vm.domain),
@@ -268,7 +267,7 @@ class VagrantProvider:
 
     def _time(self, folder: Path, node: Node) -> None:
         file = folder / "slowness"
-        with FileLock(f"{file}.lock"):
+        with file_lock(f"{file}.lock"):
             if not file.exists():
                 file.write_text(f"{speed.measure_processor(node)}\n")
 

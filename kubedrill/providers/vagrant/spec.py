@@ -9,7 +9,6 @@ from dataclasses import asdict, dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any, Literal
-from xml.sax.saxutils import quoteattr
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Role
@@ -224,4 +223,6 @@ def _libvirt(cluster: VmCluster, vm: Vm, folder: Path) -> dict[str, Any]:
 
 
 def _plain(text: str) -> str:
+    from xml.sax.saxutils import quoteattr
+
     return quoteattr(text)[1:-1]

@@ -8,9 +8,8 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
-from filelock import FileLock
-
 from kubedrill.errors import KubedrillError
+from kubedrill.locks import file_lock
 from kubedrill.providers.vagrant.spec import FILE, Vm, VmCluster, from_json, to_json
 
 
@@ -65,7 +64,7 @@ class Kept:
 def changing(folder: Path) -> Iterator[Kept]:
     """Change the stored description of a cluster in one step, while no other process changes it."""
     load(folder)
-    with FileLock(folder / f"{FILE}.lock"):
+    with file_lock(folder / f"{FILE}.lock"):
         kept = Kept(load(folder))
         yield kept
         save(folder, kept.cluster)

@@ -47,4 +47,4 @@ def test_all_that_is_late_is_there() -> None:
 
 def test_status_imports_only_what_it_needs() -> None:
     there = imported("kubedrill.cli.main, kubedrill.cli.commands.status")
-    assert not there & {"invoke", "kubernetes", "rich", "kubedrill.clusters.up", "kubedrill.images.build"}
+    assert not there & {"invoke", "kubernetes", "rich", "filelock", "kubedrill.clusters.up", "kubedrill.images.build"}

@@ -1,0 +1,31 @@
+"""The released base classes of `Lab`, which has taken over all their methods."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.faults.journal import Journal
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.monitor import Monitor
+from kubedrill.scenario.narrator import Narrator
+
+
+class _BaseOfLab(type):
+    """Metaclass that lets every `Lab` count as an instance of its former base classes."""
+
+    def __subclasscheck__(cls, subclass: type) -> bool:
+        return issubclass(subclass, Lab) if cls.__module__ == __name__ else super().__subclasscheck__(subclass)
+
+    def __instancecheck__(cls, instance: object) -> bool:
+        return issubclass(type(instance), cls)
+
+
+class Requirements(Lab, metaclass=_BaseOfLab):
+    """A `Lab` with the released constructor, which takes no journal."""
+
+    def __init__(self, cluster: Cluster, monitor: Monitor, narrator: Narrator, now: Callable[[], float]) -> None:
+        super().__init__(cluster, monitor, Journal.of(cluster.spec.name), narrator, now)
+
+
+Expectations = Requirements
