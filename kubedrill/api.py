@@ -26,10 +26,12 @@ from kubedrill.faults import pods as pod_faults
 from kubedrill.faults.certificates import JoinToken, RenewCertificates, ShortKubeletCertificate
 from kubedrill.faults.changes import ChangeFile, ChangeObject, Objects, Script
 from kubedrill.faults.config import ChangeConfigMap, Reconfigure, Scale
+from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
 from kubedrill.faults.etcd import EtcdSnapshot, LoseMember, LoseQuorum
 from kubedrill.faults.hollow_nodes import SilenceHollowNodes
 from kubedrill.faults.injection import heal, inject
+from kubedrill.faults.memory import FillMemory
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     Command,
@@ -61,6 +63,7 @@ from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.kube.kubeconfig import pem_of
 from kubedrill.kube.network import API_PORT, to_yaml
+from kubedrill.node_settings import ZONE
 from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker.engine import Engine
@@ -78,6 +81,7 @@ __all__ = [
     "HELLO_IMAGE",
     "HOLLOW_LABEL",
     "NODE_GRACE",
+    "ZONE",
     "ApiUnavailable",
     "BrokenJournal",
     "ChangeConfigMap",
@@ -101,6 +105,7 @@ __all__ = [
     "FaultRefused",
     "File",
     "FillDisk",
+    "FillMemory",
     "HealFailed",
     "InvalidSpec",
     "JoinToken",
@@ -143,6 +148,8 @@ __all__ = [
     "ShrinkBack",
     "SilenceHollowNodes",
     "SkewClock",
+    "SlowNetwork",
+    "SlowService",
     "StaticPod",
     "StopNode",
     "StopUnit",

@@ -101,7 +101,7 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
         data = sys.stdin.buffer.read() if str(config) == "-" else config.expanduser().read_bytes()
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
-    text = prepared(_FENCES.sub("", _decoded(data, name)))
+    text = prepared(_FENCES.sub("", decoded(data, name)))
     try:
         loader = _Loader(_SPACING.sub(lambda found: found[1] or " " * len(found[0]), text))
         root = only_document(loader, "a second configuration begins here; write it to a file of its own")
@@ -135,7 +135,8 @@ def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
     return found[0] if found else None
 
 
-def _decoded(data: bytes, name: str) -> str:
+def decoded(data: bytes, name: str) -> str:
+    """Return the text of a YAML or JSON file. Raise InvalidSpec if it is in no Unicode encoding."""
     # The first bytes tell which Unicode encoding it is, in YAML (section 5.2 of its specification) as in JSON.
     encoding = json.detect_encoding(data)
     try:

@@ -21,6 +21,8 @@ class Kind:
         elsewhere: on other computers, which may take a node away with its disk.
         external_etcd: can run etcd apart from control planes.
         upgrades: to another Kubernetes version.
+        sizes: takes `cpus` and `memory`.
+        ipv6: can have IPv6 addresses.
     """
 
     plural: str
@@ -31,12 +33,21 @@ class Kind:
     external_etcd: bool = False
     upgrades: bool = False
     checkpoints: bool = False
+    sizes: bool = False
+    ipv6: bool = False
 
 
 KINDS: Mapping[str, Kind] = {
     CONTAINERS: Kind(
-        "containers", publishes_ports=True, shares_kernel=True, external_etcd=True, upgrades=True, checkpoints=True
+        "containers",
+        publishes_ports=True,
+        shares_kernel=True,
+        external_etcd=True,
+        upgrades=True,
+        checkpoints=True,
+        sizes=True,
+        ipv6=True,
     ),
-    VMS: Kind("VMs", virtual=True, upgrades=True, checkpoints=True),
+    VMS: Kind("VMs", virtual=True, upgrades=True, checkpoints=True, sizes=True),
     PODS: Kind("pods", elsewhere=True, external_etcd=True),
 }

@@ -1,4 +1,4 @@
-"""Settings of single nodes: labels, taints, ports, mounts, sizes of VMs."""
+"""Settings of single nodes: labels, taints, ports, mounts, sizes, versions."""
 
 from __future__ import annotations
 
@@ -6,19 +6,33 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    SerializerFunctionWrapHandler,
+    model_serializer,
+    model_validator,
+)
 
-from kubedrill import node_paths
+from kubedrill import node_paths, versions
 from kubedrill.node_kinds import CONTAINERS as CONTAINERS
 from kubedrill.node_kinds import KINDS
 from kubedrill.node_kinds import PODS as PODS
 from kubedrill.node_kinds import VMS as VMS
-from kubedrill.value_types import Number, OneOrMore, Text, Truth, Word
+from kubedrill.value_types import Cores, Mebibytes, Number, OneOrMore, Text, Truth, Word
 
 # What nodes are, by provider.
 NODES_ARE: Mapping[str, str] = {provider: kind.plural for provider, kind in KINDS.items()}
 # Default memory (MiB) and virtual processors of VMs. kubeadm wants 2 GB and 2 processors for a control plane.
 SIZES: Mapping[str, tuple[int, int]] = {"control-plane": (3072, 2), "worker": (1536, 1), "load-balancer": (512, 1)}
+# The least memory (MiB) and cores of a container: what its own pods use and request, and a little for others.
+SMALLEST: Mapping[str, tuple[int, float]] = {"control-plane": (1024, 1), "worker": (384, 0.5)}
+ZONE, REGION = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
+# Upstream allows a kubelet to be this many minor versions older than the API server, and never newer.
+SKEW = 3
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 # The taint that control planes have if there are workers.
 CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane:NoSchedule"
@@ -57,11 +71,12 @@ _WELL_KNOWN = {
     "beta.kubernetes.io/os",
     "beta.kubernetes.io/arch",
     "beta.kubernetes.io/instance-type",
-    "topology.kubernetes.io/zone",
-    "topology.kubernetes.io/region",
+    ZONE,
+    REGION,
     "failure-domain.beta.kubernetes.io/zone",
     "failure-domain.beta.kubernetes.io/region",
 }
+_ALWAYS_WRITTEN = ("labels", "taints", "ports", "mounts")
 _LABEL = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _PREFIX = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 
@@ -99,6 +114,11 @@ def _host_port(port: int) -> int:
     if not 1 <= port <= 65535:
         raise ValueError(f"{port} is not a port: use 1 to 65535")
     return port
+
+
+def _kubelet(version: str) -> str:
+    # How old it may be depends on the cluster: see `skew_problems`.
+    return version and versions.parse(version, oldest="1.0")
 
 
 class Frozen(BaseModel):
@@ -149,7 +169,13 @@ class Mount(Frozen):
 
 
 class NodeSettings(Frozen):
-    """Settings of one node, or of all nodes with the same role."""
+    """Settings of one node, or of all nodes with the same role.
+
+    Args:
+        cpus: 0 for the host's cores, or the default of a VM.
+        memory: MiB; 0 for the host's memory, or the default of a VM.
+        kubernetes: the version of a worker's kubelet; '' for that of the cluster.
+    """
 
     labels: Annotated[dict[str, Text], BeforeValidator(_empty_values), AfterValidator(_labels)] = Field(
         default_factory=dict
@@ -159,15 +185,26 @@ class NodeSettings(Frozen):
     )
     ports: Annotated[tuple[PortMapping, ...], OneOrMore] = Field(default=(), strict=False)
     mounts: Annotated[tuple[Mount, ...], OneOrMore] = Field(default=(), strict=False)
+    cpus: Cores = 0
+    memory: Mebibytes = 0
+    kubernetes: Annotated[str, AfterValidator(_kubelet)] = ""
+
+    @model_serializer(mode="wrap")
+    def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Leave out newer keys that are not used. Earlier releases refuse them, and trends hash all keys."""
+        return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
     def over(self, base: NodeSettings) -> NodeSettings:
-        """Return these settings merged with those of the role. Labels and taints of the node override the role's."""
+        """Return these settings merged with those of the role: lists are joined, and other values override."""
         return NodeSettings(
-            labels={**base.labels, **self.labels},
-            taints=(*base.taints, *self.taints),
-            ports=(*base.ports, *self.ports),
-            mounts=(*base.mounts, *self.mounts),
+            **{name: _merged(getattr(base, name), getattr(self, name)) for name in NodeSettings.model_fields}
         )
+
+
+def _merged(base: Any, own: Any) -> Any:
+    if isinstance(own, Mapping):
+        return {**base, **own}
+    return (*base, *own) if isinstance(own, tuple) else own or base
 
 
 class HostSettings(Frozen):
@@ -237,6 +274,38 @@ def mount_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...], *, 
                 problems.append((where, f"{where}: mounts: {taken[path]} and {mount.host_path} are both at {path}"))
             taken.setdefault(path, mount.host_path)
     return list(dict.fromkeys(problems))
+
+
+def size_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[str, str]]:
+    """Return an error for each size that is too small, or that nodes of a provider cannot have."""
+    kind, problems = KINDS.get(provider), []
+    for key, one in nodes.items():
+        role = next((role for role in SMALLEST if key.startswith(role)), "worker")
+        memory, cpus = SMALLEST[role]
+        if kind and not kind.sizes and (one.cpus or one.memory):
+            problems.append((key, f"{key}: {kind.plural} take no cpus and memory; their host cluster decides"))
+        if 0 < one.memory < memory:
+            problems.append((key, f"{key}: memory: {one.memory}Mi is too little for a {role}; use {memory}Mi or more"))
+        if 0 < one.cpus < cpus:
+            problems.append((key, f"{key}: cpus: {one.cpus:g} is too little for a {role}; use {cpus:g} or more"))
+        elif kind and kind.virtual and one.cpus % 1:
+            problems.append((key, f"{key}: cpus: {kind.plural} have whole cores, not {one.cpus:g}"))
+    return problems
+
+
+def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
+    """Return an error for each kubelet that a cluster of this version does not support."""
+
+    def minor(version: str) -> int:
+        return versions.number(versions.minor_of(versions.FIXED.get(version, version)))[1]
+
+    newest = minor(cluster)
+    oldest = max(newest - SKEW, minor(versions.OLDEST_MINOR))
+    return [
+        f"{key}: kubernetes: {one.kubernetes}; Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
+        for key, one in nodes.items()
+        if one.kubernetes and not oldest <= minor(one.kubernetes) <= newest
+    ]
 
 
 def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[str, str]]:

@@ -17,13 +17,16 @@ from pydantic import (
     ValidationError,
     ValidationInfo,
     field_validator,
+    model_validator,
 )
 
-from kubedrill import config_file, foreign, versions
+from kubedrill import config_file, foreign, ipv6, versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.node_kinds import CONTAINERS, KINDS, Kind
 from kubedrill.node_kinds import PODS as IN_PODS
 from kubedrill.node_settings import (
+    REGION,
+    ZONE,
     Frozen,
     HostSettings,
     Mount,
@@ -33,6 +36,7 @@ from kubedrill.node_settings import (
     mount_problems,
     port_problems,
     settings_of,
+    size_problems,
     unsupported,
 )
 from kubedrill.value_types import MAX_NAME as MAX_NAME
@@ -47,6 +51,9 @@ MAX_HOLLOW = 3000
 # Default subnets for pods: flannel's own, and a larger one for more than 100 hollow nodes.
 PODS, MANY_PODS = "10.244.0.0/16", "10.240.0.0/12"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
+_ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
+# Fields that are stored only if they are used, because earlier releases refuse a cluster with keys that they lack.
+_NEWER = ("network", "zones", "ip_family", "pod_subnet_v6", "service_subnet_v6")
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # Validation context of a cluster that exists already.
@@ -94,6 +101,12 @@ def _hollow(count: int) -> int:
     raise ValueError(f"{count} hollow nodes: use 0 to {MAX_HOLLOW}")
 
 
+def _zones(count: int) -> int:
+    if 0 <= count <= len(_ZONES):
+        return count
+    raise ValueError(f"{count} zones: use 0 to {len(_ZONES)}")
+
+
 def _count(data: Mapping[str, Any]) -> int:
     return sum(int(data.get(key, 0)) for key in ("control_planes", "workers", "hollow"))
 
@@ -135,7 +148,21 @@ class ClusterSpec(Frozen):
     load_balancer: Truth = Field(default=False, alias="loadBalancer")
     feature_gates: Gates = Field(default_factory=dict, alias="featureGates")
     extra_args: dict[str, Arguments] = Field(default_factory=dict, alias="extraArgs")
+    zones: Annotated[Number, AfterValidator(_zones)] = 0
+    ip_family: Annotated[Literal["ipv4", "dual", "ipv6"], Word] = Field(default="ipv4", alias="ipFamily")
+    pod_subnet_v6: str = Field(default=ipv6.PODS, alias="podSubnetV6")
+    service_subnet_v6: str = Field(default=ipv6.SERVICES, alias="serviceSubnetV6")
     nodes: dict[str, NodeSettings] = Field(default_factory=dict)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _subnets_by_family(cls, given: Any) -> Any:
+        """Accept the subnets of both IP families in one key, with a comma, as kubeadm and kind do."""
+        for key in ("podSubnet", "serviceSubnet"):
+            if isinstance(given, Mapping) and isinstance(given.get(key), str) and ":" in given[key]:
+                both = {f"{key}V6" if ":" in one else key: one.strip() for one in given[key].split(",")}
+                given = {name: value for name, value in given.items() if name != key} | both
+        return given
 
     # Each field has its own validator. A validator of the whole model would run only if every field is valid by itself,
     # and so hide its own findings. A field that was refused is missing in info.data.
@@ -173,6 +200,31 @@ class ClusterSpec(Frozen):
             raise ValueError(f"{services} and podSubnet {pods} overlap")
         return services
 
+    @field_validator("ip_family")
+    @classmethod
+    def _can_have_ipv6(cls, family: str, info: ValidationInfo) -> str:
+        kind = KINDS[info.data.get("provider", CONTAINERS)]
+        if family != "ipv4" and not kind.ipv6:
+            raise ValueError(f"{family} needs the provider docker: the network of {kind.plural} has IPv4 alone")
+        if family != "ipv4" and info.data.get("hollow"):
+            raise ValueError(f"{family} does not go with hollow nodes, which have IPv4 alone")
+        return family
+
+    @field_validator("pod_subnet_v6", "service_subnet_v6")
+    @classmethod
+    def _ipv6_subnet(cls, text: str, info: ValidationInfo) -> str:
+        pods = info.field_name == "pod_subnet_v6"
+        # The limits are Kubernetes' own: each node gets a /64 of at most 65536, and Services have at most 20 bits.
+        shortest, longest, usual = (48, 63, ipv6.PODS) if pods else (108, 120, ipv6.SERVICES)
+        subnet = ipaddress.IPv6Network(ipv6.valid_subnet(text, shortest, longest, usual))
+        if str(subnet) != usual and info.data.get("ip_family") == "ipv4":
+            raise ValueError(f"{subnet} needs ipFamily: dual or ipv6")
+        if pods and info.data.get("ip_family") != "ipv4" and (room := 2 ** (64 - subnet.prefixlen)) < _count(info.data):
+            raise ValueError(f"{subnet} has room for {room} nodes (a /64 each), not {_count(info.data)}")
+        if (other := info.data.get("pod_subnet_v6")) and subnet.overlaps(ipaddress.IPv6Network(other)):
+            raise ValueError(f"{subnet} and podSubnetV6 {other} overlap")
+        return str(subnet)
+
     @field_validator("extra_args")
     @classmethod
     def _components(cls, args: dict[str, dict[str, Argument]]) -> dict[str, dict[str, Argument]]:
@@ -197,6 +249,12 @@ class ClusterSpec(Frozen):
             if info.context != _THERE:
                 problems += mount_problems(nodes, keys, flannel=info.data.get("network") != "none")
         problems += unsupported(nodes, info.data.get("provider", ""))
+        problems += size_problems(nodes, info.data.get("provider", ""))
+        for key, one in nodes.items():
+            if one.kubernetes and not key.startswith("worker-"):
+                problems.append((key, f"{key}: kubernetes: only a single worker, such as worker-2, may have its own"))
+            if one.ports and info.data.get("ip_family") == "ipv6":
+                problems.append((key, f"{key}: ports: Docker forwards them over IPv4; use ipFamily: dual"))
         if problems:
             raise _Problems(problems)
         return nodes
@@ -219,8 +277,30 @@ class ClusterSpec(Frozen):
         return len(self.node_keys()) + len(self.etcd_keys()) + (self.control_planes > 1)
 
     def settings(self, key: str) -> NodeSettings:
-        """Return the settings of the node control-plane-N or worker-N, including those of its role."""
-        return settings_of(self.nodes, key)
+        """Return the settings of the node control-plane-N or worker-N, including those of its role and zone."""
+        number = key.rpartition("-")[2]
+        if not self.zones or not number.isdecimal():
+            return settings_of(self.nodes, key)
+        # Nodes are numbered without gaps, so taking the zones in turn keeps each role balanced as it grows and shrinks.
+        zone = NodeSettings(labels={REGION: "kubedrill", ZONE: _ZONES[(int(number) - 1) % self.zones]})
+        return settings_of(self.nodes, key).over(zone)
+
+    def zone_of(self, node: str) -> str:
+        """Return the zone of a node, given with or without the cluster's name; '' if it has none."""
+        known = node in (*self.node_keys(), *self.etcd_keys())
+        return self.settings(node if known else node.removeprefix(f"{self.name}-")).labels.get(ZONE, "")
+
+    def in_families(self, ipv4: str, of_ipv6: str) -> tuple[str, ...]:
+        """Return those of two values that belong to the cluster's IP families, that of the primary family first."""
+        return {"ipv4": (ipv4,), "dual": (ipv4, of_ipv6), "ipv6": (of_ipv6,)}[self.ip_family]
+
+    def pod_subnets(self) -> tuple[str, ...]:
+        """Return the subnet of pods in each IP family of the cluster."""
+        return self.in_families(self.pod_subnet, self.pod_subnet_v6)
+
+    def service_subnets(self) -> tuple[str, ...]:
+        """Return the subnet of Services in each IP family of the cluster."""
+        return self.in_families(self.service_subnet, self.service_subnet_v6)
 
     def version(self) -> str:
         """Return the exact Kubernetes version, such as v1.37.2.
@@ -240,11 +320,9 @@ class ClusterSpec(Frozen):
 
     def to_json(self) -> str:
         """Return the configuration as one line that `from_json` can read."""
-        # Earlier versions, which read this too, refuse keys that they do not know. The cluster itself tells whether it
-        # has a load balancer for Services.
+        # The cluster itself tells whether it has a load balancer for Services.
         unknown = {"load_balancer"} if self.kind.elsewhere else {"load_balancer", "host_cluster"}
-        if self.network == "flannel":
-            unknown.add("network")
+        unknown |= {name for name in _NEWER if getattr(self, name) == ClusterSpec.model_fields[name].default}
         return self.model_dump_json(by_alias=True, exclude=unknown)
 
     @classmethod

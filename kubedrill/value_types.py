@@ -55,6 +55,30 @@ def as_number(value: object) -> object:
     return int(_typed(value)) if isinstance(value, str) and re.fullmatch(r"[-+]?[0-9]{1,9}", _typed(value)) else value
 
 
+def as_mebibytes(value: object) -> int:
+    """Return the MiB that '2Gi', '2g', '512MB' or '2048' means. All units are powers of 1024, as in Docker.
+
+    Raises:
+        ValueError: the value is no such size.
+    """
+    found = re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]{1,6})?) ?(?:([mg])i?b?)?", _typed(str(value)).lower())
+    if not found:
+        raise ValueError(f"{value!r} is not a size: write 2Gi or 1536Mi")
+    return round(float(found[1]) * (1024 if found[2] == "g" else 1))
+
+
+def as_cores(value: object) -> float:
+    """Return the cores that '2', '0.5' or '500m' means.
+
+    Raises:
+        ValueError: the value is no such number.
+    """
+    found = re.fullmatch(r"([0-9]{1,3}(?:\.[0-9]{1,3})?)|([0-9]{1,6})m", _typed(str(value)))
+    if not found:
+        raise ValueError(f"{value!r} is not a number of cores: write 2, 0.5 or 500m")
+    return float(found[1]) if found[1] else int(found[2]) / 1000
+
+
 def _truth(value: object) -> object:
     return _TRUTHS.get(_typed(value).lower(), value) if isinstance(value, str) else value
 
@@ -113,6 +137,8 @@ def _gates(given: object) -> object:
 
 # Types of values as people type them. A configuration file has texts alone: '2', 'yes', 'IPTABLES'.
 Number = Annotated[int, BeforeValidator(as_number)]
+Mebibytes = Annotated[int, BeforeValidator(as_mebibytes)]
+Cores = Annotated[float, BeforeValidator(as_cores)]
 Truth = Annotated[bool, BeforeValidator(_truth)]
 Text = Annotated[str, BeforeValidator(as_text)]
 Word = BeforeValidator(_word)

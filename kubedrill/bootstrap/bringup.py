@@ -64,6 +64,7 @@ class BringUp:
     Args:
         api_host: if this is 127.0.0.1, the API's port is published on this machine. Otherwise it is the address of a
             node.
+        once_serving: gets the first control plane of a new cluster as soon as its API serves. It runs beside the joins.
     """
 
     spec: ClusterSpec
@@ -75,6 +76,7 @@ class BringUp:
     existing: dict[str, Node] = field(default_factory=dict)
     api_host: str = "127.0.0.1"
     proxy: str = ""
+    once_serving: Callable[[Node], None] = lambda _: None
 
     def __post_init__(self) -> None:
         self._keys = kubeadm_config.new_secrets()
@@ -161,6 +163,7 @@ class BringUp:
         else:
             balancer = run.nodes[BALANCER].result() if run.others else None
             run.start = start = self._first.begin(leader, run.init_begun, balancer)
+            run.pool.submit(self.once_serving, leader)
             if not init_phases.dns_later(self.spec):
                 run.pool.submit(lambda: naming.result().early(start.api, start.init.done))
             self._others_may_join(start)
@@ -350,7 +353,16 @@ class BringUp:
                 every=0.1,
                 what=f"{service} on {name}",
             )
+            if name not in self.existing:
+                self._equip(node, key)
         return node
+
+    def _equip(self, node: Node, key: str) -> None:
+        """Check that a new node has IPv6 if it needs that, and give it its own kubelet if it has one."""
+        if self.spec.ip_family != "ipv4" and key == "control-plane-1":
+            node_specs.require_ipv6(node)
+        if bundle := self.made.kubelets.get(key):
+            bundle.install(node, "kubelet")
 
     def _dns(self, api: Kube, leader: Node, joins: list[Future[None]], host_name: HostName) -> None:
         """Install CoreDNS once the workers are Ready, unless the cluster was ready before."""

@@ -159,7 +159,8 @@ class FirstControlPlane:
         slow = self.up.slow()
         config = kubeadm_config.init_config(self.up.spec, self.up.addresses, self.up.machine(), self.up.keys)
         patches = [
-            File(f"{kubeadm_config.PATCHES}/{name}", text) for name, text in kubeadm_config.patches(slow).items()
+            File(f"{kubeadm_config.PATCHES}/{name}", text)
+            for name, text in kubeadm_config.patches_of(self.up.spec, node.address, slow).items()
         ]
         closed = node_specs.closed_services(self.up.spec)
         node.write([File(kubeadm_config.INIT_CONFIG, config, 0o600), closed, *patches])

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address
 
+from kubedrill import ipv6
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
 from kubedrill.errors import CommandFailed, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
@@ -76,6 +77,8 @@ class HostName:
     def __init__(self, up: BringUpContext, node: Node, *, away: bool) -> None:
         self._up = up
         self._host = "" if up.spec.kind.elsewhere else address(node, up.addresses.gateway, away=away)
+        # Pods that have IPv6 alone reach the host at the first address of the nodes' subnet.
+        self._for_pods = up.spec.in_families(self._host, str(ipv6.subnet(up.addresses.gateway)[1]))[0]
 
     def early(self, api: Kube, over: Callable[[], bool]) -> None:
         """Add the name as soon as kubeadm has created the Corefile, so that the first pods of CoreDNS start with it.
@@ -87,7 +90,7 @@ class HostName:
         def attempt() -> bool:
             last = over()
             with contextlib.suppress(ApiUnavailable):
-                return not self._host or add_to_coredns(api, self._host) or last
+                return not self._host or add_to_coredns(api, self._for_pods) or last
             return last
 
         self._up.wait(
@@ -110,7 +113,7 @@ class HostName:
         """Add the name to a CoreDNS that lacks it. A cluster works without the name, so a failure is only reported."""
         try:
             added = self._up.wait(
-                lambda: bool(self._host) and add_to_coredns(api, self._host),
+                lambda: bool(self._host) and add_to_coredns(api, self._for_pods),
                 lambda _: (True, ""),
                 within=_ACCEPTS,
                 every=0.5,

@@ -92,7 +92,7 @@ class Joins:
         if key.startswith("control-plane"):
             files += [
                 File(f"{kubeadm_config.PATCHES}/{name}", text)
-                for name, text in kubeadm_config.patches(self._up.slow()).items()
+                for name, text in kubeadm_config.patches_of(self._up.spec, node.address, self._up.slow()).items()
             ]
         node.write(files)
         self._up.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)

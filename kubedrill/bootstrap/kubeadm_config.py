@@ -14,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from kubedrill import ipv6
 from kubedrill._moved import renamed_field
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.bootstrap.component_flags import flags as flags
@@ -62,6 +63,9 @@ _CONTROLLER_MANAGER = {"kube-api-burst": "200"}
 # plane has no competitors, so a long period would only delay its first start. With several control planes the default
 # stays, because drills are there to show how long a failover takes.
 _ALONE = {"leader-elect-retry-period": "500ms"}
+
+# Kubernetes' default for memory, on nodes that have a size. Others must not evict when the host's memory runs out.
+_EVICTIONS = {"eviction-hard": "memory.available<100Mi"}
 
 # Folder of the serving certificates of the controller manager and the scheduler, if the node has them (images/files,
 # kubedrill-serving-certificates). Without them, each component would sign its own at each start.
@@ -226,12 +230,30 @@ def patches(slow: float = 1.0) -> Mapping[str, str]:
     return {"corednsdeployment+strategic.yaml": to_yaml([coredns]), **static}
 
 
+def patches_of(spec: ClusterSpec, address: str, slow: float) -> Mapping[str, str]:
+    """Return kubeadm's patches for the control plane with an IPv4 address.
+
+    With IPv6 alone, the API server must advertise an address that pods reach. kubeadm's own setting would move etcd
+    there, too. etcd and the load balancer stay on IPv4 instead, which no pod notices.
+    """
+    if spec.ip_family != "ipv6":
+        return patches(slow)
+    flag = {
+        "op": "add",
+        "path": "/spec/containers/0/command/-",
+        "value": f"--advertise-address={ipv6.address(address)}",
+    }
+    return {**patches(slow), "kube-apiserver+json.yaml": to_yaml([[flag]])}
+
+
 def _timeouts(machine: NodeFacts) -> dict[str, Any]:
     return {} if machine.slow == 1 else {"timeouts": slow_nodes.kubeadm_timeouts(machine.slow)}
 
 
 def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
     names = [addresses.node(key) for key in spec.node_keys() if key.startswith("control-plane")]
+    if spec.ip_family != "ipv4":
+        names += [ipv6.address(address) for address in names]
     gates = _gates(spec)
     election = _ALONE if spec.control_planes == 1 and machine.slow == 1 else {}
     election = {**election, **slow_nodes.elections(machine.slow, spec.control_planes)}
@@ -261,8 +283,8 @@ def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dic
         "encryptionAlgorithm": "ECDSA-P256",
         "controlPlaneEndpoint": f"{addresses.endpoint(spec)}:{API_PORT}",
         "networking": {
-            "podSubnet": spec.pod_subnet,
-            "serviceSubnet": spec.service_subnet,
+            "podSubnet": ",".join(spec.pod_subnets()),
+            "serviceSubnet": ",".join(spec.service_subnets()),
             "dnsDomain": "cluster.local",
         },
         "apiServer": {
@@ -329,7 +351,7 @@ def _kube_proxy(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
         "kind": "KubeProxyConfiguration",
         "mode": spec.proxy_mode,
-        "clusterCIDR": spec.pod_subnet,
+        "clusterCIDR": ",".join(spec.pod_subnets()),
         # 0 keeps the host's limit, which a container may not change.
         "conntrack": {"maxPerCore": 0},
         "featureGates": dict(spec.feature_gates),
@@ -341,7 +363,9 @@ def _kube_proxy(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
 def _registration(spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
     settings = spec.settings(key)
     patience = slow_nodes.kubelet_flags(machine.slow)
-    kubelet = {"node-ip": addresses.node(key), **patience, **spec.extra_args.get("kubelet", {})}
+    own = ",".join(spec.in_families(addresses.node(key), ipv6.address(addresses.node(key))))
+    evictions = _EVICTIONS if settings.memory else {}
+    kubelet = {"node-ip": own, **evictions, **patience, **spec.extra_args.get("kubelet", {})}
     if settings.labels:
         labels = [f"{name}={value}" for name, value in settings.labels.items()]
         kubelet["node-labels"] = ",".join([*filter(None, listed(kubelet.get("node-labels", ""))), *labels])

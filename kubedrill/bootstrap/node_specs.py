@@ -7,12 +7,15 @@ import platform
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
+from kubedrill import ipv6
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.console import Reporter
+from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, proxy
 from kubedrill.host.computer import Computer
 from kubedrill.images import components, rootfs, sources
 from kubedrill.images.build import Built
+from kubedrill.images.bundle import Bundle
 from kubedrill.kube import loadbalancer, network
 from kubedrill.parts import Parts
 from kubedrill.providers.base import ROLES, File, Node, NodeSpec, Role
@@ -44,6 +47,8 @@ class NodeImages:
     # The proxy of the container engine (host/proxy.py).
     proxy: Mapping[str, str] = field(default_factory=dict)
     parts: Parts = ()
+    # The kubelets of workers that have their own version, by node key.
+    kubelets: Mapping[str, Bundle] = field(default_factory=dict)
 
 
 def role_of(key: str) -> Role:
@@ -61,7 +66,7 @@ def node_spec(
     """
     settings = spec.settings(key)
     publish: dict[tuple[int, str], int] = {(port.node_port, port.protocol): port.host_port for port in settings.ports}
-    memory, cpus = spec.vm.size(key)
+    memory, cpus = spec.vm.size(key) if spec.kind.virtual else (0, 0)
     api_node = BALANCER if spec.control_planes > 1 else "control-plane-1"
     if key == api_node and api_port is not None:
         publish[network.API_PORT, "tcp"] = api_port
@@ -74,8 +79,9 @@ def node_spec(
         publish=publish,
         mounts=[(mount.host_path, mount.node_path, mount.read_only) for mount in settings.mounts],
         environment={"KUBEDRILL_NAMESERVERS": " ".join(made.nameservers)},
-        memory=memory,
-        cpus=cpus,
+        memory=settings.memory or memory,
+        cpus=settings.cpus or cpus,
+        ipv6=spec.ip_family != "ipv4",
     )
 
 
@@ -101,7 +107,7 @@ def containerd_proxy(
         The file. None if there is no proxy, or if nodes cannot reach it: it listens on a loopback address, or nodes are
         pods in another cluster, whose network is not this computer's.
     """
-    settings = proxy.variables((str(addresses.subnet), spec.pod_subnet, spec.service_subnet), engine)
+    settings = proxy.variables((str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets()), engine)
     if not settings or proxy.is_local(engine) or spec.kind.elsewhere:
         return None
     # systemd reads quoted strings as JSON writes them, and expands %.
@@ -117,9 +123,28 @@ def closed_services(spec: ClusterSpec) -> File:
     computer may answer. The API server would keep such a connection, and never reach metrics-server or a webhook.
     """
     # Packets that kube-proxy has sent on have another address here. IPVS takes them from lo.
-    rule = f"-d {spec.service_subnet} ! -o lo -j REJECT"
-    once = "; ".join(f"iptables -w -C {chain} {rule} || iptables -w -I {chain} {rule}" for chain in _CHAINS)
+    rules = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
+    once = "; ".join(
+        " || ".join(f"{command} -w {action} {chain} -d {subnet} ! -o lo -j REJECT" for action in ("-C", "-I"))
+        for command, subnet in rules
+        for chain in _CHAINS
+    )
     return File(SERVICES_PATH, f"[Service]\nExecStartPre=-/bin/sh -c '{once}'\n")
+
+
+def require_ipv6(node: Node) -> None:
+    """Raise if a new node lacks what pods and Services need for IPv6. kube-proxy would go on without, in silence."""
+    trials = {
+        "it got no IPv6 address": f"ip -6 address show | grep -F {ipv6.address(node.address)}",
+        "the kernel lacks NAT for IPv6": "unshare --net ip6tables -w -t nat -A POSTROUTING -j MASQUERADE",
+    }
+    for lack, script in trials.items():
+        if (tried := node.run(["sh", "-c", script], check=False, show=False)).status != 0:
+            raise MissingPrerequisite(
+                f"{node.name} cannot have IPv6: {lack}",
+                evidence=tried.output.splitlines(),
+                todo=["use ipFamily: ipv4, or a host whose kernel has IPv6 and ip6tables"],
+            )
 
 
 def of_containers(built: Built, missing: Collection[str], host: Computer | None = None) -> NodeImages:

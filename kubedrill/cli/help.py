@@ -25,7 +25,7 @@ GROUPS = {
 }
 # What a flag takes, if that is not its own name in capitals. 'COMMAND --flag' goes before '--flag'.
 _VALUES = {
-    "N": "--control-planes --workers --hollow --runs --slice",
+    "N": "--control-planes --workers --hollow --zones --runs --slice",
     "FILE": "--config --kubeconfig --patch --plan --json --compare",
     "VERSION": "--kubernetes --to",
     "NAME": "--as --pull-secret --host --job --component --drill",
@@ -42,6 +42,9 @@ _VALUES = {
     "api|nodes": "--allow",
     "en|zh": "--language",
     "stacked|external": "--etcd",
+    "ipv4|dual|ipv6": "--ip-family",
+    "PATH": "up:--apply",
+    "ZONE|LABEL": "--target",
     "K/N": "--shard",
     "GROUP": "--only",
     "kind": "--peer",

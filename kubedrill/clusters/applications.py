@@ -41,7 +41,7 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
     (first, *_) = of_role(nodes, "control-plane")
     (volumes, *helper), policies = essentials.volumes_images(cluster.parts), essentials.policies_image()
     manifests = {
-        policies: policies_manifest(policies, cluster.spec.pod_subnet),
+        policies: policies_manifest(policies, ",".join(cluster.spec.pod_subnets())),
         volumes: volumes_manifest(volumes, *helper),
     }
     if cluster.spec.network == "none":  # the user's network plugin brings its own policies
@@ -99,7 +99,9 @@ def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter)
     else:
         _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
         manifest = metallb_manifest(metallb.published_manifest(), metallb.image_name())
-    deferred_manifests.apply(first, BALANCER, [manifest, pool_manifest(addresses.subnet)])
+    deferred_manifests.apply(
+        first, BALANCER, [manifest, pool_manifest(addresses.subnet, ipv6=cluster.spec.ip_family != "ipv4")]
+    )
 
 
 def _holder(cluster: Cluster, directory: str) -> Node | None:

@@ -36,6 +36,7 @@ class NodeStatus:
     address: str
     kubernetes: str
     cordoned: bool = False
+    zone: str = ""
 
 
 @dataclass(frozen=True)
@@ -83,7 +84,8 @@ def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
     wanted = [node_name(spec, key) for key in spec.node_keys()]
     if spec.network == "flannel" or not checks.without_plugin(nodes, wanted):
         return ""
-    return f"nodes are NotReady until you install a network plugin; set its subnet for pods to {spec.pod_subnet}"
+    subnets = ",".join(spec.pod_subnets())
+    return f"nodes are NotReady until you install a network plugin; set its subnet for pods to {subnets}"
 
 
 def cluster_status(cluster: Cluster, also: Callable[[Kube], object] = lambda _: None) -> ClusterStatus:
@@ -122,6 +124,7 @@ def cluster_status(cluster: Cluster, also: Callable[[Kube], object] = lambda _: 
             node.address,
             _seen(node.role, known.get(node.name)),
             node.name in known and known[node.name].unschedulable,
+            known[node.name].zone if node.name in known else cluster.spec.zone_of(node.name),
         )
         for node in cluster.nodes
     )

@@ -19,6 +19,7 @@ from kubedrill.providers import record, way
 from kubedrill.providers.base import Provider
 from kubedrill.providers.docker import engine_host, ports, trial
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.spec import ClusterSpec
 
@@ -89,6 +90,25 @@ def require_room(engine: Engine, spec: ClusterSpec, *, built: bool, beside: Clus
         free_disk=host.free_disk(),
         root=None if host.is_this_one else False,
     )
+
+
+def require_limits(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
+    """Raise if Docker cannot enforce the sizes of nodes. Say which of them are larger than its host."""
+    for key, settings in spec.nodes.items():
+        if not spec.kind.shares_kernel or not (settings.memory or settings.cpus):
+            continue
+        wanted, info = Limits(settings.memory, settings.cpus), engine.info()
+        if ignored := wanted.unenforced(info):
+            raise MissingPrerequisite(
+                f"Docker cannot limit {' and '.join(ignored)} on its host; nothing was created",
+                evidence=["the kernel lacks that cgroup controller: see the warnings of `docker info`"],
+                todo=[f"leave it out for {key}", "or boot the host with cgroup_enable=memory"],
+            )
+        given = wanted.on(info)
+        if given.cpus < wanted.cpus:
+            console.say(f"{key} gets {given.cpus:g} cpus instead of {wanted.cpus:g}: the host has no more")
+        if given.memory < wanted.memory:
+            console.say(f"{key} gets {given.memory}Mi of memory instead of {wanted.memory}Mi: the host has no more")
 
 
 def with_free_subnets(spec: ClusterSpec, console: Reporter, host: Computer | None = None) -> ClusterSpec:

@@ -17,14 +17,18 @@ from kubedrill.bootstrap.existing import find_existing
 from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.clusters import logs, publishing, surroundings
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
+from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.console import Reporter
-from kubedrill.errors import KubedrillError, NotFound
+from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cpu, facts, proxy
 from kubedrill.images import build
+from kubedrill.images.bundle import Bundle
 from kubedrill.kube import network
 from kubedrill.kube.client import Kube
 from kubedrill.locks import in_turn, only_one
+from kubedrill.manifest_files import Manifest
 from kubedrill.node_kinds import CONTAINERS, PODS, VMS
+from kubedrill.node_settings import skew_problems
 from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec, Node, Provider, ProviderHooks
 from kubedrill.providers.record import Endpoint, Task
@@ -41,6 +45,7 @@ def up(
     merge: bool = True,
     bare: bool = False,
     delete_data: bool = False,
+    manifests: Sequence[Manifest] = (),
 ) -> Cluster:
     """Create or repair a cluster, and wait until all nodes are Ready and flannel and CoreDNS work.
 
@@ -49,6 +54,7 @@ def up(
         merge: add the cluster to the user's kubeconfig and make it the current context.
         bare: only create the nodes, and leave kubeadm to the user. The cluster must be new.
         delete_data: create nodes that have not joined again, even if volumes are on their disks.
+        manifests: the user's, to apply as soon as the API serves.
 
     Raises:
         DataInTheWay: users have data on such a node, and nothing was deleted.
@@ -63,7 +69,17 @@ def up(
     with only_one(spec.name):
         if bare:
             _require_new(place.provider, spec)
-        return finish(place, spec, console, source=source, keep=keep, merge=merge, bare=bare, delete_data=delete_data)
+        return finish(
+            place,
+            spec,
+            console,
+            source=source,
+            keep=keep,
+            merge=merge,
+            bare=bare,
+            delete_data=delete_data,
+            manifests=manifests,
+        )
 
 
 def _require_new(provider: Provider, spec: ClusterSpec) -> None:
@@ -87,6 +103,7 @@ def finish(
     merge: bool,
     bare: bool = False,
     delete_data: bool = False,
+    manifests: Sequence[Manifest] = (),
 ) -> Cluster:
     """Do the work of `up`. The caller must hold the cluster's lock (`only_one`)."""
     if merge:
@@ -98,6 +115,7 @@ def finish(
     images = _node_images(place, spec, console, source, existing)
     watch = cpu.Stopwatch()
     unwritten: list[KubedrillError] = []
+    theirs = UserManifests(manifests, console)
     try:
         if fresh:
             spec = spec.with_version(next(iter(images.stores)))
@@ -105,6 +123,7 @@ def finish(
         cluster = attach(place.provider, spec.name)
         then_restore = _wake(place, cluster, existing, console) if existing else None
         steps = bring_up(place, cluster, images, console, existing)
+        steps.once_serving = theirs.apply_early
         if bare:
             steps.bare()
             surroundings.tell_open_ports(place.provider, place.engine, spec, console)
@@ -125,6 +144,7 @@ def finish(
     surroundings.tell_open_ports(place.provider, place.engine, spec, console)
     if unwritten:
         raise publishing.not_updated(spec.name, unwritten[0])
+    theirs.finish(cluster)
     return cluster
 
 
@@ -135,6 +155,8 @@ def _as_recorded(place: Platform, spec: ClusterSpec) -> ClusterSpec:
 
 def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
     """Raise if the host cannot run a new cluster. Return its spec with subnets that are free."""
+    require_supported_skew(spec, spec.wanted_kubernetes())
+    surroundings.require_limits(place.engine, spec, console)
     surroundings.require_image(place.engine, spec, console)
     built = build.is_built(place.engine, spec.wanted_kubernetes())
     if not built:
@@ -145,11 +167,34 @@ def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSp
     return surroundings.with_free_subnets(spec, console, surroundings.computer(place.engine, spec))
 
 
+def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
+    """Raise if the kubelet of a worker is newer than this Kubernetes version, or older than upstream allows."""
+    if problems := skew_problems(spec.nodes, kubernetes):
+        raise InvalidSpec(
+            "a worker's version does not suit the control plane; nothing was created",
+            evidence=problems,
+            todo=["see the versions that are available: invoke build --list"],
+        )
+
+
+def own_kubelet(place: Platform, key: str, kubernetes: str, console: Reporter, *, prefer: str) -> Bundle:
+    """Return the binaries for a worker that has its own version. Build or fetch them if they are missing."""
+    bundle = build.binaries(place.engine, kubernetes, place.missing, console.say, prefer=prefer)
+    console.say(f"{key} gets the kubelet {bundle.version}")
+    return bundle
+
+
 def _node_images(
     place: Platform, spec: ClusterSpec, console: Reporter, source: str, existing: Mapping[str, Node]
 ) -> NodeImages:
     """Return the images for new nodes. Those of an existing cluster get the image store of its other nodes."""
     images = ensure_node_images(place, spec, console, source=source)
+    kubelets = {
+        key: own_kubelet(place, key, one.kubernetes, console, prefer=images.source)
+        for key, one in spec.nodes.items()
+        if one.kubernetes and f"{spec.name}-{key}" not in existing
+    }
+    images = replace(images, kubelets=kubelets)
     if existing and isinstance(place.provider, ProviderHooks):
         return node_specs.with_store(images, place.provider.stores(spec.name), spec.version())
     return images

@@ -26,7 +26,7 @@ from kubedrill.clusters import drain, endpoint, feature_gates, lifecycle, load, 
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.upgrade_etcd import EtcdComputers
 from kubedrill.clusters.upgrade_kubelet import CORDONED as CORDONED
-from kubedrill.clusters.upgrade_kubelet import SERVES, Kubelets, install
+from kubedrill.clusters.upgrade_kubelet import SERVES, Kubelets
 from kubedrill.clusters.upgrade_kubelet import settled as settled
 from kubedrill.console import Reporter
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
@@ -139,6 +139,10 @@ def upgrade(
     node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
     upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
     half = record.save(place.provider, before, replace(before, unfinished=upgrading))
+    if lagging := [key for key, one in spec.nodes.items() if one.kubernetes]:
+        console.say(f"{', '.join(lagging)} will have Kubernetes {bundle.version}, too, instead of its own version")
+        nodes = {key: one.model_copy(update={"kubernetes": ""}) for key, one in spec.nodes.items()}
+        spec = spec.model_copy(update={"nodes": nodes})
     steps.run(bundle, done)
     whole = replace(half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built))
     record.save(place.provider, half, whole.ended("upgrade"))
@@ -241,7 +245,7 @@ class _Steps:
                     node.write([File(mark, "")])
                 self._kubelets.upgrade(node, bundle, alone=not self._to_drain())
             done(node)
-        self._etcd.upgrade(bundle.version, lambda node: install(node, bundle, "kubeadm", "kubelet", "kubectl"))
+        self._etcd.upgrade(bundle.version, lambda node: bundle.install(node, "kubeadm", "kubelet", "kubectl"))
         manager.resume(self._cluster, self._console.say)
         if self._to_drain():
             drain.unprotect_dns(self._first, BUDGET)
@@ -257,7 +261,7 @@ class _Steps:
                 node.run(["ctr", "--namespace", "k8s.io", "images", "pull", name], timeout=_PULL)
             else:
                 load.archive(bundle.archive(name, folder), [node])
-        install(node, bundle, "kubeadm")
+        bundle.install(node, "kubeadm")
 
     def _kubeadm(self, node: Node, version: str, own_dns: bool) -> None:
         plane = node.role == "control-plane"

@@ -61,7 +61,7 @@ class Kubelets:
                     drain.drain(self.first, node.name, self.flags, within=round(self._limit(DRAIN)), again=self.again)
             with self.console.step(f"{node.name}: kubelet {bundle.version}"):
                 before = {pod.name: _hash(pod) for pod in self._pods() if pod.owner == f"Node/{node.name}"}
-                install(node, bundle, "kubelet", "kubectl")
+                bundle.install(node, "kubelet", "kubectl")
                 node.run(["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"], timeout=120)
                 self._until(
                     self.api.nodes,
@@ -114,11 +114,8 @@ class Kubelets:
 
 
 def install(node: Node, bundle: Bundle, *programs: str) -> None:
-    """Replace programs in a node as a package manager does: each file is the old or the new one at any moment."""
-    for program in programs:
-        new = f"/usr/bin/.{program}-{bundle.version}"
-        node.send(bundle.programs[program], new)
-        node.run(["sh", "-c", f"chmod 755 {new} && mv -f {new} /usr/bin/{program}"], timeout=60)
+    """Do what `Bundle.install` does, under its released name."""
+    bundle.install(node, *programs)
 
 
 def settled(pods: Sequence[PodSnapshot], node: str, before: Mapping[str, str], passed: float) -> CheckResult:

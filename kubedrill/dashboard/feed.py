@@ -104,7 +104,10 @@ class Feed:
     def _look(self) -> None:
         try:
             found = cluster.attach(self._provider, self._name)
-            computers = tuple(Computer(node.name, node.role, node.address, _state(node)) for node in found.nodes)
+            computers = tuple(
+                Computer(node.name, node.role, node.address, _state(node), found.spec.zone_of(node.name))
+                for node in found.nodes
+            )
         except NotFound:
             self._gone()
             return

@@ -28,6 +28,7 @@ class Computer:
     role: str
     address: str
     state: str
+    zone: str = ""
 
 
 @dataclass(frozen=True)

@@ -19,6 +19,12 @@ TRIALS = {
     "nft_numgen": _NFT.format(chain=_POSTROUTING, rule="numgen random mod 10000 < 5000 drop"),
     "nft_rt": _NFT.format(chain=_POSTROUTING, rule="rt ip nexthop 192.0.2.1 drop"),
     "netem": "tc qdisc add dev lo root netem loss 1%",
+    "delay": "command -v kubedrill-delay >/dev/null || { echo an older kubedrill created this node; exit 1; }; "
+    "iptables -w -t security -A OUTPUT -m conntrack --ctdir ORIGINAL -j NFQUEUE --queue-bypass",
+    # Only a node with a size has this flag (bootstrap/kubeadm_config.py), and only a limit protects the host.
+    "memory_size": "grep -q memory.available /var/lib/kubelet/kubeadm-flags.env && "
+    "{ [ -e /run/kubedrill-meminfo ] || ! systemd-detect-virt --quiet --container; } || "
+    "{ echo the node has no size: set its memory in the configuration; false; }",
     # A container shares clock, disk and kernel with this computer, and a fault must not break those.
     "own_machine": "! systemd-detect-virt --container || { echo is a container, and this fault needs a VM; false; }",
 }
@@ -41,4 +47,9 @@ def _trial(node: Node, need: str) -> str:
     except KubedrillError as error:
         return f"{need} on {node.name}: could not be tested: {error}"
     said = " ".join(result.output.split())[:160]
-    return "" if result.status == 0 else f"{need} on {node.name}: '{TRIALS[need]}' says: {said}"
+    return "" if result.status == 0 else f"{need} on {node.name}: {_shown(need)} says: {said}"
+
+
+def _shown(need: str) -> str:
+    """Return a trial's command for an error, unless the trial explains its failure itself."""
+    return "the check" if need in ("delay", "memory_size") else f"'{TRIALS[need]}'"

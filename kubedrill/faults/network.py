@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from kubedrill import ipv6
 from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, StateIs, Text, node_name
 
 Direction = Literal["both", "in", "out"]
@@ -48,14 +49,17 @@ class Partition(OnNode):
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         others = [cluster.node(node_name(cluster, other)) for other in self.others]
-        addresses = ", ".join(sorted({other.address for other in others if other.name != node}))
+        addresses = sorted({other.address for other in others if other.name != node})
         if not addresses:
             raise ValueError(f"{node} cannot be cut off from itself")
+        # Without IPv6, no packet has these addresses.
+        sets = {"ip": ", ".join(addresses), "ip6": ", ".join(map(ipv6.address, addresses))}.items()
         chains = []
         if self.direction != "out":
-            chains.append(_chain("arriving", "prerouting priority raw", f"ip saddr {{ {addresses} }} drop"))
+            rules = [f"{ip} saddr {{ {among} }} drop" for ip, among in sets]
+            chains.append(_chain("arriving", "prerouting priority raw", *rules))
         if self.direction != "in":
-            rules = (f"ip daddr {{ {addresses} }} drop", f"rt ip nexthop {{ {addresses} }} drop")
+            rules = [f"{to} {{ {among} }} drop" for ip, among in sets for to in (f"{ip} daddr", f"rt {ip} nexthop")]
             chains.append(_chain("leaving", "postrouting priority raw", *rules))
         return (_table(node, mark, chains, needs=["nftables" if self.direction == "in" else "nft_rt"]),)
 

@@ -1,8 +1,9 @@
-"""Find the node that has a role right now: the etcd leader, the holder of a lease, the node of a pod."""
+"""Find the node that has a role right now: the etcd leader, the holder of a lease, the nodes of a zone."""
 
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -11,6 +12,7 @@ from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Target
 from kubedrill.faults.perform import on_a_control_plane, running_members
 from kubedrill.kube import loadbalancer
 from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.node_settings import ZONE
 from kubedrill.providers.base import Computers
 
 _CSV = "http://127.0.0.1:8404/;csv"
@@ -97,6 +99,63 @@ def node_of_pod(cluster: Computers, selector: str, namespace: str = "default") -
         raise NoTarget(f"no pod with {selector} is ready in {namespace}")
     name, node = ready[0]
     return _known(cluster, node, f"node of a pod with {selector}", f"the pod {namespace}/{name}")
+
+
+def labelled(cluster: Computers, selector: str) -> tuple[Target, ...]:
+    """Return the nodes that have some labels, in the order of the cluster.
+
+    Args:
+        selector: in the syntax of kubectl's -l, such as 'disk=fast'.
+
+    Raises:
+        NoTarget: no node has them, or the API does not answer.
+    """
+    found = _kubectl(cluster, "get", "nodes", f"--selector={selector}", "-o", "jsonpath={.items[*].metadata.name}")
+    nodes = [node.name for node in cluster.nodes if node.name in found.split()]
+    if not nodes:
+        raise NoTarget(f"no node has the label {selector}", todo=["see the labels: kubectl get nodes --show-labels"])
+    return tuple(Target(node, f"has the label {selector}") for node in nodes)
+
+
+def in_zone(cluster: Computers, zone: str) -> tuple[Target, ...]:
+    """Return the Kubernetes nodes of a zone. Errors are those of `labelled`."""
+    return tuple(Target(one.node, f"is in {zone}") for one in labelled(cluster, f"{ZONE}={zone}"))
+
+
+@dataclass(frozen=True)
+class ServiceAddresses:
+    """Where clients reach a Service. `pods` has addresses only if it is headless."""
+
+    addresses: tuple[str, ...]
+    node_ports: tuple[tuple[int, str], ...]
+    pods: tuple[str, ...]
+
+
+def service(cluster: Computers, name: str) -> ServiceAddresses:
+    """Return where clients reach the Service NAMESPACE/NAME.
+
+    Raises:
+        NoTarget: there is no such Service, it has no address, or the API does not answer.
+    """
+    namespace, _, short = name.rpartition("/")
+    get = ("get", f"--namespace={namespace or 'default'}", "--output=json")
+    found = json.loads(_kubectl(cluster, *get, f"--field-selector=metadata.name={short}", "services"))["items"]
+    if not found:
+        raise NoTarget(
+            f"there is no Service {name}", todo=["see which there are: kubectl get services --all-namespaces"]
+        )
+    spec, given = found[0]["spec"], found[0]["status"].get("loadBalancer", {}).get("ingress", ())
+    addresses = [one for one in spec.get("clusterIPs", ()) if one != "None"] + [
+        one["ip"] for one in given if "ip" in one
+    ]
+    pods = []
+    if not addresses:
+        slices = _kubectl(cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices")
+        pods = [one["addresses"][0] for each in json.loads(slices)["items"] for one in each.get("endpoints") or ()]
+    if not addresses and not pods:
+        raise NoTarget(f"the Service {name} has neither an address nor pods")
+    ports = [(one["nodePort"], one["protocol"].lower()) for one in spec.get("ports", ()) if "nodePort" in one]
+    return ServiceAddresses(tuple(addresses), tuple(ports), tuple(pods))
 
 
 def behind_balancer(cluster: Computers) -> tuple[Target, ...]:

@@ -59,6 +59,9 @@ def translate(to: Translation) -> None:
     options = top.part("options")
     for key in _PROCEDURE:
         options.take(key)
+    runtime = options.part("runtime")
+    for role, key in (("control-plane", "serversMemory"), ("worker", "agentsMemory")):
+        to.size(role, "memory", runtime.text(key), (*runtime.path, key))
     k3s = options.part("k3s")
     for label in k3s.parts("nodeLabels"):
         _label(to, label.text("label"), label, _selected(to, label, nodes))
@@ -73,7 +76,7 @@ def translate(to: Translation) -> None:
         _argument(to, argument, nodes)
     for volume in top.parts("volumes"):
         _volume(to, volume, nodes, storage)
-    for part in (k3s, options, top):
+    for part in (k3s, runtime, options, top):
         to.leave_out_rest(part, _REASONS, {})
 
 

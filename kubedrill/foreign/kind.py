@@ -15,7 +15,6 @@ from kubedrill.node_settings import CONTROL_PLANE_TAINT
 _FIRST = "control-plane-1"
 _USUAL = {
     "apiServerAddress": "127.0.0.1",
-    "ipFamily": "ipv4",
     "propagation": "none",
     "kubeProxyMode": "iptables",
 }
@@ -23,7 +22,6 @@ _REASONS = {
     "apiServerAddress": "kubedrill chooses the address of the API",
     "apiServerPort": "the API gets a free port",
     "containerdConfigPatches": "set up registries with: invoke registry",
-    "ipFamily": "clusters have IPv4 alone",
     "kubeProxyMode": "use iptables or nftables",
 }
 # Flags of a kubelet, with the place where each comes from.
@@ -73,9 +71,15 @@ def translate(to: Translation) -> None:
 
 
 def _networking(to: Translation, part: Part) -> None:
+    family = part.text("ipFamily", "ipv4").lower()
+    if family != "ipv4":
+        to.put(("ipFamily",), family, (*part.path, "ipFamily"))
     for key in ("podSubnet", "serviceSubnet"):
-        if subnet := ipv4(part.text(key)):
-            to.put((key,), subnet, (*part.path, key))
+        written = part.text(key)
+        if family == "dual" and ":" in written.partition(",")[0]:
+            to.tell((*part.path, key), "IPv4 is the primary family of a dual-stack cluster, whatever the order")
+        if subnets := ipv4(written) if family == "ipv4" else written:
+            to.put((key,), subnets, (*part.path, key))
     if str(part.left.get("kubeProxyMode", "")).lower() == "nftables":
         to.put(("proxyMode",), part.take("kubeProxyMode"), (*part.path, "kubeProxyMode"))
     if part.text("disableDefaultCNI").lower() == "true":
@@ -117,6 +121,8 @@ def _node(to: Translation, key: str, node: Part) -> None:
         address = port.text("listenAddress")
         if host in ("", "0", "-1"):
             to.leave_out(port.path, f"write a hostPort for port {target}")
+        elif to.has_ipv6_alone():
+            to.leave_out(port.path, "Docker forwards published ports over IPv4; use ipFamily: dual")
         elif protocol.lower() == "sctp":
             to.leave_out(port.path, "only TCP and UDP ports can be published")
         else:

@@ -19,10 +19,6 @@ _REASONS = {
     "ContainerRuntime": "nodes run containerd",
     "container-runtime": "nodes run containerd",
     "CNI": "flannel is installed; for another network plugin, use --cni=false and install it yourself",
-    "Memory": "nodes share the memory of your machine",
-    "memory": "nodes share the memory of your machine",
-    "CPUs": "nodes share the processors of your machine",
-    "cpus": "nodes share the processors of your machine",
     "InsecureRegistry": "set up registries with: invoke registry",
     "insecure-registry": "set up registries with: invoke registry",
     "RegistryMirror": "set up registries with: invoke registry",
@@ -62,6 +58,10 @@ def translate(to: Translation) -> None:
     to.put(("controlPlanes",), planes or 1, ("Nodes",))
     to.put(("workers",), max(len(nodes) - planes, 0), ("Nodes",))
     to.open_control_planes(("Nodes",))
+    for key in ("Memory", "memory", "CPUs", "cpus"):
+        written = top.text(key)
+        for role in ("control-plane", "worker"):
+            to.size(role, key.lower(), written, (key,))
     if "ContainerVolumeMounts" in top.left:
         top.take("MountString")  # the same folder
     for part, version, gates in (

@@ -12,8 +12,8 @@ import yaml
 from kubedrill import node_paths
 from kubedrill.config_file import ConfigFile
 from kubedrill.errors import InvalidSpec
-from kubedrill.node_settings import CONTROL_PLANE_TAINT
-from kubedrill.value_types import as_arguments, as_text
+from kubedrill.node_settings import CONTROL_PLANE_TAINT, SMALLEST
+from kubedrill.value_types import as_arguments, as_cores, as_mebibytes, as_text
 from kubedrill.versions import ABOUT
 
 Keys = tuple[object, ...]
@@ -131,6 +131,25 @@ class Translation:
     def has_flannel(self) -> bool:
         """Return whether the cluster gets flannel, as far as the file is translated."""
         return self._settings.get("network") != "none"
+
+    def has_ipv6_alone(self) -> bool:
+        """Return whether the cluster lacks IPv4, as far as the file is translated."""
+        return self._settings.get("ipFamily") == "ipv6"
+
+    def size(self, role: str, key: str, written: str, origin: Keys) -> None:
+        """Set `cpus` or `memory` of a role. Both tools write 0, 'max' or 'no-limit' for the size of the host."""
+        if written.lower() in ("", "0", "max", "no-limit"):
+            return
+        memory, cpus = SMALLEST[role]
+        try:
+            small = as_mebibytes(written) < memory if key == "memory" else as_cores(written) < cpus
+        except ValueError as error:
+            self.leave_out(origin, str(error))
+            return
+        if small:
+            self.leave_out(origin, f"a {role} needs at least {memory}Mi of memory and {cpus:g} cpus")
+        else:
+            self.put(("nodes", role, key), written, origin)
 
     def kubernetes(self, written: str, origin: Keys) -> None:
         """Set the Kubernetes version from text that contains it, such as the name of an image."""

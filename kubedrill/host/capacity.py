@@ -47,13 +47,13 @@ def needs(spec: ClusterSpec, *, built: bool = False) -> tuple[int, int]:
     balancers = int(spec.control_planes > 1)
     if spec.kind.virtual:
         asked = [
-            (spec.vm.control_plane_memory or SIZES["control-plane"][0], spec.control_planes),
-            (spec.vm.worker_memory or SIZES["worker"][0], spec.workers),
-            (SIZES["load-balancer"][0], balancers),
+            spec.settings(key).memory or spec.vm.size(key)[0] or SIZES[key.rpartition("-")[0]][0]
+            for key in spec.node_keys()
         ]
-        vms = spec.control_planes + spec.workers + balancers
-        memory = sum((each + VM_MIB) * count for each, count in asked) + HOST_MIB
-        return memory, vms * VM_DISK_MIB + (0 if built else BUILD_DISK_MIB)
+        asked += [SIZES["load-balancer"][0]] * balancers
+        return sum(each + VM_MIB for each in asked) + HOST_MIB, len(asked) * VM_DISK_MIB + (
+            0 if built else BUILD_DISK_MIB
+        )
     memory = spec.control_planes * CONTROL_PLANE_MIB + spec.workers * WORKER_MIB + balancers * BALANCER_MIB + HOST_MIB
     memory += len(spec.etcd_keys()) * ETCD_MIB + math.ceil(spec.hollow * HOLLOW_MIB)
     nodes = spec.computers()

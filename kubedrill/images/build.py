@@ -166,6 +166,13 @@ def upgrade_bundle(
     return found.make(kubernetes, source, prefer, lambda name, one: (_built(name, one), one.upgrade_bundle()))
 
 
+def binaries(
+    engine: Engine, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
+) -> Bundle:
+    """Build or fetch the binaries of a Kubernetes version, without filling an image store. Errors as for `ensure`."""
+    return _Sources(engine, missing, say).make(kubernetes, AUTO, prefer, lambda _, one: one.upgrade_bundle())
+
+
 def _built(name: str, source: Source) -> Built:
     return Built(source.node_image(), source.image_store(), name)
 

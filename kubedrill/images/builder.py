@@ -137,6 +137,8 @@ class Builder:
 
     def _fill(self, node_image: str) -> store.Store:
         made, images, binaries = self.contents()
+        if parts.POLICIES in self._folders:
+            binaries[store.DELAY] = self._folders[parts.POLICIES] / store.DELAY
         pull = official_downloads.pull_lines([one for one in made.images if one not in {own.name for own in images}])
         compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
         objects = bootstrap_objects.print_objects(self._folders[parts.KUBERNETES]) if compiled else ""

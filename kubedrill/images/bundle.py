@@ -12,6 +12,7 @@ from pathlib import Path
 
 from kubedrill.host import processor
 from kubedrill.images import oci
+from kubedrill.providers.base import Node
 
 
 @dataclass(frozen=True)
@@ -32,6 +33,13 @@ class Bundle:
     def names(self) -> tuple[str, ...]:
         """Return the names of all images of this version."""
         return (*self.images, *self.pulled)
+
+    def install(self, node: Node, *programs: str) -> None:
+        """Replace programs in a node as a package manager does: each file is the old or the new one at any moment."""
+        for program in programs:
+            new = f"/usr/bin/.{program}-{self.version}"
+            node.send(self.programs[program], new)
+            node.run(["sh", "-c", f"chmod 755 {new} && mv -f {new} /usr/bin/{program}"], timeout=60)
 
     def archive(self, name: str, folder: Path) -> Path:
         """Return an image from `images` as an OCI archive in a folder. Write the archive if it is missing."""

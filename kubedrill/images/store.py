@@ -56,6 +56,8 @@ DIAGNOSIS = ("sh", "nping", "curl", "dig", "ip", "ping", "openssl", "cat", "slee
 # of layers by a mount, which the links into the store leave.
 _MOUNT_POINTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
 NODE_BINARIES = ("kubeadm", "kubelet", "kubectl")
+# Binary of nodes that delays packets. It is built with the network policies, whose packet queue it shares.
+DELAY = "kubedrill-delay"
 
 
 @dataclass(frozen=True)

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
+from kubedrill.ipv6 import address as address6
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import to_yaml
 
@@ -73,12 +74,15 @@ def metallb_manifest(published: str, image: str) -> str:
     return to_yaml(wanted)
 
 
-def pool_manifest(subnet: ipaddress.IPv4Network) -> str:
+def pool_manifest(subnet: ipaddress.IPv4Network, *, ipv6: bool = False) -> str:
     """Return the manifest of the addresses that Services get. Apply it after `metallb_manifest`, which has its kinds.
 
     Args:
         subnet: the cluster's. Its addresses from .200 to .250 belong to no node.
+        ipv6: add the IPv6 addresses that follow from these.
     """
+    ends = (str(subnet[200]), str(subnet[250]))
+    ranges = ["-".join(ends), *(["-".join(map(address6, ends))] if ipv6 else [])]
     named = {"name": "nodes-network", "namespace": NAMESPACE}
     return to_yaml(
         [
@@ -86,7 +90,7 @@ def pool_manifest(subnet: ipaddress.IPv4Network) -> str:
                 "apiVersion": "metallb.io/v1beta1",
                 "kind": "IPAddressPool",
                 "metadata": named,
-                "spec": {"addresses": [f"{subnet[200]}-{subnet[250]}"]},
+                "spec": {"addresses": ranges},
             },
             {"apiVersion": "metallb.io/v1beta1", "kind": "L2Advertisement", "metadata": named},
         ]

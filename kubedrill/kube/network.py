@@ -130,7 +130,8 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
     labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
     account = {"name": "flannel", "namespace": FLANNEL_NAMESPACE}
     net_conf = {
-        "Network": spec.pod_subnet,
+        **({"EnableIPv4": False} if spec.ip_family == "ipv6" else {"Network": spec.pod_subnet}),
+        **({} if spec.ip_family == "ipv4" else {"EnableIPv6": True, "IPv6Network": spec.pod_subnet_v6}),
         "EnableNFTables": spec.proxy_mode == "nftables",
         "Backend": {"Type": spec.flannel_backend},
     }

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
+from kubedrill.node_settings import ZONE
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
@@ -28,6 +29,12 @@ class NodeSnapshot:
     version: str
     routed: bool = True
     machine: str = ""
+    labels: Mapping[str, str] = field(default_factory=dict, hash=False)
+
+    @property
+    def zone(self) -> str:
+        """The node's zone; '' if it has none."""
+        return self.labels.get(ZONE, "")
 
 
 @dataclass(frozen=True)
@@ -98,6 +105,7 @@ def node(item: Object) -> NodeSnapshot:
         version=objects.kubelet_version(item),
         routed=objects.is_routed(item),
         machine=objects.machine(item),
+        labels=item["metadata"].get("labels", {}),
     )
 
 

@@ -107,7 +107,8 @@ class Link:
     """
 
     def __init__(self, endpoint: Endpoint, deadline: float) -> None:
-        self._host = endpoint.authority or f"{endpoint.host}:{endpoint.port}"
+        host = f"[{endpoint.host}]" if ":" in endpoint.host else endpoint.host
+        self._host = endpoint.authority or f"{host}:{endpoint.port}"
         self._login, self._prefix = endpoint.login, endpoint.prefix
         self._presented: Mapping[str, str] = {}
         self.usable = True

@@ -34,8 +34,9 @@ class NodeSpec:
             The node uses the first one.
         publish: ports of the node that are published on Docker's host: {(node port, protocol): host port}.
         mounts: files and directories of the host: (host path, node path, read-only).
-        memory: MiB of a VM; 0 for the default of the role. Containers share the memory of this machine.
-        cpus: virtual processors of a VM; 0 for the default of the role.
+        memory: MiB; 0 for a VM of the role's default size, or a container without a limit.
+        cpus: cores; 0 means the same.
+        ipv6: whether the node also gets the address that `kubedrill.ipv6.address` returns.
     """
 
     name: str
@@ -47,7 +48,8 @@ class NodeSpec:
     mounts: Sequence[tuple[str, str, bool]] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
     memory: int = 0
-    cpus: int = 0
+    cpus: float = 0
+    ipv6: bool = False
 
 
 @dataclass(frozen=True)

@@ -16,6 +16,7 @@ from kubedrill import stored_words
 from kubedrill.parts import fingerprint
 from kubedrill.program_name import hinted
 from kubedrill.report import figures, formatting
+from kubedrill.report.latency import latency
 from kubedrill.report.timeline import extent, timeline
 from kubedrill.results import notes
 from kubedrill.results.run import FaultSpan, Run, Sample, Step
@@ -49,7 +50,7 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         cluster=formatting.plain(run.cluster),
         facts=formatting.plain(run.facts),
         merged=drawn.merged,
-        data={"figure": drawn.figure, "narrow": drawn.narrow},
+        data={"figure": drawn.figure, "narrow": drawn.narrow, "latency": latency(run, samples, drawn)},
         style=Markup(asset("style.css")),  # our own file needs no escaping
         scripts=scripts,
         policy=policy(scripts),

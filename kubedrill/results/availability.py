@@ -357,7 +357,7 @@ def _latency(ordered: Sequence[Sample], faults: Sequence[Window]) -> dict[str, d
             phase = "before" if sample.end < first else "after"
         phases[phase].append(sample.end - sample.start)
     return {
-        phase: {"p50": percentile(took, 50), "p95": percentile(took, 95), "max": max(took)}
+        phase: {"p50": percentile(took, 50), "p95": percentile(took, 95), "p99": percentile(took, 99), "max": max(took)}
         for phase, took in phases.items()
         if took
     }

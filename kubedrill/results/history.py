@@ -35,6 +35,8 @@ _TOLD = {
     "etcd",
     "pod_subnet",
     "service_subnet",
+    "pod_subnet_v6",
+    "service_subnet_v6",
 }
 # The random part of a pod's name, and the number of a node. Which node leads or is chosen differs from run to run.
 _POD = re.compile(r"-[0-9a-f]{8,10}-[a-z0-9]{5}\b")

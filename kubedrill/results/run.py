@@ -191,7 +191,8 @@ class LaneFigures:
         downtime: sum of all windows in which nothing succeeded.
         longest: the longest such window.
         windows: each such window: (start, end).
-        latency: {'before' | 'during' | 'after' a fault: {'p50', 'p95', 'max'}}, of successful samples.
+        latency: {'before' | 'during' | 'after' a fault: {'p50', 'p95', 'p99', 'max'}}, of successful samples. Reports
+            of older versions lack p99.
         stalled: the longest time in which the sampler sent no request although one was due.
         overhead: share of one core that the sampler used, 0 to 1.
         refused: each time in which connections were refused, without an answer in between: (start, end).

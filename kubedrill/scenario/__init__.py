@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
 
 # Settings that may exceed what a drill needs. All other settings must match.
-COUNTS = ("controlPlanes", "workers", "hollow")
+COUNTS = ("controlPlanes", "workers", "hollow", "zones")
 # Prefix of the reason when a drill has no usable cluster.
 NO_CLUSTER = "no usable cluster"
 # Prefix of the reason when a program that the drill uses could not be built.

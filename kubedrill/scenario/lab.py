@@ -11,6 +11,7 @@ from kubedrill import live_line
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
+from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.injection import going_back, inject
 from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, Target
@@ -35,15 +36,17 @@ from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab_services import Services
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
+from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive, Unmet, busy
 from kubedrill.scenario.trial import SHORTEST
 from kubedrill.shell import Result
 from kubedrill.wait import CheckResult, until
 
 T = TypeVar("T")
+_Part = tuple[float, float] | None
 # Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
 _OFF = KillNode | StopNode | PowerOff | PowerCut | KernelPanic | EngineOff
-_CUT = Partition | PacketLoss | DropForward
+_CUT = Partition | PacketLoss | DropForward | SlowNetwork
 # Errors that are expected while a cluster is broken on purpose.
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
 AGAIN = baseline.AGAIN
@@ -201,9 +204,10 @@ class Lab:
     def aim(self, nodes: Sequence[str]) -> Target | None:
         """Return the one of these nodes whose loss the watched Services would feel most; None if none has their pods.
 
-        If a drill calls this and then hits none of their pods, limits for these Services are undecided.
+        If a drill calls this and then hits none of their pods, limits for these Services are undecided. With
+        `--target`, the node is one of that zone or label, and never None.
         """
-        return self.services.watched.aim(self.api, nodes)
+        return self.services.aim(nodes)
 
     def await_watched(self) -> None:
         """Wait until the watched Services have all their pods again, so that the run measures their whole outage."""
@@ -280,6 +284,8 @@ class Lab:
             if isinstance(done, _OFF | PauseNode | _CUT):
                 nodes = [self.node(name).name for name in done.subject.replace(",", " ").split()]
                 self.services.watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
+            if isinstance(done, SlowService):
+                self.services.watched.slowed(done.service)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed))
         if undone := [span.name for span in self.spans[len(self.spans) - len(began) :] if span.healed is not None]:
             self._narrator.step("undone: " + ", ".join(undone), "heal")
@@ -483,6 +489,14 @@ class Lab:
             return
         figures = self.figures(lane)
         self.add_requirement(rules.no_failure(self.monitor.lane(lane).title, figures, self._unseen()), figures.windows)
+
+    def require_failures(self, lane: str, percent: float, *, between: _Part = None, when: str = "") -> None:
+        """Require that at most so many percent of a probe's requests failed. `between` limits when they were sent."""
+        self.services.require(RequestLimit(FAILURES, lane, percent, between, when))
+
+    def require_latency(self, lane: str, p99: float, *, between: _Part = None, when: str = "") -> None:
+        """Require that 99 % of a probe's requests took at most `p99` seconds. Refused ones do not count."""
+        self.services.require(RequestLimit(LATENCY, lane, p99, between, when))
 
     def require_within(self, text: str, began: float, ended: float, at_most: float, every: float = LOOKS) -> None:
         """Require that something, such as 'the API is back', took no longer than `at_most` seconds.

@@ -8,12 +8,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
+from kubedrill.faults.model import Target
 from kubedrill.kube.objects import Object
+from kubedrill.node_settings import ZONE
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.results.run import Requirement, Sample
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.diagnosis import Diagnoser, Diagnosis
+from kubedrill.scenario.request_rules import LATENCY, RequestLimit
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.watched import Watched
 
@@ -34,6 +37,7 @@ class Services:
 
     Attributes:
         untested: probes whose limit the run has not put to the test, each with the reason.
+        target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
     """
 
     def __init__(self, lab: Lab) -> None:
@@ -41,6 +45,20 @@ class Services:
         self._diagnoses: dict[str, Diagnosis] = {}
         self.watched = Watched()
         self.untested: dict[str, str] = {}
+        self.target = ""
+
+    def aim(self, nodes: Sequence[str]) -> Target | None:
+        """Do what `Lab.aim` says. Raise Inconclusive if none of the nodes is of `target`."""
+        if not self.target:
+            return self.watched.aim(self._lab.api, nodes)
+        key, equals, value = self.target.partition("=")
+        key, value, role = (key, value, f"has the label {self.target}") if equals else (ZONE, key, f"is in {key}")
+        labels = {node.name: node.labels for node in self._lab.read(self._lab.api.nodes)}
+        among = [node for node in nodes if labels.get(node, {}).get(key) == value]
+        if not among:
+            known = sorted({labels[node][key] for node in nodes if key in labels.get(node, ())})
+            raise Inconclusive(f"--target: no worker {role}; their values of {key}: {', '.join(known) or 'none'}")
+        return self.watched.aim(self._lab.api, among) or Target(among[0], role, "--target")
 
     def add(self, service: OwnService) -> str:
         """Sample a service, and return the name of its probe."""
@@ -84,13 +102,28 @@ class Services:
                     Requirement(f"{self._lab.monitor.lane(lane).title}: a pod is ready", "never", False)
                 )
 
-    def require_limit(self, lane: str, at_most: float) -> None:
-        """Require what `--within` says, after `conclude`. It is undecided if the run has not put it to the test."""
+    def require(self, limit: RequestLimit) -> None:
+        """Require a limit for the requests of a probe, if the probe is sampled on this kind of cluster."""
+        if self._lab.has_lane(limit.lane):
+            self._lab.figures(limit.lane)  # raises if there are no samples
+            samples, title = self._lab.monitor.samples()[limit.lane], self._lab.monitor.lane(limit.lane).title
+            seconds = limit.at_most if limit.kind == LATENCY else 0
+            self._lab.add_requirement(limit.judge(title, samples), limit.offending(samples), seconds)
+
+    def require_limit(self, lane: str, at_most: float, kind: str = "") -> None:
+        """Require what `--within` says, after `conclude`. It is undecided if the run has not put it to the test.
+
+        Args:
+            kind: that of a `RequestLimit`; '' for the longest outage.
+        """
         if lane in self._diagnoses and not self._diagnoses[lane].down and not self._ever(lane):
             self.untested[lane] = "the probe never got a good response"
         elif self.watched.missed(lane) and not self._lab.figures(lane).downtime:
             self.untested[lane] = rules.NOT_HIT
-        self._lab.require_downtime(lane, at_most)
+        if kind:
+            self.require(RequestLimit(kind, lane, at_most))
+        else:
+            self._lab.require_downtime(lane, at_most)
 
     def _ever(self, lane: str) -> bool:
         return any(one.outcome == "ok" for one in self._lab.monitor.samples()[lane])

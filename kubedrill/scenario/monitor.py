@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from kubedrill import ipv6
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError, TimedOut
@@ -337,13 +338,15 @@ class Monitor:
         """Return the probes that call nodes by their addresses: a node port, and each of several API servers."""
         control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
         workers = [node for node in self._cluster.nodes if node.role == "worker"] or control_planes
-        urls = [f"http://{node.address}:{self.node_port}/" for node in workers]
+        hosts = [self._cluster.spec.in_families(one.address, f"[{ipv6.address(one.address)}]")[0] for one in workers]
+        urls = [f"http://{host}:{self.node_port}/" for host in hosts]
         title = "Service from outside (node port, workers in turn)"
         lane = Lane("service", title, self._interval, "service", "new")
         probes: list[Probe] = [HttpService(lane, urls, self._cluster.proxy)]
         if self.address:
             lane = Lane("address", "Service at its load balancer's address", self._interval, "service", "new")
-            probes.append(HttpService(lane, [f"http://{self.address}/"], self._cluster.proxy))
+            host = f"[{self.address}]" if ":" in self.address else self.address
+            probes.append(HttpService(lane, [f"http://{host}/"], self._cluster.proxy))
         if len(control_planes) > 1:
             for node in control_planes:
                 short = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")

@@ -73,7 +73,7 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     titles = {lane.name: lane.title for lane in saved.lanes}
     excused, final = _excused(replace(saved, reason=notes.bare(saved)))
     requirements = tuple(
-        rules.again(one, titles, figures, check, judge_order) for one in excused if one.kind != rules.ANSWERED
+        rules.again(one, titles, figures, check, judge_order, samples) for one in excused if one.kind != rules.ANSWERED
     )
     if dead := rules.answered({titles[name]: one for name, one in figures.items()}):
         requirements = (*requirements, dead)

@@ -9,10 +9,11 @@ from typing import Any
 
 from kubedrill.results.availability import SHORTEST_LIMIT, Restored, WritesCheck, error_share, together
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import OWN, Cause, Gap, LaneFigures, Requirement
+from kubedrill.results.run import OWN, Cause, Gap, LaneFigures, Requirement, Sample
+from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
 
 # Kinds of requirements whose limits are meant for real hardware. If slow nodes miss them, that says nothing.
-TIMED = ("gap", "no-failure", "within")
+TIMED = ("gap", "no-failure", "within", FAILURES, LATENCY)
 # Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and the run cannot pass.
 AWAKE, ANSWERED = "awake", "answered"
 # Seconds for which the requests of a lane may be late if none may fail. Drills that allow an outage at all allow 2 s or
@@ -344,6 +345,7 @@ def again(
     figures: Mapping[str, LaneFigures],
     check: Callable[[Restored | None], WritesCheck],
     judge: Callable[[Restored | None], Judgement],
+    samples: Mapping[str, Sequence[Sample]] | None = None,
 ) -> Requirement:
     """Judge a saved requirement again. Return it unchanged if it does not follow from samples.
 
@@ -366,6 +368,8 @@ def again(
             new = gap(title, figures[lanes[0]], rule["at_most"], between, when, unseen, in_a_row)
         case "no-failure":
             new = no_failure(title, figures[lanes[0]], unseen)
+        case "failures" | "latency" if samples is not None:
+            new = RequestLimit.of(one).judge(title, samples[lanes[0]])
         case "together":
             new = never_together(rule["what"], [figures[lane] for lane in lanes])
         case "writes":

@@ -144,9 +144,11 @@ def _run(
     if ending.late and not left and (excuse := busy(lab.monitor.cores.excuse())):
         ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
     lab.services.conclude()
+    if watching.target and not lab.services.watched.aimed and not ending.error:
+        doubts.append(f"--target {watching.target} was not used: this drill does not choose a worker")
     for limit in watching.judged():
         if limit.lane in monitor.samples():
-            lab.services.require_limit(limit.lane, limit.seconds)
+            lab.services.require_limit(limit.lane, limit.seconds, limit.kind)
         elif sampled:
             doubts.append(f"--within {limit.lane} was not checked: this drill has no probe pod")
     lab.require_trustworthy(clock.jumps())
@@ -200,6 +202,7 @@ def _present(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
 
 
 def _body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
+    lab.services.target = watching.target
     try:
         for service in watching.services:
             lab.add_service(service)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from types import FrameType
 
 from kubedrill import endings
@@ -14,6 +15,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
 from kubedrill.probes.own_service import OwnService, shown
 from kubedrill.scenario.measure import duration
+from kubedrill.scenario.request_rules import FAILURES, LATENCY
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.spec import nearest
 
@@ -24,10 +26,29 @@ _EVERY = 0.2
 
 @dataclass(frozen=True)
 class Limit:
-    """The longest outage of a lane that a drill may cause, in seconds."""
+    """The longest outage of a lane that a drill may cause, in seconds.
+
+    With a `kind`, `seconds` is the limit of such a `RequestLimit` instead.
+    """
 
     lane: str
     seconds: float
+    kind: str = ""
+
+    @classmethod
+    def within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
+        """Return the limit of `--within`: as `of` does, or that of 'shop/cart 1%' or 'shop/cart p99 200ms'."""
+        name, _, rest = text.strip().partition(" ")
+        if latency := re.fullmatch(r"(?i)\s*p99[\s=<:]*(.*)", rest):
+            return replace(cls.of(f"{name} {latency[1]}", services), kind=LATENCY)
+        if share := re.fullmatch(r"\s*([0-9]{1,2}(?:\.[0-9]+)?)\s*%", rest):
+            return replace(cls.of(f"{name} 0s", services), seconds=float(share[1]), kind=FAILURES)
+        if "%" in rest or re.match(r"(?i)\s*p[0-9]", rest):
+            raise InvalidSpec(
+                f"'{rest.strip()}' is not a limit",
+                todo=["write the longest outage (5s), the share of failed requests (below 100%), or p99 200ms"],
+            )
+        return cls.of(text, services)
 
     @classmethod
     def of(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:

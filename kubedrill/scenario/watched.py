@@ -106,6 +106,11 @@ class Watched:
             for node in nodes:
                 self._down.setdefault(node, []).append(down)
 
+    def slowed(self, service: str) -> None:
+        """Record a fault that concerns the Service NAMESPACE/NAME as a whole."""
+        for one in self._seen.values():
+            one.hit = one.hit or one.name == service
+
     def look(self, api: Kube) -> None:
         """Record which Services have a pod that is gone, has restarted, or was not ready for a while."""
         for one in self._seen.values():

@@ -1,4 +1,4 @@
-"""What a user wants to know of a run beside what its drill measures: `--url`, `--service` and `--within`."""
+"""What a user adds to a drill: `--url`, `--service`, `--within`, `--target`."""
 
 from __future__ import annotations
 
@@ -18,11 +18,13 @@ class Watching:
     """Services of the user's, and how long they may be away.
 
     Args:
-        limits: such as 'shop/cart 5s'.
+        limits: such as 'shop/cart 5s', 'shop/cart 1%' or 'shop/cart p99 200ms'.
+        target: the zone or label of the nodes that the drill aims at; '' for any.
     """
 
     services: tuple[OwnService, ...] = ()
     limits: tuple[str, ...] = ()
+    target: str = ""
 
     @classmethod
     def of(
@@ -34,6 +36,7 @@ class Watching:
         good: str = "",
         headers: Sequence[str] = (),
         host: str = "",
+        target: str = "",
     ) -> Watching:
         """Return what the flags of a command mean.
 
@@ -49,7 +52,7 @@ class Watching:
         distinct: list[OwnService] = []
         for one in found:
             distinct.append(own_service.beside(one, distinct))
-        made = cls(tuple(distinct), tuple(limits))
+        made = cls(tuple(distinct), tuple(limits), target.strip())
         made.judged()
         return made
 
@@ -59,7 +62,7 @@ class Watching:
         Raises:
             InvalidSpec: a limit names no lane or no duration.
         """
-        return [Limit.of(text, self.services) for text in self.limits]
+        return [Limit.within(text, self.services) for text in self.limits]
 
     def require_good(self) -> None:
         """Raise if a URL has no good answer now. Services of the cluster are asked later, by pods."""

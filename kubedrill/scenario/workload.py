@@ -85,6 +85,7 @@ def deployment(
     grace: int = 15,
     everywhere: bool = False,
     near: str = "",
+    over: str = "kubernetes.io/hostname",
 ) -> dict[str, Any]:
     """Return a Deployment of the `hello` image.
 
@@ -97,6 +98,7 @@ def deployment(
         grace: seconds until a pod that does not terminate is killed.
         everywhere: whether pods may also run on control planes.
         near: name of a node that the pods prefer.
+        over: the label of nodes by which the pods are spread, such as that of zones.
     """
     labels = {"app": name}
     env: list[dict[str, Any]] = [
@@ -143,7 +145,7 @@ def deployment(
         pod["topologySpreadConstraints"] = [
             {
                 "maxSkew": 1,
-                "topologyKey": "kubernetes.io/hostname",
+                "topologyKey": over,
                 # Honour taints: a node that takes no pods must not count as an empty node.
                 "nodeTaintsPolicy": "Honor",
                 "whenUnsatisfiable": "DoNotSchedule",

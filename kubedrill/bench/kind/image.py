@@ -31,6 +31,7 @@ _OWN_IMAGES, _APPLICATIONS = "kubedrill.local/", (store.HELLO,)
 _OWN = (
     "opt/cni/bin/kubedrill-bridge",
     "usr/local/sbin/kubedrill-cni",
+    "usr/local/lib/kubedrill-lease.sh",
     *(f"etc/systemd/system/kubedrill-cni{unit}" for unit in (".service", ".path", "-first.service", "-first.path")),
 )
 # Folders whose files kind's Dockerfile makes executable (COPY --chmod=0755).

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from kubedrill import live_line, program_name, shell, spec
+from kubedrill import live_line, manifest_files, program_name, shell, spec
 from kubedrill._moved import kept_in
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals, publishing
@@ -41,8 +41,14 @@ def up(
     keep: bool,
     bare: bool = False,
     delete_data: bool = False,
+    apply: Sequence[str] = (),
 ) -> None:
     """Bring up a cluster, and print the commands to use and to remove it."""
+    if apply and bare:
+        raise InvalidSpec("--bare creates no API that could take manifests", todo=["leave out --apply or --bare"])
+    if [config, *apply].count("-") > 1:
+        raise InvalidSpec("standard input can be read only once", todo=["write '-' for one flag alone"])
+    manifests = manifest_files.read(apply)
     asked = spec.load(Path(config) if config else None, typed(flags), console.say)
     if "name" not in asked.model_fields_set and (named := os.environ.get(program_name.CLUSTER_VARIABLE)):
         valid = spec.load_mapping({"name": named}, source=f"${program_name.CLUSTER_VARIABLE}").name
@@ -56,7 +62,9 @@ def up(
     if not config:
         asked = _as_recorded(place.provider, asked)
     fault_journals.require_no_lab(asked.name)
-    there = bring_up(place, asked, console, source=source, keep=keep, bare=bare, delete_data=delete_data)
+    there = bring_up(
+        place, asked, console, source=source, keep=keep, bare=bare, delete_data=delete_data, manifests=manifests
+    )
     nodes = several(len(there.nodes), "node")
     if bare:
         console.say(f"{asked.name} has {nodes}, on which kubeadm has not run yet")
@@ -200,7 +208,7 @@ def typed(flags: Mapping[str, Any]) -> dict[str, Any]:
     problems = []
     for key, value in flags.items():
         typed[key] = value
-        if value is not None and key in ("control_planes", "workers", "hollow"):
+        if value is not None and key in ("control_planes", "workers", "hollow", "zones"):
             try:
                 typed[key] = int(value)
             except ValueError:

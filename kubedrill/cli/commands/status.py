@@ -46,8 +46,8 @@ def _read(there: Cluster) -> tuple[ClusterStatus, list[str]]:
 
 def _print(console: Console, one: ClusterStatus, waiting: list[str]) -> None:
     console.line(f"{one.name}: Kubernetes {one.kubernetes}, API {one.server}: {one.api_in_words}")
-    rows = [(node.name, node.role, node.state, node.address, node.kubernetes) for node in one.nodes]
-    console.table(("node", "role", "state", "address", "kubernetes"), rows)
+    columns = ("role", "state", "address", "kubernetes", *(["zone"] if any(node.zone for node in one.nodes) else []))
+    console.table(("node", *columns), [(node.name, *(getattr(node, key) for key in columns)) for node in one.nodes])
     for node in one.nodes:
         if node.cordoned:
             console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from invoke.context import Context
 
 from kubedrill.cli.invoke import (
@@ -20,6 +22,7 @@ from kubedrill.errors import InvalidSpec
 
 @task(
     klass=MayNameCluster,
+    iterable=["apply"],
     help={
         "name": "name of the cluster (default: $KUBEDRILL_NAME, else lab)",
         "control_planes": "1, 3 or 5 (default: 1); 3 and 5 come with a load balancer",
@@ -37,6 +40,9 @@ from kubedrill.errors import InvalidSpec
         "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
         "show_commands": "print every command run in a node, as a person would type it there",
         "delete_data": "create a node whose join is unfinished again, even if it has volumes",
+        "zones": "spread the nodes of each role over this many zones: 0 to 9 (default: 0)",
+        "ip_family": "ipv4 (the default), dual or ipv6",
+        "apply": "apply this manifest, directory or - as soon as the API serves; repeatable",
     },
 )
 @friendly
@@ -58,6 +64,9 @@ def up(
     load_balancer: bool = False,
     bare: bool = False,
     delete_data: bool = False,
+    zones: str | None = None,
+    ip_family: str | None = None,
+    apply: Sequence[str] | None = None,
 ) -> None:
     """Create or repair a cluster, and add it to your kubeconfig.
 
@@ -67,6 +76,7 @@ def up(
     Examples:
         invoke up  # one control plane and two workers
         invoke up --name ha --control-planes 3
+        invoke up --workers 3 --zones 3 --apply k8s/
         invoke up --config kind-config.yaml
     """
     from kubedrill.cli.commands import clusters
@@ -79,10 +89,21 @@ def up(
         "kubernetes": kubernetes,
         "provider": provider,
         "etcd": etcd,
+        "zones": zones,
+        "ip_family": ip_family,
         "load_balancer": load_balancer or None,
         "host_cluster": {key: word for key, word in (("context", context), ("image", image)) if word} or None,
     }
-    clusters.up(console(show_commands), config, flags, source=source, keep=keep, bare=bare, delete_data=delete_data)
+    clusters.up(
+        console(show_commands),
+        config,
+        flags,
+        source=source,
+        keep=keep,
+        bare=bare,
+        delete_data=delete_data,
+        apply=apply or (),
+    )
 
 
 @task(help={"name": "which cluster (default: all)", "json": "print JSON; also: -o json"}, klass=MayNameCluster)

@@ -14,7 +14,7 @@ _REPEATED = ["url", "service", "within", "header"]
 _WATCHING = {
     "url": "sample this URL of yours, too, from your machine; repeatable",
     "service": "sample this Service of yours, too, from pods: shop/cart:8080/ready; repeatable",
-    "within": "the longest outage that you accept: 'shop/cart 5s'; repeatable",
+    "within": "what you accept: an outage of 'shop/cart 5s', 'shop/cart 1%' failed, 'shop/cart p99 200ms'; repeatable",
     "good": "status codes of --url and --service that count as good (default: 200-299)",
     "header": "header to send to them: 'NAME: VALUE'; repeatable",
     "host": "name to present to them in TLS and in the header Host",
@@ -41,6 +41,7 @@ _WATCHING = {
         "image": "with --context: name of the image of the drill's pods, as the cluster's nodes pull it",
         "pull_secret": "with --context: name of the Secret in the namespace kubedrill with which nodes pull the image",
         "stop_when": "with --context: undo the fault after this much downtime: 'service 10s'",
+        "target": "break a worker of this zone, or with this label: zone-b, disk=fast",
         **_WATCHING,
     },
 )
@@ -69,6 +70,7 @@ def scenario(
     good: str = "",
     header: _Texts = None,
     host: str = "",
+    target: str = "",
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -101,7 +103,9 @@ def scenario(
         settings=setting,
         checkpoint=from_checkpoint,
         elsewhere=there if context or kubeconfig else None,
-        watching=Watching.of(url or (), service or (), within or (), good=good, headers=header or (), host=host),
+        watching=Watching.of(
+            url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target
+        ),
     )
 
 

@@ -13,7 +13,7 @@ const drawNodes = () => {
   // If the API does not answer, the last known state is shown without its colour.
   const silent = known.control?.api?.answers === false;
   const leases = new Map(known.leases.nodes.map((lease) => [lease.name, lease]));
-  fill(byId("nodes"), known.nodes, (node) => node.name, ({ name, role, address, state, node }) => {
+  fill(byId("nodes"), known.nodes, (node) => node.name, ({ name, role, address, state, zone, node }) => {
     const lease = leases.get(name);
     const computer = badge(state, { running: "good", paused: "doubt" }[state] ?? "bad");
     const kubernetes = make("td", {});
@@ -25,7 +25,7 @@ const drawNodes = () => {
       if (!node.ready) kubernetes.append(make("small", { text: node.why, kind: "wrong" }));
     }
     return row(
-      make("th", {}, short(name), make("small", { text: address })),
+      make("th", {}, short(name), make("small", { text: zone ? `${address}, ${zone}` : address })),
       make("td", {}, computer),
       kubernetes,
       make("td", {}, ...(node?.taints ?? []).map((taint) => make("small", { kind: "taint" }, ...breakable(taint)))),

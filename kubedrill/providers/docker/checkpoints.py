@@ -242,6 +242,7 @@ class DockerCheckpoints:
             host=recipe["host"],
             network=network(cluster),
             address=recipe["labels"][ADDRESS],
+            address6=recipe["labels"].get(docker_labels.ADDRESS6, ""),
             labels=recipe["labels"],
             environment=recipe["environment"],
             ports=ports,

@@ -71,15 +71,23 @@ class Engine(ImageCalls):
             return list(self._api.networks(filters={"driver": "bridge"}))
 
     def create_network(
-        self, name: str, subnet: str, gateway: str, labels: Mapping[str, str], options: Mapping[str, str] | None = None
+        self,
+        name: str,
+        subnet: str,
+        gateway: str,
+        labels: Mapping[str, str],
+        options: Mapping[str, str] | None = None,
+        subnet6: str = "",
     ) -> None:
         """Create a bridge network with a subnet of its own. Containers without a fixed address get no node's."""
-        pool = docker.types.IPAMPool(subnet=subnet, gateway=gateway, iprange=bridges.free_range(subnet))
+        pools = [docker.types.IPAMPool(subnet=subnet, gateway=gateway, iprange=bridges.free_range(subnet))]
+        pools += [docker.types.IPAMPool(subnet=subnet6)] if subnet6 else []
         with translated():
             self._api.create_network(
                 name,
                 driver="bridge",
-                ipam=docker.types.IPAMConfig(pool_configs=[pool]),
+                ipam=docker.types.IPAMConfig(pool_configs=pools),
+                enable_ipv6=bool(subnet6),
                 labels=dict(labels),
                 options=dict(options or {}),
                 check_duplicate=True,
@@ -126,14 +134,22 @@ class Engine(ImageCalls):
             return list(self._api.containers(all=True, filters={"label": label} if label else None))
 
     def create_container(
-        self, name: str, image: str, *, host: Mapping[str, Any], network: str, address: str, **settings: Any
+        self,
+        name: str,
+        image: str,
+        *,
+        host: Mapping[str, Any],
+        network: str,
+        address: str,
+        address6: str = "",
+        **settings: Any,
     ) -> None:
-        """Create a container with a static IPv4 address. The container does not start yet.
+        """Create a container with static addresses. The container does not start yet.
 
         Args:
             name: also becomes the host name.
         """
-        endpoint = self._api.create_endpoint_config(ipv4_address=address)
+        endpoint = self._api.create_endpoint_config(ipv4_address=address, ipv6_address=address6 or None)
         with translated():
             self._api.create_container(
                 image,

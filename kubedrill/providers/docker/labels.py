@@ -20,6 +20,8 @@ CHANGE = "kubedrill.change"
 CLUSTER = "kubedrill.cluster"
 ROLE = "kubedrill.role"
 ADDRESS = "kubedrill.address"
+# Label of a node that has an IPv6 address, too: that address.
+ADDRESS6 = "kubedrill.address6"
 META = "kubedrill.meta."
 # Label with the name of the checkpoint that a volume or image belongs to.
 CHECKPOINT = "kubedrill.checkpoint"

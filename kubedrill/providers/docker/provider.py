@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, cast
 
-from kubedrill import node_paths
-from kubedrill.errors import EngineUnavailable, KubedrillError
+from kubedrill import ipv6, node_paths
+from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import ssh_ports
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer, Role
@@ -20,7 +20,8 @@ from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.checkpoints import DockerCheckpoints, images_of
 from kubedrill.providers.docker.disks import DockerDisks
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.providers.docker.labels import ADDRESS, CLUSTER, META, ROLE
+from kubedrill.providers.docker.labels import ADDRESS, ADDRESS6, CLUSTER, META, ROLE
+from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.shells import SHELL, Shells
 from kubedrill.providers.errors import DisksInUse
@@ -32,6 +33,14 @@ from kubedrill.wait import until
 STORES = "/opt/kubedrill/stores"
 # Metadata key of clusters that were created on a slow computer: how many times slower than real hardware it is.
 SLOWNESS = "slowness"
+# Metadata key of clusters whose network has IPv6, too.
+IPV6 = "ipv6"
+# A new network namespace takes the host's default, which may switch IPv6 off.
+_IPV6_SYSCTLS = {
+    "net.ipv6.conf.all.disable_ipv6": "0",
+    "net.ipv6.conf.default.disable_ipv6": "0",
+    "net.ipv6.conf.all.forwarding": "1",
+}
 _REMOVE_SECONDS = 60
 
 
@@ -69,9 +78,9 @@ class DockerProvider:
             mounts.require_usable(self._engine, new, "nothing was created")
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the URL of the cluster's proxy, if this machine will not reach its nodes without one."""
-        place = engine_host.place(self._engine)
-        return {PROXY: entrance.url(place), **ports.settings(spec, place)} if place.why else {}
+        """Return whether the network has IPv6, and the URL of a proxy if this machine needs one to reach nodes."""
+        place, family = engine_host.place(self._engine), {} if spec.ip_family == "ipv4" else {IPV6: "yes"}
+        return {PROXY: entrance.url(place), **ports.settings(spec, place), **family} if place.why else family
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the volumes with image stores that a cluster's nodes mount."""
@@ -99,7 +108,22 @@ class DockerProvider:
         labels = {CLUSTER: cluster, **{META + key: value for key, value in metadata.items()}}
         gateway = network.subnet.rpartition(".")[0] + ".1"
         options = bridges.options(self._engine.bridges(), host.mtu())
-        self._engine.create_network(docker_labels.network(cluster), network.subnet, gateway, labels, options)
+        subnet6 = str(ipv6.subnet(network.subnet)) if IPV6 in metadata else ""
+        try:
+            self._engine.create_network(
+                docker_labels.network(cluster), network.subnet, gateway, labels, options, subnet6
+            )
+        except KubedrillError as error:
+            if not subnet6 or isinstance(error, EngineUnavailable):
+                raise
+            raise MissingPrerequisite(
+                "Docker could not create a network with IPv6",
+                evidence=error.evidence,
+                todo=[
+                    "use ipFamily: ipv4",
+                    "or switch IPv6 on for Docker's host: sysctl net.ipv6.conf.all.disable_ipv6=0",
+                ],
+            ) from error
 
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the cluster's network, or None if it is missing. If there is an entrance, it is open."""
@@ -132,6 +156,8 @@ class DockerProvider:
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
         """Create a container and start it."""
         labels = {CLUSTER: cluster, ROLE: spec.role, ADDRESS: spec.address}
+        labels |= {ADDRESS6: ipv6.address(spec.address)} if spec.ipv6 else {}
+        limits = Limits(spec.memory, spec.cpus).on(self._engine.info()) if spec.memory or spec.cpus else Limits()
         self._shells.forget(spec.name)  # shells of an earlier node with this name
         mounts.require_usable(self._engine, {spec.name: spec.mounts}, "the node was not created")
         metadata = self._open(cluster, spec.image)
@@ -144,12 +170,14 @@ class DockerProvider:
             self._engine.create_container(
                 spec.name,
                 spec.image,
-                host=self._host(spec, metadata),
+                host=self._host(spec, metadata) | limits.host(),
                 network=docker_labels.network(cluster),
                 address=spec.address,
+                address6=labels.get(ADDRESS6, ""),
                 labels=labels,
                 environment={
                     **spec.environment,
+                    **limits.environment(),
                     "KUBEDRILL_ROLE": spec.role,
                     "KUBEDRILL_STORE": next(iter(spec.stores), ""),
                 },
@@ -278,6 +306,7 @@ class DockerProvider:
             **engine_host.rights(self._engine, self._missing),
             # If the engine's settings ask for an init of its own, systemd would not be the first process.
             "init": False,
+            **({"sysctls": _IPV6_SYSCTLS} if spec.ipv6 else {}),
             "binds": binds,
             "Mounts": mounts.for_docker(spec.mounts),
             # /tmp is on the container's own disk, and so in a checkpoint: pods store data there.

@@ -275,7 +275,7 @@ class VagrantProvider:
 def _vm(spec: NodeSpec) -> Vm:
     memory, cpus = SIZES[spec.role]
     box = Path(spec.image).stem
-    return Vm(spec.name, spec.role, spec.address, box, spec.memory or memory, spec.cpus or cpus, dict(spec.stores))
+    return Vm(spec.name, spec.role, spec.address, box, spec.memory or memory, int(spec.cpus) or cpus, dict(spec.stores))
 
 
 def _refuse(spec: NodeSpec) -> None:

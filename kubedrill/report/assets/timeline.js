@@ -1,10 +1,11 @@
 "use strict";
 (() => {
-  const { figure, narrow } = JSON.parse(document.getElementById("timeline-data").textContent);
+  const { figure, narrow, latency } = JSON.parse(document.getElementById("timeline-data").textContent);
   const plot = document.getElementById("timeline");
   const small = matchMedia("(max-width: 720px)");
   const dark = matchMedia("(prefers-color-scheme: dark)");
   const finger = matchMedia("(pointer: coarse)");
+  const options = { responsive: true, displaylogo: false, displayModeBar: false, doubleClick: "reset", showTips: false };
   const whole = [...figure.layout.xaxis.range];
 
   // '$failed' under a key such as 'fgcolor' is the style sheet's --failed; a pod's name is never under such a key.
@@ -24,9 +25,16 @@
     if (small.matches) layout.xaxis.nticks = 5;
     // A finger that moves over the timeline scrolls the page; the buttons zoom.
     layout.dragmode = finger.matches ? false : "zoom";
-    return Plotly.react(plot, data, layout, {
-      responsive: true, displaylogo: false, displayModeBar: false, doubleClick: "reset", showTips: false,
-    });
+    return Plotly.react(plot, data, layout, options).then(drawLatency);
+  };
+
+  const drawLatency = () => {
+    if (!latency) return;
+    const { data, layout } = coloured(latency, "", getComputedStyle(document.documentElement));
+    layout.xaxis = { ...layout.xaxis, range: [...plot.layout.xaxis.range], nticks: plot.layout.xaxis.nticks, fixedrange: true };
+    layout.dragmode = false;
+    layout.uirevision = "kept"; // which probes the reader has chosen
+    return Plotly.react("latency", data, layout, options);
   };
 
   const show = (from, to) => {
@@ -46,5 +54,8 @@
     });
   }
   for (const query of [small, dark, finger]) query.addEventListener("change", draw);
-  draw().then(() => { plot.dataset.drawn = "yes"; });
+  draw().then(() => {
+    plot.on("plotly_relayout", drawLatency);
+    plot.dataset.drawn = "yes";
+  });
 })();

@@ -2,6 +2,7 @@
 //
 // HELLO_ADDRESS is where it listens (":8080"); POD_NAME, POD_IP and NODE_NAME come from the pod's downward API. On SIGTERM
 // it goes on serving for HELLO_LINGER ("2s") while the endpoints that lead to it are withdrawn, then ends open requests.
+// HELLO_MEMORY ("0") is the MiB of memory that it holds.
 package main
 
 import (
@@ -11,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -30,11 +32,25 @@ func setting(name, otherwise string) string {
 	return otherwise
 }
 
+// hold takes memory until the process ends.
+func hold(mebibytes string) error {
+	size, err := strconv.Atoi(mebibytes)
+	if err != nil || size == 0 {
+		return err
+	}
+	flags := syscall.MAP_PRIVATE | syscall.MAP_ANONYMOUS | syscall.MAP_POPULATE
+	_, err = syscall.Mmap(-1, 0, size<<20, syscall.PROT_READ|syscall.PROT_WRITE, flags)
+	return err
+}
+
 func main() {
 	hostname, _ := os.Hostname()
 	linger, err := time.ParseDuration(setting("HELLO_LINGER", "2s"))
 	if err != nil {
 		log.Fatalf("HELLO_LINGER: %v", err)
+	}
+	if err := hold(setting("HELLO_MEMORY", "0")); err != nil {
+		log.Fatalf("HELLO_MEMORY: %v", err)
 	}
 	var served atomic.Uint64
 	var ending atomic.Bool

@@ -15,7 +15,7 @@ const needs = "network policies are not enforced on this node; they need a kerne
 
 // queueByIptables sends packets to the queue while there are policies, until the context ends. It calls ready
 // once the rules are in place.
-func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, pods string, ready func()) error {
+func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, pods []string, ready func()) error {
 	changed := make(chan struct{}, 1)
 	notify := func(any) {
 		select {
@@ -29,9 +29,11 @@ func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, po
 	if err := write(pods, len(policies.GetStore().ListKeys()) > 0); err != nil {
 		return err
 	}
-	if err := iptables("--check"); err != nil {
-		if err := iptables("--append"); err != nil {
-			return err
+	for _, subnet := range pods {
+		if err := jump(subnet, "--check"); err != nil {
+			if err := jump(subnet, "--append"); err != nil {
+				return err
+			}
 		}
 	}
 	ready()
@@ -47,14 +49,19 @@ func queueByIptables(ctx context.Context, policies cache.SharedIndexInformer, po
 	}
 }
 
-func write(pods string, active bool) error {
-	restore := exec.Command("iptables-restore", "--noflush", "--wait")
-	restore.Stdin = strings.NewReader(rules(pods, active))
-	return output(restore)
+func write(pods []string, active bool) error {
+	for _, subnet := range pods {
+		restore := exec.Command(iptables(subnet)+"-restore", "--noflush", "--wait")
+		restore.Stdin = strings.NewReader(rules(subnet, active))
+		if err := output(restore); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func iptables(action string) error {
-	return output(exec.Command("iptables", "--wait", "--table", "mangle", action, "POSTROUTING", "--jump", chain))
+func jump(subnet, action string) error {
+	return output(exec.Command(iptables(subnet), "--wait", "--table", "mangle", action, "POSTROUTING", "--jump", chain))
 }
 
 func output(command *exec.Cmd) error {

@@ -10,6 +10,7 @@ import (
 	"flag"
 	"log"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"k8s.io/client-go/informers"
@@ -21,7 +22,7 @@ import (
 
 func main() {
 	node := flag.String("node", "", "the `name` of this node")
-	pods := flag.String("pod-subnet", "", "the `subnet` of all pods, such as 10.244.0.0/16")
+	pods := flag.String("pod-subnet", "", "the `subnets` of all pods, one of each IP family: 10.244.0.0/16,fd00::/56")
 	health := flag.String("health", "127.0.0.1:0", "the `address` that takes connections once policies are enforced")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -66,5 +67,5 @@ func run(ctx context.Context, node, pods, health string) error {
 	if err := judge(ctx, controller); err != nil {
 		return err
 	}
-	return queueByIptables(ctx, policies.Informer(), pods, func() { go answer(health) })
+	return queueByIptables(ctx, policies.Informer(), strings.Split(pods, ","), func() { go answer(health) })
 }

@@ -19,3 +19,13 @@ func TestPacketsFromAndToPodsAreQueued(t *testing.T) {
 		}
 	}
 }
+
+func TestIPv6NeighboursAreFoundUnderAnyPolicy(t *testing.T) {
+	got := rules("fd00:10:244::/56", true)
+	if at := strings.Index(got, "neighbour-solicitation -j RETURN"); at < 0 || at > strings.Index(got, "NFQUEUE") {
+		t.Errorf("neighbour discovery is judged: %s", got)
+	}
+	if got := rules("10.244.0.0/16", true); strings.Contains(got, "icmpv6") {
+		t.Errorf("rules of IPv6 for IPv4: %s", got)
+	}
+}

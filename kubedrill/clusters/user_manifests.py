@@ -1,0 +1,88 @@
+"""Apply the user's manifests during a bring-up: `invoke up --apply`."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Sequence
+
+from kubedrill.bootstrap.init_phases import SUPER_ADMIN_CONF
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.console import Reporter, several
+from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.kube import client
+from kubedrill.manifest_files import Manifest
+from kubedrill.providers.base import File, Node
+from kubedrill.providers.nodes import of_role
+from kubedrill.wait import CheckResult, until
+
+# Removed after each use, since manifests may hold Secrets.
+_FOLDER = "/var/lib/kubedrill/apply"
+_ADMIN_CONF = "/etc/kubernetes/admin.conf"
+# Refusals that end once other objects exist: a namespace, a service account, a CRD, the pods of a webhook.
+_TOO_EARLY = re.compile(r"not found|no matches for kind|could not find the requested resource|no PriorityClass|webhook")
+_WEBHOOK = "failed calling webhook"
+# kubectl keeps a copy of each object in an annotation, for which large CRDs are too large.
+_TOO_LARGE = "metadata.annotations: Too long"
+# Seconds of attempts while nodes join; once the cluster is up; and then, if the pods of a webhook have yet to start.
+_EARLY, _LATE, _STARTING = 10, 10, 180
+
+
+class UserManifests:
+    """The manifests of one `up`. Their order does not matter: kubectl runs again while an object lacks another."""
+
+    def __init__(self, manifests: Sequence[Manifest], console: Reporter) -> None:
+        self._console, self._done, self._said = console, not manifests, ""
+        self._files = {f"{_FOLDER}/{number:04d}.yaml": one for number, one in enumerate(manifests)}
+        self._flags: list[str] = []
+
+    def apply_early(self, first: Node) -> None:
+        """Apply the manifests while nodes still join. `finish` repeats what fails, and reports it."""
+        with contextlib.suppress(KubedrillError):
+            self._apply(first, SUPER_ADMIN_CONF, _EARLY)
+
+    def finish(self, cluster: Cluster) -> None:
+        """Apply the manifests unless that has worked.
+
+        Raises:
+            KubedrillError: the API refuses an object. The cluster and the other objects stay.
+        """
+        if self._done:
+            return
+        first = of_role(cluster.nodes, "control-plane")[0]
+        with contextlib.suppress(TimedOut):
+            self._apply(first, _ADMIN_CONF, cluster.limit(_LATE))
+        if not self._done and _WEBHOOK in self._said:
+            self._console.say("waiting for a webhook of the manifests")
+            with contextlib.suppress(TimedOut):
+                self._apply(first, _ADMIN_CONF, cluster.limit(_STARTING))
+        if not self._done:
+            name = cluster.spec.name
+            raise KubedrillError(
+                f"{name} is up, but refused some of the manifests; the others were applied",
+                evidence=self._said.splitlines()[:20],
+                todo=[f"correct them, then: invoke up --name {name} --apply PATH"],
+            )
+
+    def _apply(self, node: Node, kubeconfig: str, within: float) -> None:
+        if self._done:
+            return
+        node.write([File(path, one.text, 0o600) for path, one in self._files.items()])
+        try:
+            until(lambda: self._attempt(node, kubeconfig), lambda over: over, within=within, every=0.5, what="kubectl")
+        finally:
+            node.run(["rm", "-rf", _FOLDER], check=False, show=False)
+        if self._done:
+            self._console.say(f"applied {several(len(self._files), 'manifest')}")
+
+    def _attempt(self, node: Node, kubeconfig: str) -> CheckResult:
+        """Run kubectl once. Return true if it has worked, or if another attempt would not."""
+        command = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags, "--filename", _FOLDER]
+        result = node.run(command, check=False, timeout=300)
+        self._done, self._said = result.status == 0, result.stderr
+        for path, one in self._files.items():
+            self._said = self._said.replace(path, one.name)
+        if _TOO_LARGE in self._said and not self._flags:
+            self._flags = ["--server-side"]
+            return False, self._said
+        return self._done or not (_TOO_EARLY.search(self._said) or client.unanswered(self._said)), self._said

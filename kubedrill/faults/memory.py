@@ -1,0 +1,76 @@
+"""Fault that fills the memory of a node."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from kubedrill.faults.model import Command, Map, OnNode, Plan, StateIs, Text, node_name
+
+# MiB that stay available. The kubelet evicts below 100; with much less, the kernel would kill before the kubelet looks.
+LEFT = 60
+# MiB that the host must still have available when the node is full.
+_HOST_KEEPS = 512
+# Sets `available` as the kubelet computes it, in MiB: capacity less the working set of the root cgroup
+# (https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#memory-signals).
+_AVAILABLE = """\
+look() {
+    cd /sys/fs/cgroup
+    if [ -e memory/memory.stat ]; then cd memory; fi
+    used=$(cat memory.current memory.usage_in_bytes 2>/dev/null || true)
+    available=$(awk -v used="$used" '{ of[$1] = $2 } END {
+        if (used == "") used = of["anon"] + of["file"]
+        idle = "total_inactive_file" in of ? of["total_inactive_file"] : of["inactive_file"]
+        print int(of["MemTotal:"] / 1024 - (used - idle) / 1048576) }' memory.stat /proc/meminfo)
+}
+"""
+# Each dd holds its buffer, since nobody reads more than the first byte, which shows that the buffer is full.
+_FILL = f"""{_AVAILABLE}\
+trap : USR1
+while sleep 0.5; do
+    look
+    more=$((available - {LEFT}))
+    [ "$more" -le 512 ] || more=512
+    if [ "$more" -ge 4 ]; then
+        dd if=/dev/zero bs="$more"M count=1 iflag=fullblock |
+            {{ head -c 1 >/dev/null; kill -USR1 $$; sleep infinity; }} &
+        wait
+    fi
+done
+"""
+# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory.
+_HOST_HAS_ROOM = f"""{_AVAILABLE}\
+systemd-detect-virt --quiet --container || exit 0
+look
+host=$(unshare --mount-proc awk '/^MemAvailable:/ {{ print int($2 / 1024) }}' /proc/meminfo)
+echo "the node takes $available MiB more, and the host has $host MiB available; {_HOST_KEEPS} MiB must be left"
+[ $((host - available)) -ge {_HOST_KEEPS} ]
+"""
+
+
+@dataclass(frozen=True)
+class FillMemory(OnNode):
+    """A process outside of Kubernetes that takes a node's memory, and whatever evictions free. The undo ends it.
+
+    In the end the kubelet has evicted all pods but critical ones. The fault is refused if the node has no `memory`, or
+    if the host could not spare what the node may take. If memory runs out all the same, the kernel kills this process
+    first. The undo also restarts the kubelet, which would keep pods off the node for five more minutes.
+    """
+
+    name = "fill memory"
+    sentence = Text("fill the memory of {self.node}")
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        node, unit = node_name(cluster, self.node), f"kubedrill-fill-{mark}"
+        script, active = f"/run/{unit}.sh", f"systemctl --quiet is-active {unit}"
+        start = f"cat >{script} && systemd-run --quiet --collect --unit {unit} -p OOMScoreAdjust=1000 sh {script}"
+        stop = f"! {active} || systemctl stop {unit} && systemctl try-restart kubelet && rm -f {script}"
+        return (
+            Plan(
+                needs=((node, "memory_size"),),
+                before=(StateIs(node, "running"), Command.shell(node, _HOST_HAS_ROOM)),
+                inject=(Command.shell(node, start, stdin=_FILL),),
+                undo=(Command.shell(node, stop, until_boot=True),),
+                healed=(Command.shell(node, f"! {active}", until_boot=True),),
+                evicts=node,
+            ),
+        )
