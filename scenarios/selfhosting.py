@@ -6,7 +6,7 @@ import contextlib
 import json
 import shlex
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 
 from kubedrill.api import (
@@ -38,14 +38,8 @@ FLAG = "--event-ttl=55m0s"
 HANDOVER = {"kube-controller-manager": 17, "kube-scheduler": 3}
 # Seconds. The checkpoint checks every 3 s, and a component then starts in about 5 s.
 LOOK, START = 3, 5
-# Seconds. While clients watch through it, an API server keeps running until its pod's grace period is over.
-GRACE = 30
-# Seconds. A changed static pod waits until the old one has ended, and the kubelet checks that only every 10 to 15 s
-# (allowPodStart in pkg/kubelet/pod_workers.go).
-RETRY = 15
-# Seconds of downtime that the only API server may cost: the old one ends, the kubelet has just missed that, and the new
-# one starts slowly.
-SINGLE_RESTART = GRACE + RETRY + 3 * START
+# Seconds of downtime that the only API server may cost: the old one ends, and a kubelet and the new one start slowly.
+SINGLE_RESTART = 60
 # Seconds between two checks whether a process itself serves. Each check starts a dozen processes on the node, and five
 # checks per second would take a core from the component that is starting.
 LOOK_EACH = 1.0
@@ -79,8 +73,7 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
         for component in hosted.COMPONENTS:
             _pivot(lab, component, planes)
         lab.fact("the pivot of all three components took", f"{lab.now() - began:.0f} s")
-        for component in hosted.COMPONENTS:
-            _roll(lab, component, planes)
+        _roll_out(lab, planes, "the cluster restarts parts of itself", {one: _restart(one) for one in HANDOVER})
         for component in hosted.COMPONENTS:
             _delete(lab, component, planes)
         _change(lab, planes)
@@ -142,8 +135,7 @@ def _pivot(lab: Lab, component: str, planes: Sequence[str]) -> None:
         lab.from_now()
         with _out_of_the_balancer(lab, group if several else []):
             for name in group:
-                script = f"cp {shared} {HOME}/.put && mv {HOME}/.put {MANIFESTS}/{component}.yaml"
-                lab.node(name).run(["sh", "-c", script])
+                lab.node(name).run(["sh", "-c", hosted.replace_static([component], "shared")])
             for name in group:
                 lab.expect(
                     f"{component} 3/9: the static pod on {name} serves again, with the new flags",
@@ -151,7 +143,7 @@ def _pivot(lab: Lab, component: str, planes: Sequence[str]) -> None:
                     _yes,
                     within=180,
                     every=LOOK_EACH,
-                    predicted=START + (GRACE + RETRY / 2 if component == "kube-apiserver" else RETRY),
+                    predicted=2 * START,
                 )
     manifest = to_yaml([hosted.daemon_set(lab.node(first).run(["cat", shared], show=False).stdout)])
     step(
@@ -211,24 +203,25 @@ def _out_of_the_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
         recovery.await_balancer(lab, within=60)
 
 
-def _roll(lab: Lab, component: str, planes: Sequence[str]) -> None:
-    restart = ("rollout", "restart", "daemonset", hosted.daemon_set_name(component))
-    _roll_out(lab, component, planes, "the cluster restarts a part of itself", restart)
+def _restart(component: str) -> tuple[str, ...]:
+    return ("rollout", "restart", "daemonset", hosted.daemon_set_name(component))
 
 
-def _roll_out(lab: Lab, component: str, planes: Sequence[str], what: str, change: Sequence[str]) -> None:
-    """Change a DaemonSet with a kubectl command, and wait until each of its pods is new."""
-    before = {pod.uid for pod in lab.read(lambda: _own_pods(lab, component))}
+def _roll_out(lab: Lab, planes: Sequence[str], what: str, changes: Mapping[str, Sequence[str]]) -> None:
+    """Change the DaemonSets of components, each with a kubectl command, and wait until all their pods are new."""
+    before = {pod.uid for pod in lab.read(lambda: _own_pods(lab, ""))}
     lab.from_now()
-    lab.say(f"{what}: kubectl -n kube-system {shlex.join(change)}")
-    _change_once(lab, hosted.daemon_set_name(component), *change)
-    lab.expect(
-        f"every pod of {component} is new, and serves",
-        partial(_own_pods, lab, component),
-        _served(planes, without=before),
-        within=300,
-        predicted=(START + LOOK) * len(planes),
-    )
+    for component, change in changes.items():
+        lab.say(f"{what}: kubectl -n kube-system {shlex.join(change)}")
+        _change_once(lab, hosted.daemon_set_name(component), *change)
+    for component in changes:
+        lab.expect(
+            f"every pod of {component} is new, and serves",
+            partial(_own_pods, lab, component),
+            _served(planes, without=before),
+            within=300,
+            predicted=(START + LOOK) * len(planes),
+        )
 
 
 def _delete(lab: Lab, component: str, planes: Sequence[str]) -> None:
@@ -251,7 +244,7 @@ def _delete(lab: Lab, component: str, planes: Sequence[str]) -> None:
 def _change(lab: Lab, planes: Sequence[str]) -> None:
     flag = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
     patch = ("patch", "daemonset", hosted.daemon_set_name("kube-apiserver"), "--type=json", "-p", flag)
-    _roll_out(lab, "kube-apiserver", planes, "a changed flag rolls out", patch)
+    _roll_out(lab, planes, "a changed flag restarts the API servers", {"kube-apiserver": patch})
     running = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in planes]
     having = sum(FLAG in text for text in running)
     lab.require(f"every API server runs with {FLAG}", having == len(planes), f"{having} of {len(planes)}")

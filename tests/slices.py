@@ -63,6 +63,14 @@ _APPLICATIONS = (
 )
 # Builds its images, and runs on two clusters.
 _SHOP = Turn("a shop behind an Ingress", "test_shop.py", 12)
+_PRODUCTION = "test_production_cluster.py"
+_ZONES_AND_SIZES = (
+    Turn("zones, sizes and an older kubelet", f"{_PRODUCTION}::test_nodes_are_what_the_configuration_says", 4),
+    Turn("dual stack", f"{_PRODUCTION}::test_pods_services_names_and_policies_in_both_families", 3),
+    Turn("memory-pressure", f"{_PRODUCTION}::{_PASSES}[memory-pressure]", 3),
+    Turn("zone-failure", f"{_PRODUCTION}::{_PASSES}[zone-failure]", 5),
+)
+_SLOW_NETWORK = Turn("slow-network", f"test_slow_network.py::{_PASSES}", 6)
 _ENGINE = Turn("cold-restart-engine", f"test_engine_drill.py::{_PASSES}", 5)
 # Less than half an hour each, on a machine that is not busy, so most drills have two turns in four. Drills in VMs have
 # none: emulated, one takes up to half an hour. Drills that share a cluster stand together; what compiles comes first,
@@ -76,7 +84,7 @@ _SLICES = (
         *_ETCD,
         _ENGINE,
     ),
-    (_MINIKUBE, _CONFIGURATION, _STATIC_PODS, _DNS, *_SIZES),
+    (_MINIKUBE, _SLOW_NETWORK, _CONFIGURATION, _STATIC_PODS, _DNS, *_SIZES),
     (
         Turn("selfhosting-single", f"test_selfhosting_single.py::{_PASSES}_and_leaves_static_pods", 10),
         Turn("node-failure-default", "test_slow_drills.py::test_node_failure_with_the_defaults", 9),
@@ -89,6 +97,7 @@ _SLICES = (
     ),
     (
         Turn("the quick start", "test_quick_start.py", 5),
+        *_ZONES_AND_SIZES,
         _CONFIGURATION,
         _DNS,
         Turn("another network plugin", "test_own_network.py", 5),

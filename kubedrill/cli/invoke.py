@@ -53,7 +53,8 @@ class Command(Task):  # type: ignore[type-arg]
         found = super().get_arguments(ignore_unknown_help)
         self.help = told  # get_arguments empties it
         for one in found:
-            one.names = tuple(name for name in one.names if name != "h")
+            # Invoke takes the first free character of a name for its short flag, even a dash.
+            one.names = tuple(name for name in one.names if name not in ("h", "-", "_"))
         return found
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:

@@ -8,7 +8,17 @@ from kubedrill._moved import renamed_field
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG
 from kubedrill.faults.config import at_balancer
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNodes, Plan, Text, node_name
-from kubedrill.faults.selfhosting_manifests import COMPONENTS, HOME, LABEL, MANIFESTS, SHARE, TIMER, flags, node_label
+from kubedrill.faults.selfhosting_manifests import (
+    COMPONENTS,
+    HOME,
+    LABEL,
+    MANIFESTS,
+    SHARE,
+    TIMER,
+    flags,
+    node_label,
+    replace_static,
+)
 from kubedrill.kube import loadbalancer
 
 _AGENT = "/usr/local/sbin/kubedrill-selfhosted"
@@ -53,10 +63,7 @@ done
 # the new one serves. The kubelet's kubeconfig comes last, because until then the kubelet needs the one in use.
 _AS_FOUND = f"""set -e
 [ -d {HOME}/as-found ] || exit 0
-for c in {_ALL}; do
-    cmp -s {HOME}/as-found/$c.yaml {MANIFESTS}/$c.yaml && continue
-    cp -p {HOME}/as-found/$c.yaml {HOME}/.put && mv {HOME}/.put {MANIFESTS}/$c.yaml
-done
+{replace_static(COMPONENTS, "yaml")}
 for c in {_LATEST_FIRST}; do
     pid=$(pgrep -o -f "^$c ") && ! tr '\\0' ' ' <"/proc/$pid/cmdline" | grep -q -e '{SHARE}'
     {_AGENT} static-serves $c

@@ -34,6 +34,25 @@ def flags(component: str) -> tuple[str, ...]:
     return (SHARE, *EXTRA.get(component, ()))
 
 
+def replace_static(components: Sequence[str], suffix: str) -> str:
+    """Return a script that replaces static pods by their saved manifests, as-found/COMPONENT.SUFFIX, if these differ.
+
+    Left to itself, the kubelet would give an old API server 30 s to end its watches, and would notice the end of an old
+    pod up to 15 s late (allowPodStart in pkg/kubelet/pod_workers.go). A new kubelet starts the new pods at once.
+    """
+    return f"""set -e
+old=
+for c in {" ".join(components)}; do
+    cmp -s {HOME}/as-found/$c.{suffix} {MANIFESTS}/$c.yaml && continue
+    old="$old $(crictl ps --quiet --label "io.kubernetes.pod.name=$c-$(hostname)")"
+    cp -p {HOME}/as-found/$c.{suffix} {HOME}/.put && mv {HOME}/.put {MANIFESTS}/$c.yaml
+done
+if [ -n "$old" ]; then
+    for id in $old; do crictl stop --timeout 3 "$id" >/dev/null || true; done
+    systemctl restart kubelet
+fi"""
+
+
 def daemon_set_name(component: str) -> str:
     """Return the name of a component's DaemonSet."""
     return f"self-hosted-{component}"

@@ -128,7 +128,9 @@ def _run(
         caretaker.prepare(lab)
         with console.keeping_commands(folder / "commands.txt"):
             ending = _body(drill, lab, watching)
-    except BaseException:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
+    except BaseException as error:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
+        if isinstance(error, KeyboardInterrupt):
+            console.say("interrupted: undoing faults, and removing the drill's objects")
         monitor.stop()
         _healed(lab, journal, console)
         caretaker.clear(lab)
@@ -143,14 +145,7 @@ def _run(
     # been late.
     if ending.late and not left and (excuse := busy(lab.monitor.cores.excuse())):
         ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
-    lab.services.conclude()
-    if watching.target and not lab.services.watched.aimed and not ending.error:
-        doubts.append(f"--target {watching.target} was not used: this drill does not choose a worker")
-    for limit in watching.judged():
-        if limit.lane in monitor.samples():
-            lab.services.require_limit(limit.lane, limit.seconds, limit.kind)
-        elif sampled:
-            doubts.append(f"--within {limit.lane} was not checked: this drill has no probe pod")
+    doubts += _judge_flags(lab, watching, sampled=sampled, finished=not ending.error)
     lab.require_trustworthy(clock.jumps())
     narrator.end()
     taken = watch.taken()
@@ -194,6 +189,20 @@ def _run(
         caretaker.clear(lab)
     _summary(done, folder, console)
     return done, folder
+
+
+def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool) -> list[str]:
+    """Require what the user's flags say. Return a doubt for each flag that the drill could not obey."""
+    lab.services.conclude()
+    doubts = []
+    if watching.target and finished and not lab.services.watched.aimed:
+        doubts.append(f"--target {watching.target} was not used: this drill does not choose a worker")
+    for limit in watching.judged():
+        if limit.lane in lab.monitor.samples():
+            lab.services.require_limit(limit.lane, limit.seconds, limit.kind)
+        elif sampled:
+            doubts.append(f"--within {limit.lane} was not checked: this drill has no probe pod")
+    return doubts
 
 
 def _present(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:

@@ -29,6 +29,10 @@ VALUES: dict[str, dict[str, Any]] = {
     "controlPlanes": {"1": 1, "3": 3, "5": 5},
     "workers": {"0": 0, "2": 2, "99": 99},
     "hollow": {"0": 0, "3000": 3000},
+    "zones": {"0": 0, "9": 9},
+    "ipFamily": {name: name for name in ("ipv4", "dual", "ipv6")},
+    "podSubnetV6": {"fd00:10:244::/56": "fd00:10:244::/56"},
+    "serviceSubnetV6": {"fd00:10:96::/112": "fd00:10:96::/112"},
     "etcd": {"stacked": "stacked", "external": "external"},
     "kubernetes": {"1.32": "1.32"},
     "podSubnet": {"10.244.0.0/16": "10.244.0.0/16"},
@@ -55,7 +59,7 @@ NEEDS = {
     **{("hostCluster", one): PODS for one in VALUES["hostCluster"]},
 }
 # Words that the table sets as code, and that are not values.
-NO_VALUES = {"/readyz", "image"}
+NO_VALUES = {"/readyz", "image", "zone-a", "zone-b"}
 
 
 def table() -> dict[str, str]:
@@ -72,7 +76,7 @@ def test_the_table_the_spec_and_this_test_have_the_same_keys() -> None:
 @pytest.mark.parametrize("key", VALUES)
 def test_every_value_in_the_table_is_tried(key: str) -> None:
     row = re.sub(r"\]\([^)]*\)", "", table()[key])
-    named = {*re.findall(r"`([^`]+)`", row), *re.findall(r"(?<![\w./`])\d+(?:\.\d+)?(?![\w./`])", row)}
+    named = {*re.findall(r"`([^`]+)`", row), *re.findall(r"(?<![\w./`:])\d+(?:\.\d+)?(?![\w./`])", row)}
     assert named - NO_VALUES <= set(VALUES[key])
 
 

@@ -65,7 +65,7 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
     ),
     "subnet /23": ({"podSubnet": "10.1.0.0/23"}, ["10.1.0.0/23", "/8 to /22"]),
     "subnet with host bits": ({"podSubnet": "10.1.0.1/16"}, ["podSubnet", "10.1.0.1/16", "host bits"]),
-    "subnet IPv6": ({"serviceSubnet": "fd00::/16"}, ["serviceSubnet", "fd00::/16", "not an IPv4 subnet"]),
+    "subnet IPv6": ({"serviceSubnet": "fd00::/112"}, ["serviceSubnet", "fd00::/112", "needs ipFamily: dual or ipv6"]),
     "subnet of Services /11": ({"serviceSubnet": "10.0.0.0/11"}, ["serviceSubnet", "10.0.0.0/11", "/12 to /22"]),
     "subnet of Services /23": ({"serviceSubnet": "10.1.0.0/23"}, ["serviceSubnet", "10.1.0.0/23", "to /22"]),
     "flag with nothing below": ({"extraArgs": {"apiserver": {"v": None}}}, ["apiserver.v", "a string", "not None"]),
@@ -357,7 +357,13 @@ def test_the_full_spec_differs_from_the_default_in_every_key() -> None:
     full = load_mapping(FULL, source="a").model_dump()
     same = [key for key, value in ClusterSpec().model_dump().items() if full[key] == value]
     # Neither VMs nor pods have ports or mounts, and only the cluster itself tells whether it has a load balancer.
-    assert same == ["provider", "host_cluster", "load_balancer"]
+    # Hollow nodes have no IPv6.
+    of_ipv6 = ["ip_family", "pod_subnet_v6", "service_subnet_v6"]
+    assert same == ["provider", "host_cluster", "load_balancer", "zones", *of_ipv6]
+    newer = load_mapping(
+        {"zones": 2, "ipFamily": "dual", "podSubnetV6": "fd01::/56", "serviceSubnetV6": "fd02::/112"}, source="a"
+    )
+    assert ClusterSpec.from_json(newer.to_json()).model_dump() == newer.model_dump()
     assert load_mapping(IN_PODS, source="a").host_cluster.context == "big"
     assert load_mapping(VMS, source="a").provider == "vagrant"
 

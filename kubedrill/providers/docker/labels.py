@@ -39,7 +39,8 @@ def read(engine: Engine, cluster: str) -> NetworkSpec | None:
         changes = _changes(engine, cluster)
         labels = changes[max(changes)] if changes else found["Labels"]
         metadata = {key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)}
-        return NetworkSpec(found["IPAM"]["Config"][0]["Subnet"], metadata)
+        # Docker lists the subnets of a network with IPv6 in any order.
+        return NetworkSpec(next(one["Subnet"] for one in found["IPAM"]["Config"] if ":" not in one["Subnet"]), metadata)
     return None
 
 

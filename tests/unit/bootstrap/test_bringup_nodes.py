@@ -61,7 +61,8 @@ class TestNodes:
     def test_vms_have_addresses_and_publish_nothing(self) -> None:
         spec, addresses = spec_of(vm={"controlPlaneMemory": 4000}), Addresses(SUBNET)
         made = node_specs.node_spec(spec, "control-plane-1", addresses, MADE, API_PORT)
-        assert made.publish == {(6443, "tcp"): API_PORT}
+        assert (made.publish, made.memory) == ({(6443, "tcp"): API_PORT}, 0), "the size of a VM limits no container"
+        spec = spec.model_copy(update={"provider": "vagrant"})
         made = node_specs.node_spec(spec, "control-plane-1", addresses, MADE, None)
         assert (made.publish, made.memory, made.cpus) == ({}, 4000, 0)
 

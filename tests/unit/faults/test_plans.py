@@ -160,7 +160,10 @@ class TestPlans:
         made = plan(world, Partition("worker-1", ("worker-1", "worker-2", "control-plane-1"), direction))
         (only,) = made.inject
         assert isinstance(only, Command)
-        assert [line.strip() for line in only.stdin.splitlines() if "drop" in line] == rules
+        drops = [line.strip() for line in only.stdin.splitlines() if "drop" in line]
+        assert [line for line in drops if "ip6" not in line] == rules
+        of_ipv6 = [rule.replace("ip ", "ip6 ").replace("172.28.0.", "fd6b:6472:ac1c::1:") for rule in rules]
+        assert [line for line in drops if "ip6" in line] == of_ipv6
         assert made.needs == (("lab-worker-1", need),)
 
     def test_loss_by_netem_or_by_a_rule(self, world: World) -> None:

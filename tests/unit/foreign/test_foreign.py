@@ -140,7 +140,7 @@ networking:
         assert (found.pod_subnet, found.service_subnet, found.proxy_mode) == ("10.1.0.0/16", "10.2.0.0/16", "nftables")
         assert found.feature_gates == {"ContextualLogging": True}
         assert found.extra_args == {"apiserver": {"runtime-config": "api/alpha=false,api/beta=true"}}
-        assert read.said[1:] == ["line 8: left out networking.ipFamily: clusters have IPv4 alone"]
+        assert (found.pod_subnets(), read.said[1:]) == (("10.1.0.0/16", "fd00:10:244::/56"), [])
         assert found.network == "flannel"
 
     def test_without_its_own_network_plugin_the_user_installs_one(self, read: Reader) -> None:
@@ -350,8 +350,8 @@ class TestMinikube:
         profile = {"Name": "a", "Memory": 4000, "MountString": "/a:/b", "Addons": {"storage-provisioner": True}}
         found = read(json.dumps({**profile, "KubernetesConfig": config}, indent=1))
         assert found.feature_gates == {"A": True, "B": False}
+        assert found.settings("control-plane-1").memory == 4000
         assert [line.split(": ")[1] for line in read.said[1:]] == [
-            "left out Memory",
             "left out MountString",
             "left out KubernetesConfig.DNSDomain",
             "left out KubernetesConfig.APIServerNames",
@@ -377,3 +377,31 @@ def test_a_file_of_kubedrill_stays_one(read: Reader) -> None:
         read("workers: 1\nnodes: [{role: worker}]\n")
     assert read("workers: 1\n").workers == 1
     assert read.said == []
+
+
+class TestSizesAndFamilies:
+    def test_k3d_keeps_its_memory(self, read: Reader) -> None:
+        found = read(f"{K3D}agents: 1\noptions: {{runtime: {{serversMemory: 2g, agentsMemory: 512M}}}}\n")
+        assert [found.settings(key).memory for key in found.node_keys()] == [2048, 512]
+        assert not read.said[1:]
+
+    def test_a_size_in_which_no_node_runs_is_left_out(self, read: Reader) -> None:
+        found = read(f"{K3D}options: {{runtime: {{serversMemory: 512m}}}}\n")
+        assert found.settings("control-plane-1").memory == 0
+        assert "left out options.runtime.serversMemory: a control-plane needs at least 1024Mi" in read.said[1]
+
+    @pytest.mark.parametrize(("memory", "cpus", "size"), [("4g", "2", (4096, 2)), ("max", "no-limit", (0, 0))])
+    def test_minikube_keeps_its_size(self, read: Reader, memory: str, cpus: str, size: tuple[int, int]) -> None:
+        found = read(json.dumps({"driver": "docker", "memory": memory, "cpus": cpus})).settings("control-plane-1")
+        assert ((found.memory, found.cpus), read.said[1:]) == (size, [])
+
+    def test_kind_keeps_ipv6_without_published_ports(self, read: Reader) -> None:
+        ports = "nodes:\n- extraPortMappings: [{containerPort: 80, hostPort: 8080}]\n"
+        found = read(f"{KIND}networking: {{ipFamily: ipv6, podSubnet: 'fd00:1::/56'}}\n{ports}")
+        assert (found.pod_subnets(), found.service_subnets()) == (("fd00:1::/56",), ("fd00:10:96::/112",))
+        assert "use ipFamily: dual" in read.said[1]
+
+    def test_ipv4_stays_the_primary_family(self, read: Reader) -> None:
+        found = read(f"{KIND}networking: {{ipFamily: dual, serviceSubnet: 'fd00:2::/112,10.9.0.0/16'}}\n")
+        assert found.service_subnets() == ("10.9.0.0/16", "fd00:2::/112")
+        assert "IPv4 is the primary family" in read.said[1]

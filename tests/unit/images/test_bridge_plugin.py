@@ -15,6 +15,8 @@ from kubedrill import paths, shell
 
 Run = Callable[..., shell.Result]
 LEASE = "FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\nFLANNEL_IPMASQ=true\n"
+LEASE6 = "FLANNEL_IPV6_NETWORK=fd00:10:244::/56\nFLANNEL_IPV6_SUBNET=fd00:10:244:1::1/64\nFLANNEL_MTU=1430\n"
+LIBRARY = paths.repository() / "images/files/usr/local/lib"
 
 
 @pytest.fixture
@@ -25,6 +27,7 @@ def plugin(tmp_path: Path) -> Run:
         "/opt/cni/bin/bridge": tmp_path / "bridge",
         "/run/flannel/subnet.env": tmp_path / "subnet.env",
         "left=600": "left=$TENTHS",
+        "/usr/local/lib": LIBRARY,
     }.items():
         assert path in text
         text = text.replace(path, str(instead))
@@ -75,7 +78,11 @@ def test_without_a_lease_it_fails_as_a_plugin_does(plugin: Run) -> None:
 def write(tmp_path: Path) -> Callable[[], dict[str, Any] | None]:
     """Runs the script that writes the configuration; gives what is there afterwards."""
     text = (paths.repository() / "images/files/usr/local/sbin/kubedrill-cni").read_text()
-    for path, instead in {"/etc/cni/net.d": tmp_path / "net.d", "/run/flannel": tmp_path}.items():
+    for path, instead in {
+        "/etc/cni/net.d": tmp_path / "net.d",
+        "/run/flannel": tmp_path,
+        "/usr/local/lib": LIBRARY,
+    }.items():
         assert path in text
         text = text.replace(path, str(instead))
     script, there = tmp_path / "kubedrill-cni", tmp_path / "net.d/10-flannel.conflist"
@@ -108,6 +115,17 @@ class TestConfiguration:
         assert json.loads(became) == json.loads(as_told(write()))
         assert "10.244.1.0/24" in became
         assert json.loads(became)["mtu"] == 1450
+
+    @pytest.mark.parametrize("dual", [True, False])
+    def test_each_family_has_a_range_and_a_route(
+        self, write: Callable[[], dict[str, Any]], plugin: Run, tmp_path: Path, dual: bool
+    ) -> None:
+        early = as_told(write())
+        (tmp_path / "subnet.env").write_text(dual * LEASE + LEASE6)
+        became = json.loads(plugin("ADD", 0, early).stdout.partition(" ")[2])
+        assert became == json.loads(as_told(write()))
+        assert became["ipam"]["ranges"] == [*dual * [[{"subnet": "10.244.1.0/24"}]], [{"subnet": "fd00:10:244:1::/64"}]]
+        assert became["ipam"]["routes"] == [*dual * [{"dst": "10.244.0.0/16"}], {"dst": "fd00:10:244::/56"}]
 
     def test_a_pod_that_never_got_anything_is_removed(self, write: Callable[[], dict[str, Any]], plugin: Run) -> None:
         result = plugin("DEL", 0, as_told(write()))

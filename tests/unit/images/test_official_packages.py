@@ -48,7 +48,7 @@ PROGRAMS = {
     "kubedrill": ("hello", "probe", "addon-manager"),
     "entrance": ("entrance",),
     "local-path-provisioner": ("local-path-provisioner", "volume"),
-    "network-policies": ("network-policies",),
+    "network-policies": ("network-policies", "kubedrill-delay"),
 }
 
 

@@ -139,6 +139,7 @@ class TestSnapshots:
                 "172.28.0.11",
                 "v1.37.2",
                 False,
+                labels={"node-role.kubernetes.io/control-plane": ""},
             ),
         )
         assert api.asked == ["/api/v1/nodes?labelSelector=%21kubedrill.io%2Fhollow"]

@@ -24,9 +24,9 @@ class Networks:
         self.kept: list[Mapping[str, Any]] = []
 
     def create_network(
-        self, name: str, subnet: str, gateway: str, labels: Mapping[str, str], options: Mapping[str, str]
+        self, name: str, subnet: str, gateway: str, labels: Mapping[str, str], options: Mapping[str, str], subnet6: str
     ) -> None:
-        ipam = {"Config": [{"Subnet": subnet}]}
+        ipam = {"Config": [{"Subnet": one} for one in (subnet6, subnet) if one]}
         self.kept.append({"Name": name, "Labels": labels, "IPAM": ipam, "Options": options})
 
     def info(self) -> Mapping[str, Any]:
@@ -105,3 +105,11 @@ def test_a_rootless_engine_is_refused_before_anything_is_built(options: list[str
     engine.info = lambda: {"SecurityOptions": options}  # type: ignore[method-assign]
     with pytest.raises(EngineUnavailable, match="rootless") if refused else contextlib.nullcontext():
         DockerProvider(engine, frozenset()).check()
+
+
+def test_a_network_with_ipv6_is_found_by_its_ipv4_subnet() -> None:
+    engine = Networks()
+    provider = DockerProvider(cast(Engine, engine), frozenset())
+    provider.create_network("lab", NetworkSpec("172.28.7.0/24", {"ipv6": "yes"}))
+    assert engine.kept[0]["IPAM"]["Config"][0] == {"Subnet": "fd6b:6472:ac1c:700::/64"}
+    assert provider.network("lab") == NetworkSpec("172.28.7.0/24", {"ipv6": "yes"})

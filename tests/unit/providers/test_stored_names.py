@@ -13,6 +13,7 @@ def test_labels_of_containers_networks_and_volumes() -> None:
         "CLUSTER": "kubedrill.cluster",
         "ROLE": "kubedrill.role",
         "ADDRESS": "kubedrill.address",
+        "ADDRESS6": "kubedrill.address6",
         "META": "kubedrill.meta.",
         "CHECKPOINT": "kubedrill.checkpoint",
         "LOST": "kubedrill.lost",

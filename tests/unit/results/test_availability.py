@@ -130,6 +130,7 @@ def test_figures_of_a_fault() -> None:
     assert found.latency["during"] == {
         "p50": pytest.approx(0.05),
         "p95": pytest.approx(0.2),
+        "p99": pytest.approx(0.2),
         "max": pytest.approx(0.2),
     }
     assert found.latency["after"]["p50"] == pytest.approx(0.02)
