@@ -30,9 +30,12 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
 def _look(lab: Lab, first: PodSnapshot, second: PodSnapshot) -> None:
     """Repeat the checks that the course does by hand."""
     wait = round(5 * lab.patience)
-    pinged = lab.in_pod(first.name, f"nping --tcp-connect -c 3 -p {workload.PORT} {second.ip}", check=False).stdout
+    family, host, record = ("-6 ", f"[{second.ip}]", " AAAA") if ":" in second.ip else ("", second.ip, "")
+    pinged = lab.in_pod(
+        first.name, f"nping {family}--tcp-connect -c 3 -p {workload.PORT} {second.ip}", check=False
+    ).stdout
     lab.require("nping from pod to pod across nodes loses nothing", "Failed: 0 (0.00%)" in pinged, _lost(pinged))
-    answer = lab.in_pod(first.name, f"curl -sS -m {wait} http://{second.ip}:{workload.PORT}/", check=False).stdout
+    answer = lab.in_pod(first.name, f"curl -sS -m {wait} http://{host}:{workload.PORT}/", check=False).stdout
     lab.require("an HTTP request from pod to pod is served by that pod", second.name in answer, answer.strip())
     version = lab.in_pod(first.name, f"curl -sS -k -m {wait} https://kubernetes.default/version", check=False).stdout
     lab.require(
@@ -43,7 +46,7 @@ def _look(lab: Lab, first: PodSnapshot, second: PodSnapshot) -> None:
     address = lab.kubectl(
         "get", "service", "hello", "--namespace", lab.namespace, "-o", "jsonpath={.spec.clusterIP}"
     ).stdout
-    found = lab.in_pod(first.name, f"dig +short hello.{lab.namespace}.svc.cluster.local", check=False).stdout
+    found = lab.in_pod(first.name, f"dig +short hello.{lab.namespace}.svc.cluster.local{record}", check=False).stdout
     lab.require(
         "DNS gives a pod the Service's address",
         found.split() == [address],

@@ -46,7 +46,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     hello = deployment("hello", REPLICAS, spread=spread, over=ZONE, near="" if spread else victim)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     lab.apply(deployment("unspread", 2, spread=False, near=victim), workload.service("unspread"))
-    workload.await_hello(lab, REPLICAS, "hello has a pod in each zone" if spread else "hello is ready")
+    workload.await_hello(lab, REPLICAS)
     _await_unspread(lab, lost)
     unspread = lab.watch(f"{lab.namespace}/unspread:80/")
     lab.baseline(5, inside=next(name for name in names(lab.workers()) if name not in lost))

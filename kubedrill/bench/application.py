@@ -20,6 +20,7 @@ from kubedrill.wait import until
 # The group of these figures.
 GROUP = "app"
 WHAT = "until an application with a volume answers"
+EARLY = "the same with up --apply"
 # Time limits in seconds, not expected durations.
 _ANSWERS = 300
 # While a Service has no endpoints, the kernel refuses only some connections, and leaves the others without any reply.
@@ -42,15 +43,16 @@ def manifest() -> str:
     return workload.manifest(claim, application, workload.service("hello", workload.NODE_PORT))
 
 
-def start(kubeconfig: Path) -> None:
-    """Apply the application, and wait for its first answer.
+def start(kubeconfig: Path, *, applied: bool = False) -> None:
+    """Apply the application unless `up` has applied it, and wait for its first answer.
 
     Raises:
         CommandFailed: kubectl failed.
         TimedOut: the application does not answer.
     """
     command = (kubectl.program(), f"--kubeconfig={kubeconfig}")
-    shell.run([*command, "apply", "--filename=-"], stdin=manifest())
+    if not applied:
+        shell.run([*command, "apply", "--filename=-"], stdin=manifest())
     address = shell.run([*command, "get", "nodes", f"--output={_ADDRESS}"]).stdout
     endpoint = http.Endpoint(address, workload.NODE_PORT, proxy=_proxy(kubeconfig))
     until(

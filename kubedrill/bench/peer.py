@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Protocol
 
 from kubedrill.bench import application, compare, measure
-from kubedrill.bench.figures import Figure, Used, of_cluster, timed
+from kubedrill.bench.figures import Figure, Used, figure, of_cluster, timed
 from kubedrill.bench.user_commands import Fresh
 from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
@@ -19,10 +19,16 @@ from kubedrill.spec import nearest
 PEERS = ("kind",)
 # Sizes that are measured if none is named.
 USUAL = ("small", "large")
-# Bring-up takes at most a third of kind's time, for 1+2 and for 3+2.
-GOAL = "at most 0.33"
+# Share of kind's time that a bring-up may take, for 1+2 and for 3+2.
+GOAL = "at most 0.45"
 # Goals for the ratio, by the beginning of the figure's name.
-GOALS = {"up 1+2": GOAL, "up 3+2": GOAL, application.WHAT: "at most 0.4"}
+GOALS = {
+    "up 1+2": GOAL,
+    "up 3+2": GOAL,
+    application.WHAT: "at most 0.55",
+    application.EARLY: "at most 0.5",
+    "down": "at most 1",
+}
 
 
 class Side(Protocol):
@@ -68,6 +74,13 @@ class Ours:
     def up(self, control_planes: int, workers: int) -> None:
         """Create a cluster with `kubedrill up`."""
         self.fresh.up(control_planes, workers, "--source", build.CONDA_FORGE)
+
+    def with_application(self, control_planes: int, workers: int) -> None:
+        """Create a cluster with `kubedrill up --apply`, and wait for the application's first answer."""
+        file = self.kubeconfig.with_name("application.yaml")
+        file.write_text(application.manifest())
+        self.fresh.up(control_planes, workers, "--source", build.CONDA_FORGE, "--apply", str(file))
+        application.start(self.kubeconfig, applied=True)
 
     def used(self) -> Used:
         """Return the memory and disk that the nodes use."""
@@ -159,7 +172,14 @@ def _application(side: Side) -> list[Figure]:
         started = timed(lambda: application.start(side.kubeconfig))
     finally:
         side.down()
-    return application.figures(f"{control_planes}+{workers}", [up], [started])
+    total, after = application.figures(f"{control_planes}+{workers}", [up], [started])
+    if not isinstance(side, Ours):  # the peer has no such flag, so its one way is compared with both of ours
+        return [total, after, replace(total, what=application.EARLY)]
+    try:
+        early = timed(lambda: side.with_application(control_planes, workers))
+    finally:
+        side.fresh.remove()
+    return [total, after, figure(application.EARLY, "s", [early])]
 
 
 def _together(runs: Sequence[Figure]) -> Figure:

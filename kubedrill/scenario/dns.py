@@ -50,11 +50,18 @@ def ask(
     read = ("get", "service", SERVICE, "--namespace", namespace, "-o", "jsonpath={.spec.clusterIP}")
     name, inside = f"{SERVICE}.{namespace}.svc.cluster.local.", ("exec", "--namespace", namespace, ready[0].name, "--")
     answers = {
-        pod.name: kubectl(*inside, "dig", "+short", "+time=2", "+tries=1", f"@{pod.ip}", name).stdout.strip()
+        pod.name: kubectl(
+            *inside, "dig", "+short", "+time=2", "+tries=1", f"@{pod.ip}", name, record(pod.ip)
+        ).stdout.strip()
         for pod in dns
         if pod.ready and not pod.deleting
     }
     return Told(kubectl(*read).stdout.strip(), answers)
+
+
+def record(address: str) -> str:
+    """Return the type of DNS record for addresses of this one's IP family."""
+    return "AAAA" if ":" in address else "A"
 
 
 def right(told: Told) -> CheckResult:

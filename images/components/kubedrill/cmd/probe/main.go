@@ -133,8 +133,13 @@ func askHTTP(url string) func(context.Context) (string, string) {
 }
 
 func askDNS(name string) func(context.Context) (string, string) {
+	// A Service has the cluster's primary IP family, as that of the API does.
+	family := "ip4"
+	if strings.Contains(os.Getenv("KUBERNETES_SERVICE_HOST"), ":") {
+		family = "ip6"
+	}
 	return func(ctx context.Context) (string, string) {
-		addresses, err := newResolver().LookupNetIP(ctx, "ip4", name)
+		addresses, err := newResolver().LookupNetIP(ctx, family, name)
 		switch {
 		case err == nil && len(addresses) > 0:
 			return "ok", addresses[0].String()
