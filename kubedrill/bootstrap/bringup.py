@@ -43,7 +43,6 @@ class _Run:
     first: str
     others: list[str]
     workers: list[str]
-    preload: Future[None]
     nodes: dict[str, Future[Node]] = field(default_factory=dict)
     init_begun: threading.Event = field(default_factory=threading.Event)
     start: Start | None = None
@@ -116,7 +115,7 @@ class BringUp:
         """Run steps 2 to 10 of the table in docs/how-it-works.md."""
         first, *others = self._planes_in_order()
         workers = [key for key in self.spec.node_keys() if key.startswith("worker")]
-        run = _Run(pool, first, others, workers, pool.submit(client.preload))
+        run = _Run(pool, first, others, workers)
         self._boot_first_control_plane(run)  # 2
         self._boot_other_nodes(run)  # 4: they wait for the beginning of 3
         naming = self._init(run)  # 3, 5, 6, 7
@@ -153,7 +152,6 @@ class BringUp:
         leader = run.leader
         if self.spec.kind.elsewhere:
             self._up.real = node_specs.with_facts_of_host(self._up.real, leader)
-        run.preload.result()
         members = {key: run.nodes[key].result() for key in self.spec.etcd_keys()}
         before_joins.start_external_etcd(self._up, members, leader)
         naming = run.pool.submit(HostName, self._up, leader, away=bool(self.proxy))

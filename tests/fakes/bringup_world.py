@@ -156,7 +156,6 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
     for module in (bringup, first_control_plane):
         monkeypatch.setattr(module, "Kube", FakeKube)
     monkeypatch.setattr(context, "until", quick)
-    monkeypatch.setattr(client, "preload", lambda: None)
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made
 

@@ -18,7 +18,7 @@ from kubedrill.host import capacity, facts
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.images.store import Store
-from kubedrill.kube import client, kubeconfig
+from kubedrill.kube import kubeconfig
 from kubedrill.shell import Result
 from kubedrill.spec import ClusterSpec
 from kubedrill.wait import until
@@ -88,6 +88,5 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     for module in (applications, bringup, first_control_plane, lost_volumes, outage):
         monkeypatch.setattr(module, "Kube", api)
     monkeypatch.setattr(context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
-    monkeypatch.setattr(client, "preload", lambda: None)
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made

@@ -20,7 +20,7 @@ from kubedrill.host import facts
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.images.store import Store
-from kubedrill.kube import client, loadbalancer
+from kubedrill.kube import loadbalancer
 from kubedrill.shell import Result
 from kubedrill.spec import load_mapping
 from kubedrill.wait import until
@@ -140,6 +140,5 @@ def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(lifecycle, "look", lambda api: lifecycle.Seen(api.cluster(), {}, (), {}))
     for module in (context, lifecycle, endpoint, scaling):
         monkeypatch.setattr(module, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
-    monkeypatch.setattr(client, "preload", lambda: None)
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made

@@ -1,4 +1,4 @@
-"""The tasks that create, show and remove clusters.
+"""The tasks that create clusters and reach into them.
 
 Functions import the modules that `up` does not need, so that `up` starts fast.
 """
@@ -13,14 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 from kubedrill import live_line, manifest_files, program_name, shell, spec
 from kubedrill._moved import kept_in
-from kubedrill.cli.commands.each import for_each
+from kubedrill.cli.commands.down import down as down
 from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters import logs as collecting
-from kubedrill.clusters.down import down as remove
-from kubedrill.clusters.down import everything
 from kubedrill.clusters.up import up as bring_up
 from kubedrill.console import Console, raw, several
-from kubedrill.errors import InvalidSpec, NotFound
+from kubedrill.errors import InvalidSpec
 from kubedrill.host import kubectl
 from kubedrill.kube import kubeconfig as user_config
 from kubedrill.kube import kubeconfig_files
@@ -165,37 +163,6 @@ def logs(console: Console, name: str, out: str | None) -> None:
     for problem in problems:
         console.say(f"missing: {problem}")
     console.say(f"the logs are in {folder}")
-
-
-def down(console: Console, name: str | None) -> None:
-    """Remove a cluster. Without a name, remove all clusters and whatever killed runs left."""
-    place = cluster.lab(console)
-    place.provider.check()
-    if name is None:
-        # Remove builders first. One that copied disks for a killed run still uses them, and the engine would refuse to
-        # remove these disks.
-        place.engine.remove_builders()
-        _all_down(console, place)
-        console.say("all clusters are removed")
-    elif remove(place.provider, name, console):
-        console.say(f"{name} is gone")
-    else:
-        others = place.provider.clusters()
-        meant = len(others) == 1 and name == program_name.DEFAULT_CLUSTER
-        raise NotFound(
-            f"there is no cluster '{name}'",
-            evidence=[f"clusters: {', '.join(others) or 'none'}"],
-            todo=[f"to delete it with all its data: invoke down --name {others[0]}" if meant else "see: invoke status"],
-        )
-
-
-def _all_down(console: Console, place: cluster.Platform) -> None:
-    for_each(
-        everything(place.provider),
-        lambda name: remove(place.provider, name, console),
-        "some clusters could not be removed completely",
-        lambda _: "when no other process uses them, run: invoke down --all",
-    )
 
 
 def typed(flags: Mapping[str, Any]) -> dict[str, Any]:

@@ -205,11 +205,11 @@ def down(c: Context, name: str | None = None, all: bool = False) -> None:
         invoke down
         invoke down --name shop
     """
-    from kubedrill.cli.commands import clusters
+    from kubedrill.cli.commands import down as command
 
     if all and name is not None:
         raise InvalidSpec(
             "give either --name or --all; nothing was removed",
             todo=["remove one cluster: invoke down --name NAME", "or all of them: invoke down --all"],
         )
-    clusters.down(console(), None if all else name)
+    command.down(console(), None if all else name)

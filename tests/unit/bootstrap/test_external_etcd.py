@@ -154,7 +154,6 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     for module in (bringup, first_control_plane):
         monkeypatch.setattr(module, "Kube", Api)
     monkeypatch.setattr(context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
-    monkeypatch.setattr(kube, "preload", lambda: None)
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made
 

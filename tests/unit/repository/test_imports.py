@@ -45,6 +45,7 @@ def test_all_that_is_late_is_there() -> None:
     assert all(importlib.util.find_spec(module) for module in LATE)
 
 
-def test_status_imports_only_what_it_needs() -> None:
-    there = imported("kubedrill.cli.main, kubedrill.cli.commands.status")
+@pytest.mark.parametrize("command", ["status", "down"])
+def test_a_quick_command_imports_only_what_it_needs(command: str) -> None:
+    there = imported(f"kubedrill.cli.main, kubedrill.cli.commands.{command}")
     assert not there & {"invoke", "kubernetes", "rich", "filelock", "kubedrill.clusters.up", "kubedrill.images.build"}
