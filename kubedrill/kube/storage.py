@@ -36,9 +36,6 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
         "spec": {
             "priorityClassName": "system-node-critical",
             "tolerations": [{"operator": "Exists"}],
-            # It only creates or removes a directory, so it need not wait for a pod network or a token.
-            "hostNetwork": True,
-            "automountServiceAccountToken": False,
             # The provisioner reads the logs of a container with this name.
             "containers": [{"name": "helper-pod", "image": helper_image or image, "imagePullPolicy": "IfNotPresent"}],
         },

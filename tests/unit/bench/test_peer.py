@@ -95,9 +95,9 @@ class TestInTurn:
             *("its command alone", "ours 1+2", "application with of-ours", "ours down"),
             *("its command alone", "kind 1+2", "application with of-kind", "kind down"),
         ]
-        assert [one.values for one in found[0]] == [(6, 7), (5, 5)]
-        assert [one.values for one in found[1]] == [(15, 25), (5, 5)]
-        assert [row[5:8:2] for row in peer.rows(*found)] == [("0.33", "at most 0.4"), ("1.00", "")]
+        assert [one.values for one in found[0]] == [(6, 7), (5, 5), (6, 7)]
+        assert [one.values for one in found[1]] == [(15, 25), (5, 5), (15, 25)]
+        assert [row[5:8:2] for row in peer.rows(*found)] == [("0.33", "at most 0.55"), ("1.00", ""), ("0.33", "at most 0.5")]
 
     def test_a_cluster_goes_even_if_no_figure_can_be_taken(self, clock: Clock) -> None:
         ours, theirs = Side("ours", clock, [1], 100), Side("kind", clock, [10], 300, broken=True)
@@ -130,7 +130,7 @@ def test_rows() -> None:
             "40.0 to 48.0",
             "0.25",
             "perhaps less",
-            "at most 0.33",
+            "at most 0.45",
             "the peer 20%",
         ),
         ("disk of 1+2", "0.0 MiB", "0.0 to 0.0", "0.0 MiB", "0.0 to 0.0", "", "within the spread", "", ""),
@@ -164,7 +164,7 @@ class TestCommand:
         printed = capsys.readouterr().out
         assert "kind needed help here: help with 1\n" in printed
         row = next(line for line in printed.splitlines() if line.startswith("up 1+2"))
-        assert row.split()[-8:] == ["to", "36.0", "0.33", "perhaps", "less", "at", "most", "0.33"]
+        assert row.split()[-8:] == ["to", "36.0", "0.33", "perhaps", "less", "at", "most", "0.45"]
         assert kind == [False]
         kept = compare.load(tmp_path / "it.json")
         assert (kept.machine["peer"], kept.machine["help"]) == ("kind v0.33.0", "help with 1")

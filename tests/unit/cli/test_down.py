@@ -6,7 +6,7 @@ import pytest
 from invoke.context import Context
 from invoke.exceptions import Exit
 
-from kubedrill.cli.commands import clusters as commands
+from kubedrill.cli.commands import down as commands
 from kubedrill.cli.tasks import clusters
 
 
