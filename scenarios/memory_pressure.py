@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Sequence
 from functools import partial
@@ -67,6 +68,12 @@ def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
         lab.apply(*(_pod(one, node, priority=priority) for one in TENANTS))
     lab.assume(f"four pods hold memory on {node}", lambda: lab.pods("tenant"), partial(checks.pods_running, count=4))
 
+    lab.assume(
+        "the kubelet has measured their memory, by which it ranks them",
+        lambda: _unmeasured(lab, node),
+        lambda left: (not left, ", ".join(left) or "all four"),
+    )
+
     since = lab.node(node).run(["date", "+@%s"], show=False).stdout.strip()
     with lab.fault(FillMemory(node), role="has a size"):
         lab.expect(
@@ -103,6 +110,14 @@ def _pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
     made["spec"] |= {"priorityClassName": PRIORITY} if tenant.important and priority else {}
     made["metadata"] |= {"name": tenant.name, "namespace": workload.NAMESPACE}
     return {"apiVersion": "v1", "kind": "Pod", **made}
+
+
+def _unmeasured(lab: Lab, node: str) -> list[str]:
+    """Return the tenants whose memory the kubelet has yet to see. It measures each pod every 10 to 15 s."""
+    pods = json.loads(lab.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary").stdout)["pods"]
+    ours = [pod for pod in pods if pod["podRef"]["namespace"] == lab.namespace]
+    seen = {pod["podRef"]["name"]: pod.get("memory", {}).get("workingSetBytes", 0) for pod in ours}
+    return [one.name for one in TENANTS if seen.get(one.name, 0) < one.uses << 20]
 
 
 def _evicted(lab: Lab, node: str, since: str) -> list[str]:

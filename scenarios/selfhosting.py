@@ -32,10 +32,7 @@ HOME, MANIFESTS, TIMER = hosted.HOME, hosted.MANIFESTS, hosted.TIMER
 AGENT = "kubedrill-selfhosted"
 # The flag that the drill changes. By default, Events live for an hour.
 FLAG = "--event-ttl=55m0s"
-# Seconds until another instance leads; each instance tries every 2 to 4 s. A controller manager that exits keeps its
-# lease, which lasts 15 s. A scheduler that shuts down in order releases its lease (ReleaseOnCancel in
-# cmd/kube-scheduler/app/options).
-HANDOVER = {"kube-controller-manager": 17, "kube-scheduler": 3}
+CONTROLLERS = ("kube-scheduler", "kube-controller-manager")
 # Seconds. The checkpoint checks every 3 s, and a component then starts in about 5 s.
 LOOK, START = 3, 5
 # Seconds of downtime that the only API server may cost: the old one ends, and a kubelet and the new one start slowly.
@@ -43,6 +40,8 @@ SINGLE_RESTART = 60
 # Seconds between two checks whether a process itself serves. Each check starts a dozen processes on the node, and five
 # checks per second would take a core from the component that is starting.
 LOOK_EACH = 1.0
+# Seconds between two lists of the components' pods, which are large.
+LOOK_API = 0.5
 
 
 @scenario(control_planes=3, workers=1)
@@ -62,7 +61,8 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     workload.run_hello(lab, 2, spread=False)
     planes = names(lab.control_planes())
     several = len(planes) > 1
-    lab.baseline(5)
+    # Ten requests a second on each probe would take half of the CPU time that starting components have on two cores.
+    lab.baseline(5, every=0.5)
     with lab.fault(SelfHosted(tuple(planes), "load-balancer" if several else "")):
         began = lab.from_now()
         lab.say(
@@ -70,14 +70,15 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
         )
         for name in planes:
             lab.node(name).run(["systemctl", "enable", "--quiet", "--now", TIMER])
-        for component in hosted.COMPONENTS:
-            _pivot(lab, component, planes)
+        _share_ports(lab, planes)
+        _pivot(lab, CONTROLLERS, [planes])
+        gone = time.time()
+        _pivot(lab, ["kube-apiserver"], [[name] for name in planes])
+        _await_leaders(lab, gone)
         lab.fact("the pivot of all three components took", f"{lab.now() - began:.0f} s")
-        _roll_out(lab, planes, "the cluster restarts parts of itself", {one: _restart(one) for one in HANDOVER})
-        for component in hosted.COMPONENTS:
-            _delete(lab, component, planes)
+        _delete(lab, planes)
         _change(lab, planes)
-        _found_as(lab, "DaemonSet", planes)
+        _found_as(lab, "DaemonSet", planes[0])
         rolled = lab.now()
         if several:
             _reboot(lab, planes)
@@ -109,86 +110,70 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     lab.require_writes()
 
 
-def _pivot(lab: Lab, component: str, planes: Sequence[str]) -> None:
-    """Turn a component's static pods into a DaemonSet, in nine steps that the story shows with their commands."""
-    first = planes[0]
-    began = lab.from_now()
-
-    def step(number: int, text: str) -> None:
-        lab.say(f"{component} {number}/9: {text}")
-
-    mirror = lab.read(lambda: _mirrors(lab, component, planes))
-    step(1, f"who starts the pod? kubectl -n kube-system get pod {component}-{first} -o yaml: owner {mirror[0].owner}")
-    static = len(mirror) == len(planes) and all(pod.owner == f"Node/{pod.node}" for pod in mirror)
-    lab.assume_true(
-        f"{component} is a static pod on each control plane", static, ", ".join(pod.owner for pod in mirror)
-    )
-    shared = f"{HOME}/as-found/{component}.shared"
-    step(
-        2,
-        f"add {' '.join(hosted.flags(component))} to {MANIFESTS}/{component}.yaml: a second process can share its port",
-    )
-    # API servers are changed one after another: each change takes its node's API down for a moment.
-    several = component == "kube-apiserver" and len(planes) > 1
-    groups = [[name] for name in planes] if component == "kube-apiserver" else [list(planes)]
-    for group in groups:
+def _share_ports(lab: Lab, planes: Sequence[str]) -> None:
+    """Restart the static pods with the flags that let a second process share their ports: steps 1 to 3."""
+    for component in hosted.COMPONENTS:
+        mirror = lab.read(partial(_mirrors, lab, component, planes))
+        lab.say(f"1/9: who starts {component}? kubectl -n kube-system get pod {component}-{planes[0]} -o yaml")
+        static = len(mirror) == len(planes) and all(pod.owner == f"Node/{pod.node}" for pod in mirror)
+        owners = ", ".join(pod.owner for pod in mirror)
+        lab.assume_true(f"{component} is a static pod on each control plane", static, owners)
+        lab.say(f"2/9: add {' '.join(hosted.flags(component))} to {MANIFESTS}/{component}.yaml")
+    # One node after another: each change takes its node's API down for a moment.
+    for name in planes:
         lab.from_now()
-        with _out_of_the_balancer(lab, group if several else []):
-            for name in group:
-                lab.node(name).run(["sh", "-c", hosted.replace_static([component], "shared")])
-            for name in group:
+        with _out_of_the_balancer(lab, [name] if len(planes) > 1 else []):
+            lab.node(name).run(["sh", "-c", hosted.replace_static(hosted.COMPONENTS, "shared")])
+            for component in reversed(hosted.COMPONENTS):
                 lab.expect(
-                    f"{component} 3/9: the static pod on {name} serves again, with the new flags",
+                    f"3/9: the static pod of {component} on {name} serves again, and can share its port",
                     partial(_serves_with, lab, name, component, hosted.SHARE),
                     _yes,
                     within=180,
                     every=LOOK_EACH,
                     predicted=2 * START,
                 )
-    manifest = to_yaml([hosted.daemon_set(lab.node(first).run(["cat", shared], show=False).stdout)])
-    step(
-        4,
-        "build a DaemonSet from the pod: no ports (they would keep a second pod off the node), the node's address "
-        "from status.hostIP, only control planes with a label, all taints tolerated, no token",
+
+
+def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
+    """Turn the static pods of components into DaemonSets, on one group of nodes after another: steps 4 to 9."""
+    began, who, first = lab.from_now(), " and ".join(components), lab.node(groups[0][0])
+    saved = [first.run(["cat", f"{HOME}/as-found/{one}.shared"], show=False).stdout for one in components]
+    lab.say(
+        f"4/9: build a DaemonSet from the pod of {who}: no ports (they would keep a second pod off the node), the "
+        "node's address from status.hostIP, only control planes with a label, all taints tolerated, no token"
     )
-    step(5, "kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet")
-    lab.kubectl_retrying("apply", "-f", "-", stdin=manifest)
-    done: list[str] = []
+    lab.say("5/9: kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet")
+    lab.kubectl_retrying("apply", "--validate=false", "-f", "-", stdin=to_yaml(map(hosted.daemon_set, saved)))
+    labels, done = [f"{hosted.node_label(one)}=" for one in components], list[str]()
     for group in groups:
         done += group
-        with _out_of_the_balancer(lab, group if several else []):
-            lab.from_now()
-            step(6, f"kubectl label node {' '.join(group)} {hosted.node_label(component)}=")
-            lab.kubectl_retrying("label", "node", *group, f"{hosted.node_label(component)}=", "--overwrite")
-            lab.expect(
-                f"{component} 6/9: the DaemonSet's own pod serves on {', '.join(group)}",
-                partial(_own_pods, lab, component),
-                _served(done),
-                within=180,
-                predicted=START + LOOK,
-            )
-            lab.from_now()
-            step(7, f"mv {MANIFESTS}/{component}.yaml away: the kubelet stops the static pod")
+        with _out_of_the_balancer(lab, group if len(groups) > 1 else []):
+            lab.change(f"6/9: kubectl label node {' '.join([*group, *labels])}")
+            lab.kubectl_retrying("label", "node", *group, *labels, "--overwrite")
+            for one in components:
+                what = f"6/9: the DaemonSet's own {one} serves on {', '.join(group)}"
+                own = partial(_own_pods, lab, one)
+                lab.expect(what, own, _served(done), within=180, every=LOOK_API, predicted=START + LOOK)
+            lab.change(f"7/9: mv the manifest of {who} out of {MANIFESTS}: the kubelet stops the static pod")
             for name in group:
-                lab.node(name).run(["rm", f"{MANIFESTS}/{component}.yaml"])
-            lab.expect(
-                f"{component} 8/9: no static pod is left on {', '.join(group)}",
-                partial(_mirrors, lab, component, group),
-                lambda pods: (not pods, _told(pods)),
-                within=60,
-                predicted=3,
-            )
-    recovery.await_api(lab, f"{component} 9/9: /readyz of the API says ok", within=30, predicted=1)
-    if component != "kube-apiserver":
-        gone = time.time()
-        lab.expect(
-            f"{component}: an instance of the DaemonSet renews the lease",
-            lambda: lab.api.leaders()[component],
-            lambda renewed: (renewed > gone, f"{gone - renewed:.0f} s before"),
-            within=60,
-            predicted=HANDOVER[component],
-        )
-    lab.fact(f"{component}: from its static pod to a DaemonSet", f"{lab.now() - began:.1f} s")
+                lab.node(name).run(["rm", *(f"{MANIFESTS}/{one}.yaml" for one in components)])
+            for one in components:
+                what = f"8/9: no static pod of {one} is left on {', '.join(group)}"
+                left = partial(_mirrors, lab, one, group)
+                lab.expect(what, left, lambda pods: (not pods, _told(pods)), within=60, every=LOOK_API, predicted=3)
+    recovery.await_api(lab, "9/9: /readyz of the API says ok", within=30, predicted=1)
+    lab.fact(f"{who}: from static pods to DaemonSets", f"{lab.now() - began:.1f} s")
+
+
+def _await_leaders(lab: Lab, since: float) -> None:
+    """Wait until the leases have been renewed since a time (seconds since 1970) when no static pod was left."""
+    lab.expect(
+        f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
+        lab.api.leaders,
+        lambda renewed: (all(renewed.get(one, 0) > since for one in CONTROLLERS), str(renewed)),
+        within=60,
+    )
 
 
 @contextlib.contextmanager
@@ -220,48 +205,54 @@ def _roll_out(lab: Lab, planes: Sequence[str], what: str, changes: Mapping[str, 
             partial(_own_pods, lab, component),
             _served(planes, without=before),
             within=300,
+            every=LOOK_API,
             predicted=(START + LOOK) * len(planes),
         )
 
 
-def _delete(lab: Lab, component: str, planes: Sequence[str]) -> None:
-    victim = lab.read(lambda: _own_pods(lab, component))[0]
-    lab.from_now()
-    lab.say(f"kubectl -n kube-system delete pod {victim.name}: unlike a static pod, it ends, and another replaces it")
-    lab.kubectl_retrying(
-        "--namespace", "kube-system", "delete", "pod", victim.name, "--wait=false", "--ignore-not-found"
-    )
-    lab.expect(
-        f"{component} has a new pod on {victim.node}, and serves everywhere",
-        partial(_own_pods, lab, component),
-        _served(planes, without={victim.uid}),
-        within=180,
-        predicted=HANDOVER.get(component, 0) + START + LOOK if len(planes) > 1 else 9 + START,
-    )
-    _without_checkpoints(lab, planes, within=60)
+def _delete(lab: Lab, planes: Sequence[str]) -> None:
+    victims = [pod for pod in lab.read(lambda: _own_pods(lab, "")) if pod.node == planes[-1]]
+    # The only API server must outlive the deletion of the others' pods.
+    rounds = [victims] if len(planes) > 1 else [[pod] for pod in reversed(victims)]
+    for pods in rounds:
+        gone = [pod.name for pod in pods]
+        lab.change(f"kubectl -n kube-system delete pod {' '.join(gone)}: unlike a static pod, it ends, and is replaced")
+        lab.kubectl_retrying("--namespace", "kube-system", "delete", "pod", *gone, "--wait=false", "--ignore-not-found")
+        for pod in pods:
+            lab.expect(
+                f"{pod.labels[hosted.LABEL]} has a new pod on {pod.node}, and serves everywhere",
+                partial(_own_pods, lab, pod.labels[hosted.LABEL]),
+                _served(planes, without={pod.uid}),
+                within=180,
+                every=LOOK_API,
+                predicted=START + LOOK if len(planes) > 1 else 9 + START,
+            )
+        _without_checkpoints(lab, planes, within=60)
 
 
 def _change(lab: Lab, planes: Sequence[str]) -> None:
+    """Roll out new pods of all components: the API servers get another flag, and the others restart."""
     flag = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
     patch = ("patch", "daemonset", hosted.daemon_set_name("kube-apiserver"), "--type=json", "-p", flag)
-    _roll_out(lab, planes, "a changed flag restarts the API servers", {"kube-apiserver": patch})
+    _roll_out(
+        lab,
+        planes,
+        "the cluster changes itself",
+        {"kube-apiserver": patch} | {one: _restart(one) for one in CONTROLLERS},
+    )
     running = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in planes]
     having = sum(FLAG in text for text in running)
     lab.require(f"every API server runs with {FLAG}", having == len(planes), f"{having} of {len(planes)}")
 
 
-def _found_as(lab: Lab, kind: str, planes: Sequence[str]) -> None:
-    """Check what `invoke components NODE` finds, since that command knows nothing about this drill.
-
-    The drill checks one control plane at a time. Checking six nodes at once kept both cores of a small computer busy
-    for 15 s, and its users waited up to 7 s for a response.
-    """
-    seen = [one for node in planes for one in inspect.components_of(lab.cluster, node)]
+def _found_as(lab: Lab, kind: str, node: str) -> None:
+    """Check what `invoke components NODE` finds, since that command knows nothing about this drill."""
+    seen = inspect.components_of(lab.cluster, node)
     found = [one.started.kind for one in seen if one.name in hosted.COMPONENTS and one.state != "absent"]
     right = found.count(kind)
     lab.require(
         f"`invoke components` finds each started by a {kind}",
-        right == len(found) == len(planes) * len(hosted.COMPONENTS),
+        right == len(found) == len(hosted.COMPONENTS),
         f"{right} of {len(found)}",
     )
 
@@ -374,7 +365,8 @@ def _serves_with(lab: Lab, node: str, component: str, flag: str) -> CheckResult:
 
 def _await_own(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
     """Wait until the DaemonSets' pods serve on these nodes."""
-    for component in hosted.COMPONENTS:
+    # The API server comes first, because it is the last to serve: each check takes CPU time from those that start.
+    for component in reversed(hosted.COMPONENTS):
         for node in nodes:
             lab.expect(
                 f"the DaemonSet's {component} serves on {node}",

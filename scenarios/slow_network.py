@@ -44,7 +44,7 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
 
     with lab.fault(SlowService.of(lab.cluster, f"{lab.namespace}/hello", DELAY, JITTER), role="the drill's Service"):
         began = lab.now()
-        lab.hold(LASTS)
+        lab.hold(15)  # enough requests for a percentile, even if a busy host sends two a second
         slow_service = (began, lab.now() - 0.5)
 
     lost_at, tolerated = 0, (0.0, 0.0)

@@ -90,6 +90,8 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     spec.pop("priority", None)
     spec["nodeSelector"] = {"node-role.kubernetes.io/control-plane": "", node_label(component): ""}
     spec["tolerations"] = [{"operator": "Exists"}]
+    # An API server ends its watches within 3 s (EXTRA). Any other open connection would keep it for 30 s.
+    spec["terminationGracePeriodSeconds"] = 5
     # The components use certificates and kubeconfigs of the node. To get a token, they would need the API that they
     # themselves provide.
     spec["automountServiceAccountToken"] = False

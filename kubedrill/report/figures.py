@@ -16,7 +16,7 @@ COLUMNS = (
     "without response",
     "down in total",
     "longest outage",
-    *(f"p50 / p99 {period}" for period in PERIODS),
+    *(f"p50 / p95 {period}" for period in PERIODS),
     "sampler stalled",
     "sampler overhead",
 )
@@ -116,6 +116,4 @@ def _latency(figures: LaneFigures, period: str) -> str:
     measured = figures.latency.get(period)
     if not measured:
         return NOTHING
-    # Reports of older versions have no p99.
-    tail = milliseconds(measured["p99"]) if "p99" in measured else f"{milliseconds(measured.get('p95'))} (p95)"
-    return f"{milliseconds(measured.get('p50'))} / {tail}"
+    return f"{milliseconds(measured.get('p50'))} / {milliseconds(measured.get('p95'))}"

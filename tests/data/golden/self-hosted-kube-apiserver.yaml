@@ -137,6 +137,7 @@ spec:
         kubedrill.local/selfhosted-kube-apiserver: ''
       tolerations:
       - operator: Exists
+      terminationGracePeriodSeconds: 5
       automountServiceAccountToken: false
       readinessGates:
       - conditionType: kubedrill.local/serves

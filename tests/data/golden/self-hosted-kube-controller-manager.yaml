@@ -128,6 +128,7 @@ spec:
         kubedrill.local/selfhosted-kube-controller-manager: ''
       tolerations:
       - operator: Exists
+      terminationGracePeriodSeconds: 5
       automountServiceAccountToken: false
       readinessGates:
       - conditionType: kubedrill.local/serves

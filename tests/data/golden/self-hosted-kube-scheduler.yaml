@@ -89,6 +89,7 @@ spec:
         kubedrill.local/selfhosted-kube-scheduler: ''
       tolerations:
       - operator: Exists
+      terminationGracePeriodSeconds: 5
       automountServiceAccountToken: false
       readinessGates:
       - conditionType: kubedrill.local/serves

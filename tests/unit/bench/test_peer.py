@@ -97,7 +97,11 @@ class TestInTurn:
         ]
         assert [one.values for one in found[0]] == [(6, 7), (5, 5), (6, 7)]
         assert [one.values for one in found[1]] == [(15, 25), (5, 5), (15, 25)]
-        assert [row[5:8:2] for row in peer.rows(*found)] == [("0.33", "at most 0.55"), ("1.00", ""), ("0.33", "at most 0.5")]
+        assert [row[5:8:2] for row in peer.rows(*found)] == [
+            ("0.33", "at most 0.55"),
+            ("1.00", ""),
+            ("0.33", "at most 0.5"),
+        ]
 
     def test_a_cluster_goes_even_if_no_figure_can_be_taken(self, clock: Clock) -> None:
         ours, theirs = Side("ours", clock, [1], 100), Side("kind", clock, [10], 300, broken=True)

@@ -10,7 +10,7 @@ from cluster_world import World
 from fake_kubernetes import ADMIN
 from kubeconfigs import SERVER, names, read
 
-from kubedrill.cli.commands import clusters
+from kubedrill.cli.commands import down as down_command
 from kubedrill.clusters import checkpoints, down, lifecycle, publishing
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.kube import kubeconfig, kubeconfig_lock
@@ -132,12 +132,12 @@ class TestDown:
         world.up(merge=False)
         (world.folder / "kubeconfig").write_text("{[")
         with pytest.raises(KubedrillError, match="removed completely") as caught:
-            clusters._all_down(world.console, world.lab)
+            down_command._all_down(world.console, world.lab)
         assert len(caught.value.evidence) == 1
         assert str(world.folder / "kubeconfig") in caught.value.evidence[0]
         assert world.provider.clusters() == []
         with pytest.raises(KubedrillError, match="cannot be read"):
-            clusters._all_down(world.console, world.lab)
+            down_command._all_down(world.console, world.lab)
 
 
 class TestRestore:

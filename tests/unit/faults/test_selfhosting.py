@@ -218,6 +218,11 @@ class TestCheckpoint:
         assert place.run(AGENT).status == 0
         assert place.manifests() == {"kube-apiserver"}
 
+    def test_what_the_api_remembers_from_before_a_boot_does_not_count(self, place: Place) -> None:
+        self.serving(place, listens=False, told="0123")
+        assert place.run(AGENT).status == 0
+        assert place.manifests() == {"kube-apiserver"}
+
     def test_a_manifest_that_is_no_checkpoint_is_left_alone(self, place: Place) -> None:
         self.serving(place, listens=True)
         (place.folder / "etc/manifests/kube-apiserver.yaml").write_text(MANIFESTS["kube-apiserver"])

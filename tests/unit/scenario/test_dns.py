@@ -37,7 +37,7 @@ def test_all_agree() -> None:
     kubectl = Kubectl(at3=NOW, at4=NOW)
     assert dns.right(dns.ask(kubectl, "drill", [HELLO], DNS)) == (True, "2 agree")
     assert sum("exec --namespace drill hello-1 -- dig" in line for line in kubectl.lines) == 2
-    assert all(line.endswith(" hello.drill.svc.cluster.local.") for line in kubectl.lines if "dig" in line)
+    assert all(line.endswith(" hello.drill.svc.cluster.local. A") for line in kubectl.lines if "dig" in line)
 
 
 def test_one_that_remembers_the_last_drill_is_noticed() -> None:
