@@ -37,9 +37,10 @@ while sleep 0.5; do
     fi
 done
 """
-# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory.
+# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory. `needs` refuses one without a
+# limit.
 _HOST_HAS_ROOM = f"""{_AVAILABLE}\
-systemd-detect-virt --quiet --container || exit 0
+[ -e /run/kubedrill-meminfo ] || exit 0
 look
 host=$(unshare --mount-proc awk '/^MemAvailable:/ {{ print int($2 / 1024) }}' /proc/meminfo)
 echo "the node takes $available MiB more, and the host has $host MiB available; {_HOST_KEEPS} MiB must be left"
@@ -67,7 +68,7 @@ class FillMemory(OnNode):
         return (
             Plan(
                 needs=((node, "memory_size"),),
-                before=(StateIs(node, "running"), Command.shell(node, _HOST_HAS_ROOM)),
+                before=(StateIs(node, "running"), Command(node, ("sh",), _HOST_HAS_ROOM)),
                 inject=(Command.shell(node, start, stdin=_FILL),),
                 undo=(Command.shell(node, stop, until_boot=True),),
                 healed=(Command.shell(node, f"! {active}", until_boot=True),),

@@ -573,4 +573,4 @@ class Lab:
             one = rules.excused(one, excuse.reason, excuse.cause)
         self.requirements.append(one)
         kind = "fail" if one.state == "not met" else "say"
-        self._narrator.step(f"{_SAID[one.state]}: {one.text} ({one.measured})", kind)
+        self._narrator.step(f"{_SAID[one.state]}: {one.text} ({'; '.join(filter(None, (one.measured, one.excuse)))})", kind)

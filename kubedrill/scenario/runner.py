@@ -33,6 +33,11 @@ from kubedrill.scenario.narrator import Narrator
 from kubedrill.scenario.run_verdict import Ending, Inconclusive, Unmet, busy, judge
 from kubedrill.scenario.watching import Watching
 
+_LEGEND = (
+    "(down: all outages together; at most: the longest one that the samples allow; p50 before: median latency before "
+    "the faults; cost: the probe's share of a core)"
+)
+
 
 def runs() -> Path:
     """Return the folder that holds all runs."""
@@ -279,6 +284,8 @@ def _summary(done: Run, folder: Path, console: Console) -> None:
     ]
     columns = ("probe", "samples", "failed", "without response", "down", "longest", "at most", "p50 before", "cost")
     console.table(columns, rows)
+    if rows and console.on_terminal:
+        console.line(_LEGEND)
     console.line(f"{done.drill}: {done.verdict.upper()} in {done.duration:.0f} s: {notes.bare(done)}")
     for note in done.notes:
         console.line(f"    {note}")

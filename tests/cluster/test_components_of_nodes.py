@@ -110,11 +110,13 @@ def test_explained_fields_are_fields_of_this_version(
 
 def test_files_that_kubeadm_makes_are_there(found: tuple[Component, ...]) -> None:
     missing = {file.path for one in found for file in one.files if not file.exists}
-    # The first is deleted after the join, the second is the user's to make, the third a control plane's.
+    # The first is deleted after the join, the second is the user's to make, the third a control plane's, and the last
+    # belongs to nodes with a size.
     assert missing <= {
         "/etc/kubernetes/bootstrap-kubelet.conf",
         "/etc/default/kubelet",
         "/etc/kubernetes/manifests",
+        "/etc/kubedrill/size",
     }
     assert {file.place for one in found for file in one.files} == {"node", "container", "API"}
 

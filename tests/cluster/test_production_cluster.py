@@ -51,7 +51,7 @@ def test_nodes_are_what_the_configuration_says(lab: Cluster, api: Kube) -> None:
 
 def test_a_node_without_a_size_is_not_filled(lab: Cluster) -> None:
     with (
-        pytest.raises(FaultRefused, match=r"has no size|must be left"),
+        pytest.raises(FaultRefused, match="has no size"),
         inject(FillMemory("control-plane-1"), lab, Journal.of(lab.spec.name)),
     ):
         pass
