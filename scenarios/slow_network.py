@@ -26,6 +26,8 @@ DELAY, JITTER = 100, 10
 # (--election-timeout 1000). A sudden delay is one such silence; after it, heartbeats arrive at their usual rate again.
 STEPS = (100, 250, 500, 1000, 1500, 2000, 3000)
 TOLERATED = 250
+# A write takes several round trips of etcd. With more delay than this, they may exceed the probe's timeout of 1 s.
+WRITABLE = 100
 # Seconds of each fault.
 LASTS = 6
 _PINGS = 50
@@ -47,12 +49,12 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
         lab.hold(15)  # enough requests for a percentile, even if a busy host sends two a second
         slow_service = (began, lab.now() - 0.5)
 
-    lost_at, tolerated = 0, (0.0, 0.0)
+    lost_at, writable = 0, (0.0, 0.0)
     for delay in STEPS:
         if not _leader_stays(lab, delay):
             lost_at = delay
             break
-        tolerated = lab.span() if delay == TOLERATED else tolerated
+        writable = lab.span() if delay == WRITABLE else writable
     recovery.await_members(lab, within=60)
     recovery.await_apis(lab, within=60)
     recovery.await_balancer(lab, within=30)
@@ -68,8 +70,8 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
     when, expected = f"while it is {DELAY} ms away", 2 * (DELAY + JITTER) / 1000
     lab.require_latency("service", expected + 0.15, between=slow_service, when=when)
     lab.require_failures("service", 0, between=slow_service, when=when)
-    if lost_at > TOLERATED:
-        lab.require_downtime("api-write", 5, between=tolerated, when=f"while etcd's leader is {TOLERATED} ms away")
+    if lost_at > WRITABLE:
+        lab.require_downtime("api-write", 5, between=writable, when=f"while etcd's leader is {WRITABLE} ms away")
     lab.require_writes()
 
 
