@@ -57,9 +57,11 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     lab.await_watched()
 
     lab.verify()
-    for when, between in ((f"while {zone} is cut off", cut), (f"while {zone} has no power", dead)):
+    # This machine still reaches a zone that is cut off, so only a client in another zone sees that fault.
+    for probe, how, between in (("pod-service", "is cut off", cut), ("service", "has no power", dead)):
+        when = f"while {zone} {how}"
         # Until its nodes are NotReady, kube-proxy sends every third connection to the lost zone. Those fail.
-        lab.require_downtime("service", 5, between=between, when=when, by_chance=True)
+        lab.require_downtime(probe, 5, between=between, when=when, by_chance=True)
         start, end = between
         down = max((to - at for at, to in lab.figures(unspread).windows if at < end and to > start), default=0)
         lab.require(f"the application in one zone is down {when}", down > 5, f"for {down:.1f} s")
