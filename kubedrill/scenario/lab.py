@@ -18,6 +18,7 @@ from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, Target
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
 from kubedrill.faults.perform import NoControlPlane
+from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.targets import NoTarget
 from kubedrill.faults.vms import KernelPanic, PowerCut
 from kubedrill.host.clock import Jump
@@ -284,7 +285,7 @@ class Lab:
             if isinstance(done, _OFF | PauseNode | _CUT):
                 nodes = [self.node(name).name for name in done.subject.replace(",", " ").split()]
                 self.services.watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
-            if isinstance(done, SlowService):
+            if isinstance(done, SlowService | ServiceDown):
                 self.services.watched.slowed(done.service)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed))
         if undone := [span.name for span in self.spans[len(self.spans) - len(began) :] if span.healed is not None]:
@@ -573,4 +574,6 @@ class Lab:
             one = rules.excused(one, excuse.reason, excuse.cause)
         self.requirements.append(one)
         kind = "fail" if one.state == "not met" else "say"
-        self._narrator.step(f"{_SAID[one.state]}: {one.text} ({'; '.join(filter(None, (one.measured, one.excuse)))})", kind)
+        self._narrator.step(
+            f"{_SAID[one.state]}: {one.text} ({'; '.join(filter(None, (one.measured, one.excuse)))})", kind
+        )

@@ -154,6 +154,8 @@ def _problem(command: Sequence[str]) -> str:
 
 def commands(argv: Sequence[str]) -> Iterator[Sequence[str]]:
     """Return a command and all that it contains: those of a shell script, or the one that runs in a container."""
+    if [*argv] == ["sh"]:  # with its script as input
+        return
     if argv[0] in ("sh", "bash") and argv[1] == "-c":
         own = re.findall(r"(\w+)\(\)", argv[2])
         yield from itertools.chain.from_iterable(commands(one) for one in _script(argv[2]) if one[0] not in own)
