@@ -20,7 +20,9 @@ from kubedrill.probes.url_secrets import shown as shown
 from kubedrill.results.run import OWN, Lane
 from kubedrill.wait import until
 
-_SERVICE = re.compile(r"(?P<namespace>[a-z0-9-]+)/(?P<name>[a-z0-9-]+)(:(?P<port>[0-9]{1,5}))?(?P<path>/\S*)?")
+_SERVICE = re.compile(
+    r"(?P<namespace>[a-z0-9-]+)/(?P<name>[a-z0-9-]+)(:(?P<port>[0-9]{1,5}))?(?P<grpc>:grpc)?(?P<path>/\S*)?"
+)
 _CODES = re.compile(r"([1-5]\d\d)(?:-([1-5]\d\d))?")
 _HEADER = re.compile(r"([A-Za-z0-9!#$%&'*+.^_`|~-]+):\s*([\x20-\x7e\x80-\xff]*)")
 # Ports of Services that speak TLS, unless the Service itself says so.
@@ -37,7 +39,7 @@ class OwnService:
 
     Args:
         text: how the user names it: https://shop.example/health, or shop/cart:8080/ready for a Service of the cluster.
-        url: what is asked. With the scheme tcp, a connection is enough.
+        url: what is asked. With the scheme tcp, a connection is enough; grpc is a health check.
         inside: whether pods of the cluster ask. Otherwise this computer does.
         good: ranges of status codes, with both ends.
         host: name in TLS and in the header Host; '' for that of the URL.
@@ -183,6 +185,8 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
     if found and found["spec"].get("clusterIP") == "None" and isinstance(target, int):
         number = target  # the name leads to the pods themselves
     scheme = ("https" if secure else "http") if parts["path"] else "tcp"
+    if parts["grpc"]:
+        scheme = "grpcs" if secure else "grpc"
     # The pod's own search list adds the cluster's domain, whatever that is.
     return replace(service, url=f"{scheme}://{parts['name']}.{parts['namespace']}:{number}{parts['path'] or ''}")
 

@@ -35,6 +35,8 @@ Window = tuple[float, float]
 Verdict = tuple[bool, str]
 # The end of a sample's `detail` if the connection was refused (probes/http.py).
 REFUSED = "connection refused"
+# The same for a headless Service without a ready pod: DNS responds, but has no address (cmd/probe).
+_NO_ADDRESS = "no such host"
 # The shortest limit for a gap that drills set, in seconds. A shorter gap that nobody saw decides nothing.
 SHORTEST_LIMIT = 1.0
 # Characters that are told of the first request without a good answer.
@@ -92,7 +94,7 @@ def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
     for sample in samples:
         if sample.outcome == "ok":
             moments.append((sample.end, False))
-        elif sample.detail.endswith(REFUSED):
+        elif sample.detail.endswith((REFUSED, _NO_ADDRESS)):
             moments.append((sample.start, True))
     moments.sort()
     runs = [[at for at, _ in run] for was_refused, run in groupby(moments, key=lambda one: one[1]) if was_refused]

@@ -13,7 +13,7 @@ import (
 )
 
 // own is a service of the user's. Its answers are good by their status alone; one with a tcp URL need only accept a
-// connection.
+// connection, and one with a grpc URL must pass a health check (grpc.go).
 type own struct {
 	URL     string            `json:"url"`
 	Good    [][2]int          `json:"good"`
@@ -32,6 +32,9 @@ func askOwn(text string) (func(context.Context) (string, string), error) {
 	}
 	if target.Scheme == "tcp" {
 		return func(ctx context.Context) (string, string) { return dial(ctx, target.Host) }, nil
+	}
+	if target.Scheme == "grpc" || target.Scheme == "grpcs" {
+		return func(ctx context.Context) (string, string) { return asked.check(ctx, target) }, nil
 	}
 	return func(ctx context.Context) (string, string) { return asked.get(ctx) }, nil
 }
