@@ -52,6 +52,7 @@ from kubedrill.faults.pods import KillPod, RemoveStaticPod, StaticPod
 from kubedrill.faults.processes import DisableUnit, KillProcess, StopUnit
 from kubedrill.faults.scheduling import Cordon, Drain, Taint
 from kubedrill.faults.selfhosting import SelfHosted
+from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.temporary import PutFolder, VisitingImage, VisitingRegistry
 from kubedrill.faults.temporary import listed as listed_image
 from kubedrill.faults.vms import FillDisk, KernelPanic, PowerCut, SkewClock
@@ -144,6 +145,7 @@ __all__ = [
     "Scale",
     "Script",
     "SelfHosted",
+    "ServiceDown",
     "ShortKubeletCertificate",
     "ShrinkBack",
     "SilenceHollowNodes",

@@ -20,7 +20,7 @@ from kubedrill.providers.base import KUBERNETES, Computers
 MAX_DELAY = 10_000
 _FAMILIES = {4: "iptables", 6: "ip6tables"}
 # A kernel without IPv6 has no such rules, and no such packets.
-_EACH_FAMILY = "for ipt in iptables $([ ! -e /proc/net/if_inet6 ] || echo ip6tables); do"
+EACH_FAMILY = "for ipt in iptables $([ ! -e /proc/net/if_inet6 ] || echo ip6tables); do"
 
 
 @dataclass(frozen=True)
@@ -112,22 +112,26 @@ class SlowService(Described):
         return f"delay packets to the Service {self.service} by {_told(self.milliseconds, self.jitter)}"
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
-        # Only the first node of a connection knows its original address. A pod's address stays, so there the rule is
-        # for packets from the node's own pods.
-        wanted: Mapping[str, Sequence[str]] = {"": self.addresses, "-i cni0 ": self.pods}
-        rules = [
-            f"delay {_FAMILIES[to.version]} {source}-m conntrack --ctdir ORIGINAL --ctorigdst {to}"
-            for source, addresses in wanted.items()
-            for to in map(ip_address, addresses)
-        ]
-        rules += [
-            f"delay {command} -p {'udp' if protocol == 'udp' else 'tcp'} "
-            f"-m conntrack --ctdir ORIGINAL --ctstate DNAT --ctorigdstport {port:d}"
-            for port, protocol in self.node_ports
-            for command in _FAMILIES.values()
-        ]
+        rules = [f"delay {match}" for match in service_matches(self.addresses, self.node_ports, self.pods)]
         nodes = [node_name(cluster, node) for node in self.nodes]
         return (_plan(nodes, rules, self.milliseconds, self.jitter, mark),)
+
+
+def service_matches(addresses: Sequence[str], node_ports: Sequence[tuple[int, str]], pods: Sequence[str]) -> list[str]:
+    """Return 'iptables MATCH' or 'ip6tables MATCH' for each way on which packets of clients go to a Service."""
+    # Only the first node of a connection knows its original address. A pod's address stays, so there the rule is for
+    # packets from the node's own pods.
+    wanted: Mapping[str, Sequence[str]] = {"": addresses, "-i cni0 ": pods}
+    return [
+        f"{_FAMILIES[to.version]} {source}-m conntrack --ctdir ORIGINAL --ctorigdst {to}"
+        for source, listed in wanted.items()
+        for to in map(ip_address, listed)
+    ] + [
+        f"{command} -p {'udp' if protocol == 'udp' else 'tcp'} "
+        f"-m conntrack --ctdir ORIGINAL --ctstate DNAT --ctorigdstport {port:d}"
+        for port, protocol in node_ports
+        for command in _FAMILIES.values()
+    ]
 
 
 def _require_delay(milliseconds: float, jitter: float) -> None:
@@ -150,17 +154,17 @@ def _plan(nodes: Sequence[str], rules: Sequence[str], milliseconds: float, jitte
         # Without priority, busy cores would add to the delay.
         f"systemd-run --quiet --collect --unit {unit} -p Type=notify -p Nice=-20 -p CPUWeight=10000 "
         f"kubedrill-delay --queue {queue} --delay {milliseconds:.3f}ms --jitter {jitter:.3f}ms",
-        f"{_EACH_FAMILY} {table} -N {chain}; {table} -A OUTPUT -j {chain}; {table} -A FORWARD -j {chain}; done",
+        f"{EACH_FAMILY} {table} -N {chain}; {table} -A OUTPUT -j {chain}; {table} -A FORWARD -j {chain}; done",
         'delay() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0',
         f'{table} -A {chain} "$@" -j NFQUEUE --queue-num {queue} --queue-bypass; }}',
         *rules,
     ]
     undo = [
-        f"{_EACH_FAMILY} {table} -F {chain}; {table} -D OUTPUT -j {chain}; {table} -D FORWARD -j {chain}",
+        f"{EACH_FAMILY} {table} -F {chain}; {table} -D OUTPUT -j {chain}; {table} -D FORWARD -j {chain}",
         f"{table} -X {chain}; done 2>/dev/null",
         f"! systemctl --quiet is-active {unit} || systemctl stop {unit}",
     ]
-    gone = f"{_EACH_FAMILY} all=$({table} -S) || exit 1; case $all in *{chain}*) exit 1;; esac; done"
+    gone = f"{EACH_FAMILY} all=$({table} -S) || exit 1; case $all in *{chain}*) exit 1;; esac; done"
     return Plan(
         before=tuple(StateIs(node, "running") for node in nodes),
         inject=tuple(Command.shell(node, "\n".join(inject)) for node in nodes),

@@ -14,6 +14,7 @@ from kubedrill.api import Fault, heal, inject
 from kubedrill.faults.journal import Entry
 from kubedrill.faults.model import Command
 from kubedrill.faults.needs import TRIALS
+from kubedrill.faults.targets import ServiceAddresses
 
 world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures
 FILES = (("a.yaml", "kind: List\n"),)
@@ -51,6 +52,7 @@ FAULTS: tuple[Fault, ...] = (
     api.Scale("kube-system", "coredns", 2, 3),
     api.Script("worker-1", "touch /a", "rm -f /a", "test ! -e /a"),
     api.SelfHosted(PLANES, "load-balancer"),
+    api.ServiceDown("shop/cart", ("worker-1", "worker-2"), ServiceAddresses(("10.96.0.9",), ((30080, "tcp"),), ())),
     api.ShortKubeletCertificate("worker-1"),
     api.SilenceHollowNodes(("hollow-1", "hollow-2")),
     api.SkewClock("worker-1", 60),

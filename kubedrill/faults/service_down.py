@@ -1,0 +1,69 @@
+"""Fault that takes a Service away from its clients, and leaves its pods and their data alone."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from kubedrill.faults import targets
+from kubedrill.faults.delay import EACH_FAMILY, service_matches
+from kubedrill.faults.model import Command, Described, Map, Place, Plan, StateIs, Text, node_name
+from kubedrill.faults.targets import ServiceAddresses
+from kubedrill.providers.base import KUBERNETES, Computers
+
+
+@dataclass(frozen=True)
+class ServiceDown(Described):
+    """A Service that refuses new connections, and resets open ones at their next packet. Its pods stay ready.
+
+    `ServiceDown.of` fills in the fields.
+
+    Args:
+        service: NAMESPACE/NAME.
+        nodes: all nodes on which clients run or arrive.
+    """
+
+    name = "Service down"
+    sentence = Text("refuse connections to the Service {self.service}")
+    service: str
+    nodes: tuple[Place, ...]
+    at: ServiceAddresses
+
+    @classmethod
+    def of(cls, cluster: Computers, service: str) -> ServiceDown:
+        """Return the fault for the Service NAMESPACE/NAME, as the API has it now.
+
+        Raises:
+            NoTarget: there is no such Service, or it has no address.
+        """
+        nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES)
+        return cls(service, nodes, targets.service(cluster, service))
+
+    @property
+    def subject(self) -> str:
+        """Name of the Service."""
+        return self.service
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        nodes, chain = [node_name(cluster, node) for node in self.nodes], f"KUBEDRILL-DOWN-{mark}"
+        inject = [
+            "set -e",
+            f"{EACH_FAMILY} $ipt -w -N {chain}; $ipt -w -N {chain}-NO",
+            f"$ipt -w -A {chain}-NO -p tcp -j REJECT --reject-with tcp-reset; $ipt -w -A {chain}-NO -j REJECT",
+            f"$ipt -w -I OUTPUT -j {chain}; $ipt -w -I FORWARD -j {chain}; done",
+            'refuse() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0',
+            f'$ipt -w -A {chain} "$@" -j {chain}-NO; }}',
+            *(f"refuse {match}" for match in service_matches(self.at.addresses, self.at.node_ports, self.at.pods)),
+        ]
+        undo = (
+            f"{EACH_FAMILY} $ipt -w -D OUTPUT -j {chain}; $ipt -w -D FORWARD -j {chain}; "
+            f"for c in {chain} {chain}-NO; do $ipt -w -F $c; $ipt -w -X $c; done; done 2>/dev/null; true"
+        )
+        gone = f"{EACH_FAMILY} all=$($ipt -w -S) || exit 1; case $all in *{chain}*) exit 1;; esac; done"
+        return (
+            Plan(
+                before=tuple(StateIs(node, "running") for node in nodes),
+                inject=tuple(Command.shell(node, "\n".join(inject)) for node in nodes),
+                undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
+                healed=tuple(Command.shell(node, gone, until_boot=True) for node in nodes),
+            ),
+        )
