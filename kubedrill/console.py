@@ -213,6 +213,15 @@ class Console:
                 with self._lock:
                     self._sink = None
 
+    @contextlib.contextmanager
+    def keeping_no_commands(self) -> Iterator[None]:
+        """Leave the commands of this context out of the file of `keeping_commands`."""
+        sink, self._sink = self._sink, None
+        try:
+            yield
+        finally:
+            self._sink = sink
+
     def wrote(self, node: str, path: str, content: str) -> None:
         """Print a file that was written in a node, as the command that a person would type there."""
         self.command(node, ["sh", "-c", f"cat >{path}"], content)

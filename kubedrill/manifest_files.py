@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -14,6 +16,11 @@ from kubedrill import config_file
 from kubedrill.errors import InvalidSpec
 
 MAX_MIB, MAX_FILES = 16, 1000
+# Keys and values in all files, counting each use of an alias. Argo CD with its CRDs has a tenth of that.
+MAX_VALUES = 1_000_000
+STDIN = "standard input"
+# Files of kubedrill's that may stand among manifests: the settings of a rehearsal, and a component with fixes.
+SETTINGS, FIXES = "rehearse.yaml", "# Written by kubedrill checkup."
 _SUFFIXES = (".yaml", ".yml", ".json")
 _STDIN = "-"
 # Deeper than any object of Kubernetes, and far from what overflows the parser's stack.
@@ -36,7 +43,9 @@ def read(paths: Sequence[str]) -> list[Manifest]:
     Raises:
         InvalidSpec: a path has no manifest, a file holds something else, or all together exceed the limits.
     """
-    found, left = list[Manifest](), MAX_MIB << 20
+    if list(paths).count(_STDIN) > 1:
+        raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
+    found, left, values = list[Manifest](), MAX_MIB << 20, [MAX_VALUES]
     for path in paths:
         before = len(found)
         for name in _files(path):
@@ -47,12 +56,12 @@ def read(paths: Sequence[str]) -> list[Manifest]:
                     f"manifests may have {MAX_MIB} MiB and {MAX_FILES} files in all; {name} is beyond that",
                     todo=["name fewer files, and apply the others with kubectl"],
                 )
-            shown = "standard input" if name == _STDIN else name
+            shown = STDIN if name == _STDIN else name
             manifest = Manifest(shown, _without_json_tabs(config_file.decoded(data, shown)))
-            found += [manifest] if _count_objects(manifest) else []
+            found += [manifest] if _count_objects(manifest, values) else []
         if len(found) == before:
             raise InvalidSpec(
-                f"there is no Kubernetes object in {'standard input' if path == _STDIN else path}",
+                f"there is no Kubernetes object in {STDIN if path == _STDIN else path}",
                 todo=[f"name a file, or a directory with files that end with {', '.join(_SUFFIXES)}"],
             )
     return found
@@ -66,8 +75,13 @@ def _files(path: str) -> Iterator[str]:
     for one in sorted(folder.iterdir()):
         # Links to directories may form a circle.
         wanted = not one.is_symlink() if one.is_dir() else one.suffix.lower() in _SUFFIXES
-        if wanted and not one.name.startswith("."):
+        if wanted and not one.name.startswith(".") and one.name != SETTINGS and not _has_fixes(one):
             yield from _files(str(one))
+
+
+def _has_fixes(folder: Path) -> bool:
+    file = folder / "kustomization.yaml"
+    return file.is_file() and _bytes(str(file), len(FIXES)) == FIXES.encode()
 
 
 def _bytes(name: str, most: int) -> bytes:
@@ -90,15 +104,13 @@ def _without_json_tabs(text: str) -> str:
     return text.replace("\t", " ")
 
 
-def _count_objects(manifest: Manifest) -> int:
+def _count_objects(manifest: Manifest, values: list[int]) -> int:
     """Return the number of objects in a file. Raise if it holds anything else."""
     try:
-        _require_shallow(manifest)
+        values[0] -= _count_values(manifest, values[0])
         documents = list(yaml.compose_all(manifest.text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)))
     except yaml.YAMLError as error:
-        mark = getattr(error, "problem_mark", None)
-        why = f"not YAML: {getattr(error, 'problem', None) or error}"
-        raise _invalid(manifest, mark.line if mark else 0, why) from None
+        raise not_yaml(manifest, error) from None
     objects = [one for one in documents if one.tag != "tag:yaml.org,2002:null"]
     for one in objects:
         pairs = one.value if isinstance(one, yaml.MappingNode) else ()
@@ -110,14 +122,50 @@ def _count_objects(manifest: Manifest) -> int:
     return len(objects)
 
 
-def _require_shallow(manifest: Manifest) -> None:
-    depth = 0
+def _count_values(manifest: Manifest, most: int) -> int:
+    """Return the number of keys and values with all aliases expanded. Raise at a limit, or at a template's braces."""
+    count, anchors, before = 0, dict[str, tuple[int, int]](), (-1, -1)
+    # For each collection that is open: its anchor, the count at its start, and the deepest level in it.
+    stack: list[list[Any]] = [[None, 0, 0]]
     for event in yaml.parse(manifest.text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
-        depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        line, depth = event.start_mark.line if event.start_mark else 0, len(stack) - 1
+        if isinstance(event, yaml.ScalarEvent):
+            count += 1
+            if event.anchor:
+                anchors[event.anchor] = (1, 0)
+        elif isinstance(event, yaml.CollectionStartEvent):
+            if isinstance(event, yaml.MappingStartEvent) and event.flow_style and event.start_mark:
+                if before == (line, event.start_mark.column - 1):
+                    raise _invalid(manifest, line, "a template that was not rendered")
+                before = (line, event.start_mark.column)
+            anchors.pop(event.anchor or "", None)
+            stack.append([event.anchor, count, depth := depth + 1])
+            count += 1
+        elif isinstance(event, yaml.CollectionEndEvent):
+            anchor, start, deepest = stack.pop()
+            anchors[anchor], depth = (count - start, deepest - depth + 1), deepest
+        elif isinstance(event, yaml.AliasEvent):
+            if event.anchor not in anchors:
+                raise _invalid(manifest, line, f"the alias *{event.anchor} has no complete anchor before it")
+            count, depth = count + anchors[event.anchor][0], depth + anchors[event.anchor][1]
+        stack[-1][2] = max(stack[-1][2], depth)
         if depth > _DEPTH:
-            raise _invalid(
-                manifest, event.start_mark.line if event.start_mark else 0, f"nested more than {_DEPTH} levels deep"
-            )
+            raise _invalid(manifest, line, f"nested more than {_DEPTH} levels deep")
+        if count > most:
+            raise _invalid(manifest, line, f"manifests may have {MAX_VALUES} values in all, with aliases expanded")
+    return count
+
+
+def not_yaml(manifest: Manifest, error: yaml.YAMLError) -> InvalidSpec:
+    """Return the error for a text that the parser refuses."""
+    mark = getattr(error, "problem_mark", None)
+    line = mark.line if mark else manifest.text.count("\n", 0, getattr(error, "position", 0))
+    # The parser may notice a template's braces only some lines later.
+    lines = manifest.text.splitlines()[: line + 1]
+    for number in range(max(0, len(lines) - 4), len(lines)):
+        if re.match(r"[\s-]*([^\s#'\"]+:\s+[^#'\"]*)?\{\{", lines[number]):
+            return _invalid(manifest, number, "a template that was not rendered")
+    return _invalid(manifest, line, f"not YAML: {getattr(error, 'problem', None) or str(error).splitlines()[0]}")
 
 
 def _invalid(manifest: Manifest, line: int, why: str, todo: str = "") -> InvalidSpec:

@@ -38,6 +38,7 @@ TASKS = (
     "pause",
     "prune",
     "registry",
+    "rehearse",
     "remove-node",
     "report",
     "restore",

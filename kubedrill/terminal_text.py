@@ -55,3 +55,17 @@ def _wrapped(line: str, width: int, indent: int) -> str:
         lines[-1] += gap + piece
         used, gap = used + len(gap) + width_of(piece), ""
     return "\n".join(lines)
+
+
+def printable(text: str) -> str:
+    """Return a line of the user's text without characters that would steer a terminal."""
+    return "".join(letter if letter.isprintable() else " " for letter in text)
+
+
+def markdown(text: str) -> str:
+    """Return a line of the user's text that stays text in Markdown, also in a table, and mentions nobody."""
+    return (
+        re.sub(r"[\\`*_\[\]<>|&~$#!]", r"\\\g<0>", printable(text))
+        .replace("@", "@&#8203;")
+        .replace("://", ":&#8203;//")
+    )

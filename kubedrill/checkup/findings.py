@@ -14,6 +14,10 @@ from kubedrill.kube.objects import Object
 
 # An annotation with the names of rules whose findings the user accepts for the object.
 ACCEPT = "kubedrill.io/accept"
+# From the worst on, with SARIF's names. An error is an outage, lost data or a blocked drain at an ordinary event.
+SEVERITIES = ("error", "warning", "note")
+# With these, some requests fail, or an outage takes bad luck.
+_WARNINGS = ("no-budget", "one-node", "one-zone", "no-readiness", "abrupt-end", "no-target")
 
 
 @dataclass(frozen=True)
@@ -50,6 +54,11 @@ class Finding:
     def patches(self) -> list[Object]:
         """All changes that are safe to apply."""
         return [self.patch, *self.more] if self.patch else []
+
+    @property
+    def severity(self) -> str:
+        """One of SEVERITIES."""
+        return "note" if self.note else "warning" if self.rule in _WARNINGS else "error"
 
     @property
     def accepted(self) -> bool:

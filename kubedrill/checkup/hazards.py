@@ -9,9 +9,10 @@ from kubedrill.checkup import state
 from kubedrill.checkup.workloads import AUTOSCALERS, Inventory, Workload
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
+from kubedrill.manifest_objects import Located
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 # Labels and annotations of tools that would undo a change, or fail on it.
 _MARKS = {
     "argocd.argoproj.io/tracking-id": "Argo CD",
@@ -23,7 +24,7 @@ _MARKS = {
 }
 # Field managers of such tools that leave no label.
 _MANAGERS = {"helm": "Helm", "argocd": "Argo CD", "terraform": "Terraform", "pulumi": "Pulumi"}
-_QUANTITY = re.compile(r"([\d.]+(?:[eE][-+]?\d+)?)([numkKMGTPE]?)(i?)")
+_QUANTITY = re.compile(r"((?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?)([numkKMGTPE]?)(i?)")
 
 
 def owner(item: Object) -> str:
@@ -33,6 +34,8 @@ def owner(item: Object) -> str:
     what = f"the {item['kind']} {about['name']}"
     for one in about.get("ownerReferences") or ():
         return f"the operator of the {one['kind']} {one['name']} owns {what}: change it there"
+    if isinstance(item, Located):  # a patch of a file changes the source, which these tools read
+        return ""
     manager = marks.get("app.kubernetes.io/managed-by", "")
     if (release := marks.get("meta.helm.sh/release-name")) or manager.lower() == "helm":
         return f"Helm owns {what}{f' (release {release})' if release else ''}: change the chart or its values"
@@ -70,13 +73,18 @@ def never_two(workload: Workload) -> str:
 
 def no_room(workload: Workload, there: Inventory) -> str:
     """Return why a further pod, beside those that run, might never start."""
+    return own_node(workload) or _full_quota(workload, there) or _full_nodes(workload, there)
+
+
+def own_node(workload: Workload) -> str:
+    """Return why each pod may need a node of its own."""
     pod = workload.template
     taken = [port["hostPort"] for one in pod["containers"] for port in one.get("ports") or () if port.get("hostPort")]
     if taken or pod.get("hostNetwork"):
         return f"it uses {f'host port {taken[0]}' if taken else 'the host network'}, so only one pod fits on a node"
-    if pod.get("affinity", {}).get("podAntiAffinity", {}).get(_REQUIRED):
+    if pod.get("affinity", {}).get("podAntiAffinity", {}).get(REQUIRED):
         return "its required anti-affinity may leave no node for a further pod"
-    return _full_quota(workload, there) or _full_nodes(workload, there)
+    return ""
 
 
 def new_template(workload: Workload, there: Inventory, *, strategy_is_fixed: bool = False) -> str:
@@ -128,7 +136,7 @@ def pinned(workload: Workload, there: Inventory, key: str) -> str:
     if key in dict(wanted) or len(places(fitting, key)) == 1 < len(places(there.nodes, key)):
         return f"its nodeSelector allows only one {'node' if key == HOST else 'zone'}"
     affinity = pod.get("affinity", {})
-    if any(key in str(affinity.get(kind, {}).get(_REQUIRED)) for kind in ("nodeAffinity", "podAffinity")):
+    if any(key in str(affinity.get(kind, {}).get(REQUIRED)) for kind in ("nodeAffinity", "podAffinity")):
         return "its required affinity decides where it runs"
     return ""
 
@@ -148,6 +156,11 @@ def _full_quota(workload: Workload, there: Inventory) -> str:
     near = [one for one in there.serving if one.namespace == workload.namespace]
     for quota in there.quotas:
         used = quota.get("status", {}).get("used", {})
+        if there.of_files:
+            mine = [one for one in there.workloads if one.namespace == workload.namespace]
+            used = {
+                name: sum(one.fewest * _demand(one, name) for one in mine) for name in quota["spec"].get("hard", ())
+            }
         for name, most in quota["spec"].get("hard", {}).items() if _shares_namespace(quota, workload) else ():
             needed = 2 * sum(_demand(one, name) for one in near)
             if _demand(workload, name) and _number(used.get(name, 0)) + needed > _number(most):

@@ -28,7 +28,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 
-_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _HEAD = """\
 # Written by kubedrill checkup.
 # It has only the fields that change. The lines with $patch make `kubectl apply` leave all other fields alone.
@@ -41,12 +41,17 @@ _MERGE_KEYS = ("name", "topologyKey")
 def text(findings: Sequence[Finding], there: Inventory) -> str:
     """Return the patches of findings as YAML, one document for each object; '' if there are none."""
     scalers = [one.autoscaler for one in there.workloads if one.autoscaler]
-    live = {_key(item): item for item in (*there.items, *scalers)}
+    live = {key_of(item): item for item in (*there.items, *scalers)}
+    documents = [_for_apply(patch, live[key]) if key in live else patch for key, patch in by_object(findings).items()]
+    return _HEAD + to_yaml(documents) if documents else ""
+
+
+def by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
+    """Return one patch for each object, by `key_of`."""
     made: dict[tuple[str, ...], Object] = {}
     for patch in (patch for one in findings for patch in one.patches):
-        made[_key(patch)] = _merged(made.get(_key(patch)), patch)
-    documents = [_for_apply(patch, live[key]) if key in live else patch for key, patch in made.items()]
-    return _HEAD + to_yaml(documents) if documents else ""
+        made[key_of(patch)] = merged(made.get(key_of(patch)), patch)
+    return made
 
 
 def write(file: Path, content: str) -> Path | None:
@@ -77,7 +82,7 @@ def _keep(file: Path, content: str) -> Path | None:
 
 def _for_apply(patch: Object, live: Object) -> Object:
     spec = dict(patch["spec"])
-    if _APPLIED in (live["metadata"].get("annotations") or {}):
+    if APPLIED in (live["metadata"].get("annotations") or {}):
         spec = {"$patch": "replace", **spec}
     # Without a record there are no deletions, and kubectl would drop a spec that has the directive. If a record comes
     # before this file is applied, the API refuses a workload without its selector, but would accept such a budget.
@@ -86,16 +91,17 @@ def _for_apply(patch: Object, live: Object) -> Object:
     return {**patch, "metadata": {**patch["metadata"], "$patch": "delete"}, "spec": spec}
 
 
-def _key(item: Object) -> tuple[str, ...]:
+def key_of(item: Object) -> tuple[str, ...]:
+    """Return the kind, namespace and name of an object."""
     return item["kind"], item["metadata"]["namespace"], item["metadata"]["name"]
 
 
-def _merged(old: Any, new: Any) -> Any:
+def merged(old: Any, new: Any) -> Any:
     """Merge two patches as Kubernetes would apply them: objects by their keys, and lists by their merge key."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
-        return {**old, **{key: _merged(old.get(key), value) for key, value in new.items()}}
+        return {**old, **{key: merged(old.get(key), value) for key, value in new.items()}}
     if isinstance(old, list) and isinstance(new, list):
         for key in _MERGE_KEYS:
             if all(isinstance(one, Mapping) and key in one for one in (*old, *new)):
-                return list(_merged({one[key]: one for one in old}, {one[key]: one for one in new}).values())
+                return list(merged({one[key]: one for one in old}, {one[key]: one for one in new}).values())
     return new

@@ -13,31 +13,15 @@ from dataclasses import replace
 from kubedrill.checkup import patch_file
 from kubedrill.checkup import rules_of_budgets as budgets
 from kubedrill.checkup import rules_of_pods as pods
-from kubedrill.checkup.findings import Finding, named
+from kubedrill.checkup import rules_of_references as references
+from kubedrill.checkup.findings import Finding
+from kubedrill.checkup.findings import named as named
 from kubedrill.checkup.hazards import takes_pods
-from kubedrill.checkup.workloads import Inventory, Workload, sends_to
+from kubedrill.checkup.workloads import Inventory, Workload
 from kubedrill.kube.objects import Object
 
 __all__ = ["RULES", "Finding", "changed", "examine", "findings_of", "takes_pods"]
 _Rule = Callable[[Inventory], Iterator[Finding]]
-
-
-def _no_pods(there: Inventory) -> Iterator[Finding]:
-    """A Service whose selector or named port matches nothing."""
-    for service in there.services:
-        spec = service["spec"]
-        if not spec.get("selector") or spec.get("type") == "ExternalName":
-            continue
-        behind = [one for one in there.workloads if sends_to(service, one.new_pod)]
-        ports = [port for one in behind for port in one.ports if port.service is service]
-        if ports and all(isinstance(one.target, str) and not one.container for one in ports):
-            what = f"no container behind this Service has a port named {ports[0].target}"
-        elif not behind and not any(sends_to(service, pod) for pod in there.pods):
-            what = f"this Service selects no pod: {','.join(map('='.join, spec['selector'].items()))}"
-        else:
-            continue
-        hurts, why = "each request to it fails", "compare it with the pods that you mean, or delete it"
-        yield Finding("no-endpoints", named(service), what, hurts, {}, no_patch=why, subject=service)
 
 
 def _each(rule: Callable[[Workload, Inventory], Iterator[Finding]], *, metrics_too: bool = False) -> _Rule:
@@ -48,7 +32,7 @@ def _each(rule: Callable[[Workload, Inventory], Iterator[Finding]], *, metrics_t
 
 
 RULES: Mapping[str, _Rule] = {
-    "no-endpoints": _no_pods,
+    "no-endpoints": references.no_endpoints,
     "not-ready": _each(pods.not_ready, metrics_too=True),
     "split-store": _each(pods.split_store),
     "one-replica": _each(pods.one_replica, metrics_too=True),
@@ -61,6 +45,9 @@ RULES: Mapping[str, _Rule] = {
     "one-zone": _each(pods.one_zone),
     "no-readiness": _each(pods.no_readiness),
     "abrupt-end": _each(pods.abrupt_end),
+    "no-target": references.no_target,
+    "fixed-replicas": references.fixed_replicas,
+    "same-probes": _each(pods.same_probes),
 }
 
 

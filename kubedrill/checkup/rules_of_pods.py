@@ -20,6 +20,8 @@ _LINGER = 5
 _GRACE = 30
 # Seconds after which a pod that is not ready no longer counts as starting.
 _STARTING = 60
+_LOST = "nobody is served if that {} fails, until the pods run elsewhere: six minutes later at best"
+_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _FAILING = (("Progressing", "False"), ("ReplicaFailure", "True"))
 
 
@@ -50,6 +52,8 @@ def gets_second_pod(workload: Workload, there: Inventory) -> bool:
 
 def not_ready(workload: Workload, there: Inventory) -> Iterator[Finding]:
     """No pod serves, or one has been unready for long, as in a rollout that hangs."""
+    if there.of_files:
+        return
     unready = [pod for pod in workload.pods if not objects.is_ready(pod) and "deletionTimestamp" not in pod["metadata"]]
     stuck = [pod for pod in unready if time.time() - _unready_since(pod) > _STARTING]
     conditions = workload.item.get("status", {}).get("conditions") or ()
@@ -170,6 +174,9 @@ def one_zone(workload: Workload, there: Inventory) -> Iterator[Finding]:
 
 def _one_place(rule: str, workload: Workload, there: Inventory, key: str) -> Iterator[Finding]:
     service, team = service_of(workload, there)
+    if there.of_files:
+        yield from _may_share(rule, workload, there, key) if len(team) == 1 else ()
+        return
     nodes = [pod["spec"].get("nodeName", "") for one in team for pod in one.ready()]
     zones = {one["metadata"]["name"]: one["metadata"].get("labels", {}).get(ZONE, "") for one in there.nodes}
     used = set(nodes) if key == HOST else {zones.get(node, "") for node in nodes}
@@ -179,7 +186,7 @@ def _one_place(rule: str, workload: Workload, there: Inventory, key: str) -> Ite
     whose = "its pods" if len(team) == 1 else f"the pods of the Service {service['metadata']['name']}"
     place = "node" if key == HOST else "zone"
     where = f"on {used.pop()}" if key == HOST else f"in zone {used.pop()}, although the cluster has {usable} zones"
-    hurts = f"nobody is served if that {place} fails, until the pods run elsewhere: six minutes later at best"
+    hurts = _LOST.format(place)
     if workload.kind == "DaemonSet" or len(team) > 1:
         hazard = f"let the {'DaemonSet' if len(team) == 1 else 'workloads behind the Service'} run in another {place}"
     elif not (hazard := hazards.pinned(workload, there, key)) and _spreads(workload, key):
@@ -189,20 +196,60 @@ def _one_place(rule: str, workload: Workload, there: Inventory, key: str) -> Ite
     yield finding(rule, workload, what, hurts, *changes, hazard=hazard or _template_hazard(workload, there))
 
 
+def _may_share(rule: str, workload: Workload, there: Inventory, key: str) -> Iterator[Finding]:
+    """Judge by the pod template, since nobody knows where the pods will run."""
+    pod, place = workload.template, "node" if key == HOST else "zone"
+    if workload.kind == "DaemonSet" or workload.fewest < 2:
+        return
+    if key in (pod.get("nodeSelector") or {}) or (key == HOST and pod.get("nodeName")) or _requires_one(pod, key):
+        why = hazards.pinned(workload, there, key)
+        yield finding(rule, workload, f"all of its pods must run in one {place}", _LOST.format(place), hazard=why)
+    elif key == HOST and not any(_spreads(workload, one) for one in (HOST, ZONE)) and not hazards.own_node(workload):
+        hazard = hazards.pinned(workload, there, HOST) or _template_hazard(workload, there)
+        what, change = (
+            "nothing keeps its pods from sharing one node",
+            part(workload.item, _spread(workload, there, key)),
+        )
+        yield finding(rule, workload, what, _LOST.format(place), change, hazard=hazard)
+
+
+def _requires_one(pod: Object, key: str) -> bool:
+    """Return whether a required node affinity names a single value of a label."""
+    required = pod.get("affinity", {}).get("nodeAffinity", {}).get(hazards.REQUIRED)
+    terms = required.get("nodeSelectorTerms") if isinstance(required, dict) else None
+    match terms:
+        case [{"matchExpressions": list(expressions)}]:
+            return any(_is_one_of(one, key) for one in expressions)
+    return False
+
+
+def _is_one_of(expression: object, key: str) -> bool:
+    match expression:
+        case {"key": named, "operator": "In", "values": [_]}:
+            return bool(named == key)
+    return False
+
+
 def _spreads(workload: Workload, key: str) -> bool:
     pod = workload.template
     return key in str([pod.get("topologySpreadConstraints"), pod.get("affinity", {}).get("podAntiAffinity")])
 
 
 def _spread(workload: Workload, there: Inventory, key: str) -> dict[str, Any]:
+    # The API refuses a key that the selector has, too.
+    hashed = workload.kind == "Deployment" and "pod-template-hash" not in str(workload.selector)
+    pods = {"labelSelector": workload.selector, **({"matchLabelKeys": ["pod-template-hash"]} if hashed else {})}
+    if there.of_files:
+        # The cluster may have zones or not. A constraint for nodes alone would end the default spread over zones, and
+        # one for zones is ignored, with all others, on nodes without a zone. Anti-affinity does neither.
+        before = workload.template.get("affinity", {}).get("podAntiAffinity", {}).get(_PREFERRED, [])
+        term = {"weight": 100, "podAffinityTerm": {"topologyKey": key, **pods}}
+        return _pods({"affinity": {"podAntiAffinity": {_PREFERRED: copy.deepcopy([*before, term])}}})
     keys = [key]
     # The scheduler spreads over nodes and zones by default, but only pods without any constraint of their own.
     if not workload.template.get("topologySpreadConstraints") and len(hazards.places(there.nodes, ZONE)) > 1:
         keys = [HOST, ZONE]
-    spread: dict[str, Any] = {"whenUnsatisfiable": "ScheduleAnyway", "labelSelector": workload.selector}
-    # The API refuses a key that the selector has, too.
-    if workload.kind == "Deployment" and "pod-template-hash" not in str(workload.selector):
-        spread["matchLabelKeys"] = ["pod-template-hash"]
+    spread = {"whenUnsatisfiable": "ScheduleAnyway", **pods}
     return _pods(
         {"topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": one, **copy.deepcopy(spread)} for one in keys]}
     )
@@ -257,6 +304,17 @@ def abrupt_end(workload: Workload, there: Inventory) -> Iterator[Finding]:
         *changes,
         hazard=hazard,
     )
+
+
+def same_probes(workload: Workload, _there: Inventory) -> Iterator[Finding]:
+    """A container is restarted for the same reason for which it only should get no requests."""
+    server, ways = workload.ports[0].server, ("httpGet", "tcpSocket", "grpc", "exec")
+    ready, alive = ([server.get(kind, {}).get(way) for way in ways] for kind in ("readinessProbe", "livenessProbe"))
+    if any(ready) and ready == alive:
+        hurts = "if the check fails under load or with a dependency, all pods are restarted at once"
+        why = "only you know what the check does; the liveness probe should test the process alone"
+        found = finding("same-probes", workload, "its liveness and readiness probes are the same", hurts, hazard=why)
+        yield replace(found, note=True)
 
 
 def _template_hazard(workload: Workload, there: Inventory) -> str:

@@ -11,6 +11,7 @@ from kubedrill.console import several
 from kubedrill.spec import nearest
 
 _NAMED = 8
+_OF_FILES = "where pods run, whether they get ready, "
 _NEVER = "backups, what a node's loss does to its volumes, the control plane, and what the workloads depend on"
 
 
@@ -40,13 +41,13 @@ def left_out(there: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
         "Services that lead to something else than a Deployment, StatefulSet or DaemonSet": [*map(named, strangers)],
         "namespaces of the system, but for DNS (name one with --namespace)": there.skipped,
         "you may not read": there.unread,
-        "accepted by an annotation": [f"{one.rule} of {one.workload}" for one in accepted],
+        "accepted": [f"{one.rule} of {one.workload}" for one in accepted],
     }
     lines = [f"left out, {why}: {_some(names)}" for why, names in groups.items() if names]
     for item in there.items:
         for name in (name for name in accepts(item) if name not in RULES):
             lines.append(f"{ACCEPT} of {named(item)}: there is no rule '{name}'{nearest(name, [*RULES])}")
-    return [*lines, f"never examined: {_NEVER}"]
+    return [*lines, f"never examined: {_OF_FILES if there.of_files else ''}{_NEVER}"]
 
 
 def _some(names: Sequence[str]) -> str:

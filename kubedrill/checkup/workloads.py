@@ -24,10 +24,10 @@ _SYSTEM = ("kube-system", "kube-flannel", "kubedrill", "kubedrill-nodes", "local
 KINDS = ("deployments", "statefulsets", "services", "pods", "poddisruptionbudgets")
 # Roles that older releases printed do not allow reading these.
 AUTOSCALERS = "horizontalpodautoscalers"
-_OPTIONAL = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas")
+_OPTIONAL = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas", "ingresses")
 # Reasons of a Deployment's condition Progressing during a rollout.
 _ROLLING = ("NewReplicaSetCreated", "FoundNewReplicaSet", "ReplicaSetUpdated")
-_CONTROLLERS = ("Deployment", "StatefulSet", "DaemonSet")
+CONTROLLERS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
 @dataclass(frozen=True)
@@ -81,7 +81,7 @@ class Workload:
         """Number of pods that it has when its autoscaler has scaled it down."""
         return max(1, int(self.autoscaler["spec"].get("minReplicas", 1))) if self.autoscaler else self.replicas
 
-    @property
+    @cached_property
     def new_pod(self) -> Object:
         """The metadata of a pod as the workload would create it, to match selectors."""
         labels = self.item["spec"]["template"]["metadata"].get("labels") or {}
@@ -157,6 +157,7 @@ class Inventory:
         workloads: all of them, also those without a Service or without pods.
         unread: the kinds that the user may not read, as kubectl names them.
         skipped: the namespaces of the system that were left out.
+        of_files: whether the objects come from files, so that pods and nodes are unknown.
     """
 
     workloads: tuple[Workload, ...] = ()
@@ -168,6 +169,9 @@ class Inventory:
     cron_jobs: tuple[Object, ...] = ()
     unread: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
+    autoscalers: tuple[Object, ...] = ()
+    ingresses: tuple[Object, ...] = ()
+    of_files: bool = False
 
     @cached_property
     def serving(self) -> list[Workload]:
@@ -182,8 +186,14 @@ class Inventory:
 
     @property
     def items(self) -> list[Object]:
-        """The objects that findings are about: workloads, budgets and Services."""
-        return [*(one.item for one in self.workloads), *(one.item for one in self.budgets), *self.services]
+        """The objects that findings are about."""
+        others = (*self.services, *self.autoscalers, *self.ingresses)
+        return [*(one.item for one in self.workloads), *(one.item for one in self.budgets), *others]
+
+    @cached_property
+    def by_key(self) -> dict[tuple[str, ...], Object]:
+        """The `items` by their kind, namespace and name."""
+        return {(one["kind"], one["metadata"]["namespace"], one["metadata"]["name"]): one for one in self.items}
 
     def behind(self, service: Object) -> list[Workload]:
         """Return the workloads that serve a Service."""
@@ -253,15 +263,21 @@ def inventory(found: Iterable[Mapping[str, Any]]) -> Inventory:
         if one["kind"] != "Pod" or one.get("status", {}).get("phase") not in ("Succeeded", "Failed"):
             kinds.setdefault(one["kind"], []).append(one)
             spaces.setdefault(one["metadata"].get("namespace", ""), {}).setdefault(one["kind"], []).append(one)
-    items = [item for kind in _CONTROLLERS for item in kinds.get(kind, ())]
+    items = [item for kind in CONTROLLERS for item in kinds.get(kind, ())]
+    bare: dict[str, list[Workload]] = {}
+    every = [Workload(item) for item in items]
+    for workload in every:
+        bare.setdefault(workload.namespace, []).append(workload)
     return Inventory(
-        tuple(_related(Workload(item), spaces[item["metadata"]["namespace"]]) for item in items),
+        tuple(_related(one, spaces[one.namespace], bare[one.namespace]) for one in every),
         tuple(kinds.get("Service", ())),
         tuple(map(Budget, kinds.get("PodDisruptionBudget", ()))),
         tuple(kinds.get("Pod", ())),
         tuple(kinds.get("ResourceQuota", ())),
         tuple(kinds.get("Node", ())),
         tuple(kinds.get("CronJob", ())),
+        autoscalers=tuple(kinds.get("HorizontalPodAutoscaler", ())),
+        ingresses=tuple(kinds.get("Ingress", ())),
     )
 
 
@@ -270,7 +286,7 @@ def of_objects(found: Iterable[Mapping[str, Any]]) -> list[Workload]:
     return inventory(found).serving
 
 
-def _related(workload: Workload, near: Mapping[str, Sequence[Object]]) -> Workload:
+def _related(workload: Workload, near: Mapping[str, Sequence[Object]], others: Sequence[Workload]) -> Workload:
     """Return a workload with what belongs to it among the objects of its namespace."""
     pod, own = workload.new_pod, selecting(workload.namespace, workload.selector)
     budgets = [Budget(one) for one in near.get("PodDisruptionBudget", ())]
@@ -284,7 +300,7 @@ def _related(workload: Workload, near: Mapping[str, Sequence[Object]]) -> Worklo
         tuple(one for one in near.get("Pod", ()) if _owned(one, workload.item)),
         tuple(one for one in near.get("Service", ()) if sends_to(one, pod) and ports.tcp(one["spec"])),
         tuple(one for one in budgets if one.selects(pod)),
-        sum(own.selects(Workload(other).new_pod) for kind in _CONTROLLERS for other in near.get(kind, ())) > 1,
+        sum(own.selects(other.new_pod) for other in others) > 1,
         scalers[0] if scalers else None,
         tuple(one for one in budgets if not one.selects(pod)),
     )

@@ -12,9 +12,9 @@ from kubedrill.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 # Commands that delete data. They never take a cluster only because it is the only one.
 DESTROYING = ("down", "remove-node", "restore")
 # Commands that choose by themselves: all clusters, or the one in a file.
-_CHOOSING = ("heal", "status", "up")
+_CHOOSING = ("heal", "rehearse", "status", "up")
 # With one of these flags, a command has no use for the name of a cluster.
-_INSTEAD = ("all", "context", "kubeconfig", "fresh")
+_INSTEAD = ("all", "context", "kubeconfig", "fresh", "filename")
 
 
 def chosen(command: str, flags: Mapping[str, Any]) -> str | None:

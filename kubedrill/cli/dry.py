@@ -21,6 +21,8 @@ def effect(command: str, flags: _Flags) -> str:
 
 
 def _cluster(flags: _Flags) -> str:
+    if flags.get("filename") and "patch" in flags:
+        return ", ".join(flags["filename"])
     if flags.get("context") and not flags.get("provider"):
         return f"the cluster of the context '{flags['context']}'"
     if flags.get("kubeconfig"):
@@ -81,6 +83,10 @@ EFFECTS: Mapping[str, str | Callable[[_Flags], str]] = {
     # `--dry` sets this command's own flag --dry-run.
     "prune": _first("remove unused builds", dry_run=""),
     "registry": "run a registry in {cluster}",
+    "rehearse": _first(
+        "create a cluster, break the application in it, and remove the cluster",
+        name="apply the application to {cluster}, drain and kill its workers, and remove the application",
+    ),
     "remove-node": "drain node {node} of {cluster}, and remove it with its disk",
     "report": "write or open the pages of earlier runs",
     "restore": "restore {cluster} to the checkpoint '{checkpoint}', and lose all later changes",

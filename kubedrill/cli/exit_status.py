@@ -11,6 +11,8 @@ from typing import Any
 
 from kubedrill import endings, live_line
 
+# The exit status for errors of commands whose status 1 is a result, as that of grep and diff is.
+ERROR = 2
 # A command creates mostly modules, which are never garbage. Looking for garbage every 700 objects took a twelfth of the
 # time that a command's imports take.
 gc.set_threshold(20_000)
@@ -18,7 +20,7 @@ gc.set_threshold(20_000)
 atexit.register(gc.freeze)
 
 
-def friendly(body: Callable[..., int | None]) -> Callable[..., None]:
+def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., None]:
     """Make a command print errors for people, and exit with a status.
 
     The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129 (the terminal was
@@ -39,17 +41,22 @@ def friendly(body: Callable[..., int | None]) -> Callable[..., None]:
                     status = body(*args, **kwargs)
             except KubedrillError as error:
                 fail(error)
-                sys.exit(1)
+                sys.exit(failed)
             except (OSError, RuntimeError) as error:
                 from kubedrill.system_errors import explained
 
                 if (known := explained(error)) is None:
                     raise
                 fail(known)
-                sys.exit(1)
+                sys.exit(failed)
             except KeyboardInterrupt:
                 sys.exit(endings.status())
         if status:
             sys.exit(status)
 
     return wrapped
+
+
+def gating(body: Callable[..., int | None]) -> Callable[..., None]:
+    """Do what `friendly` does, with the status ERROR for errors."""
+    return friendly(body, ERROR)

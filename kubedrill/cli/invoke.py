@@ -24,6 +24,7 @@ import kubedrill
 from kubedrill import endings, program_name
 from kubedrill.cli import default_cluster, dry, habits, invoke_flags
 from kubedrill.cli import help as help_texts
+from kubedrill.cli.exit_status import ERROR
 from kubedrill.cli.exit_status import friendly as friendly
 from kubedrill.cli.invoke_flags import refusal
 
@@ -81,6 +82,10 @@ class Command(Task):  # type: ignore[type-arg]
 def task(*, klass: type[Command] = Command, **options: Any) -> Callable[[Callable[..., None]], Command]:
     """Declare a task of kubedrill's. The options are those of Invoke's decorator."""
     return invoke_tasks.task(klass=klass, **options)
+
+
+class Gating(Command):
+    """Task whose exit status 1 means findings. A mistake in its command line gives another one."""
 
 
 class MustName(Command):
@@ -294,8 +299,13 @@ def _parse_tasks(self: Program) -> None:
         typed = habits.translated(_without_question(self, typed))
         if isinstance(topic := self.args.help.value, str) and topic not in self.collection:
             raise habits.unknown_command(topic, list(self.collection.task_names))
-    self.core.unparsed = flagged(typed, self.collection, self.initial_context)
-    _parse(self)
+    try:
+        self.core.unparsed = flagged(typed, self.collection, self.initial_context)
+        _parse(self)
+    except ParseError as error:
+        if typed and typed[0] in self.collection.task_names and isinstance(self.collection[typed[0]], Gating):
+            raise Exit(str(error), code=ERROR) from None
+        raise
     if any(isinstance(self.collection[one.name], Command) for one in self.tasks) and not self.args.help.value:
         invoke_flags.check(self)
 

@@ -23,7 +23,7 @@ _NO_EFFECT = {
 # After a command, these flags would swallow a word that was meant for it: `down -c shop` would remove another cluster.
 _SWALLOWING = ("collection", "search-root", "list-format", "hide", "print-completion-script")
 _FOR_A_CLUSTER = (*default_cluster.DESTROYING, "logs", "pause", "resume", "start", "status", "stop")
-_WITHOUT_A_CLUSTER = ("checkup", "course", "heal", "measure", "scenario", "status", "up")
+_WITHOUT_A_CLUSTER = ("checkup", "course", "heal", "measure", "rehearse", "scenario", "status", "up")
 
 
 def check(program: Program) -> None:

@@ -118,7 +118,7 @@ OPTIONAL = (
     Rule("autoscaling", ("horizontalpodautoscalers",), _READ),
     Rule("batch", ("cronjobs",), _READ),
     Rule("", ("resourcequotas",), _READ),
-    Rule("networking.k8s.io", ("networkpolicies",), _READ),
+    Rule("networking.k8s.io", ("ingresses", "networkpolicies"), _READ),
     Rule("discovery.k8s.io", ("endpointslices",), _READ),
     Rule("", ("secrets",), ("create",), manifest.NAMESPACE),
     Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, ("probe-requests",)),

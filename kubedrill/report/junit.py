@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from xml.etree import ElementTree
 
 from kubedrill.program_name import hinted
+from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain
 from kubedrill.results.run import Run, Step
@@ -46,9 +47,25 @@ def xml(run: Run) -> bytes:
         unmet = [f"{item.state}: {item.text} (measured: {item.measured})" for item in run.requirements if not item.ok]
         problem.text = _clean("\n".join([run.reason, *unmet]))
     ElementTree.SubElement(case, "system-out").text = _clean("\n".join(map(_line, run.steps)))
+    _add_cells(suite, run)
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return document + b"\n"
+
+
+def _add_cells(suite: ElementTree.Element, run: Run) -> None:
+    """Add a test case for each cell of a rehearsal."""
+    elements = {"failed": "failure", "undecided": "error", "not hit": "skipped", "not played": "skipped"}
+    for cell in run.cells:
+        case = ElementTree.SubElement(suite, "testcase", classname=_clean(cell.service), name=_clean(cell.event))
+        said, element = _clean(", ".join(cells.lines(cell))), elements.get(cell.state)
+        if element:
+            ElementTree.SubElement(case, element, message=said).text = _clean("\n".join(cell.notes))
+        else:
+            ElementTree.SubElement(case, "system-out").text = said
+        for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
+            if count:
+                suite.set(count, str(int(suite.attrib[count]) + 1))
 
 
 def _properties(run: Run) -> Iterator[tuple[str, str]]:

@@ -15,7 +15,7 @@ from plotly.offline import get_plotlyjs
 from kubedrill import stored_words
 from kubedrill.parts import fingerprint
 from kubedrill.program_name import hinted
-from kubedrill.report import figures, formatting
+from kubedrill.report import cells, figures, formatting
 from kubedrill.report.latency import latency
 from kubedrill.report.timeline import extent, timeline
 from kubedrill.results import notes
@@ -41,6 +41,9 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         reason=notes.bare(run),
         headline=figures.headline(run),
         badges={"met": "passed", "not met": "failed", "undecided": "inconclusive"},
+        tables=_tables(run),
+        lines=cells.lines,
+        legend=cells.LEGEND,
         about=_about(run),
         columns=figures.COLUMNS,
         rows=figures.table(run),
@@ -112,6 +115,11 @@ def _script(source: str) -> Markup:
     if "</script" in text.lower():
         raise ValueError("a script that holds its own end tag cannot be put into a page")
     return Markup(text)  # a file of the library or our own needs no escaping
+
+
+def _tables(run: Run) -> list[tuple[str, cells.Table]]:
+    found = (("Services by events", run.cells), (cells.change(run).capitalize(), run.with_fixes))
+    return [(title, cells.Table.of(table)) for title, table in found if table]
 
 
 def _about(run: Run) -> list[tuple[str, str]]:

@@ -18,9 +18,12 @@ SCHEMA = 1
 
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]
+CellState = Literal["ok", "failed", "undecided", "known", "suffers", "not hit", "not played"]
 Cause = Literal["", "busy", "other"]
 # The beginning of the name of each lane that samples a service of the user's.
 OWN = "own-"
+# Keys that only the report of a rehearsal has.
+_TABLES = ("cells", "with_fixes")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -227,6 +230,34 @@ class LaneFigures:
 
 
 @dataclass(frozen=True)
+class Cell:
+    """What the clients of one Service saw during one event of a rehearsal. Times are seconds.
+
+    Args:
+        service: NAMESPACE/NAME; or the name of a check, which has no figures.
+        state: `suffers` is for a dependency that hurts, although no limit is missed.
+        downtime: the longest outage, which lasted from `at_least` to `at_most`.
+        p99: of the latency of successful requests; None without any.
+        missed: the kinds of limits that were missed, or that a baseline excuses.
+        rules: those of the check-up whose findings may explain the cell.
+        notes: these findings with their fixes, and what else the figures do not tell.
+    """
+
+    service: str
+    event: str
+    state: CellState
+    requests: int = 0
+    failed: int = 0
+    downtime: float = 0.0
+    at_least: float = 0.0
+    at_most: float = 0.0
+    p99: float | None = None
+    missed: tuple[str, ...] = ()
+    rules: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
 class Run:
     """A whole run, except for its samples, which have one file for each lane.
 
@@ -236,6 +267,7 @@ class Run:
             otherwise 'other'. Empty for runs that passed or failed, and in reports of older versions.
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
         parts: what the nodes were made of. Empty if an older release made the cluster or the report.
+        cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
     """
 
     drill: str
@@ -260,12 +292,15 @@ class Run:
     cause: Cause = ""
     notes: tuple[str, ...] = ()
     parts: Parts = ()
+    cells: tuple[Cell, ...] = ()
+    with_fixes: tuple[Cell, ...] = ()
 
 
 def save(run: Run, folder: Path) -> Path:
     """Write a run to report.json in a folder, and return that file's path."""
     file = folder / "report.json"
-    file.write_text(json.dumps({"schema": SCHEMA, **asdict(run)}, indent=1) + "\n")
+    content = {key: value for key, value in asdict(run).items() if value or key not in _TABLES}
+    file.write_text(json.dumps({"schema": SCHEMA, **content}, indent=1) + "\n")
     return file
 
 
@@ -287,6 +322,8 @@ def load(folder: Path) -> Run:
     }
     for key, kind in parts.items():
         content[key] = tuple(kind(**item) for item in content[key])
+    for key in _TABLES:
+        content[key] = cells(content.get(key, ()))
     content["notes"] = tuple(content.get("notes", ()))
     content["parts"] = from_plain(content.get("parts", ()))
     content["requirements"] = tuple(map(_requirement, content["requirements"]))
@@ -299,6 +336,11 @@ def load(folder: Path) -> Run:
         for item in content["figures"]
     )
     return Run(**content)
+
+
+def cells(saved: Iterable[Mapping[str, Any]]) -> tuple[Cell, ...]:
+    """Return the cells of a saved table."""
+    return tuple(Cell(**{**one, **{key: tuple(one[key]) for key in ("missed", "rules", "notes")}}) for one in saved)
 
 
 def _requirement(item: Mapping[str, Any]) -> Requirement:

@@ -62,6 +62,11 @@ def _assume_nothing(lab: Lab, fault: str, lost: list[str]) -> None:
         lab.assume_true(f"{fault} would delete data of other pods", False, user_data.summary(lost))
 
 
+def unreachable_for(pod: Object) -> float:
+    """Return the seconds for which a pod stays on a node that is unreachable; infinite if it is never evicted."""
+    return _tolerated(pod, _UNREACHABLE)
+
+
 def _tolerated(pod: Object, key: str) -> float:
     """Return the seconds for which a pod stays on a node with a NoExecute taint. Its shortest toleration counts."""
     found = [

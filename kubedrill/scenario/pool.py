@@ -26,6 +26,7 @@ class Pool:
         fresh: create a new cluster for the first drill that needs it, even if an existing one fits.
         keep: do not remove the created clusters at the end.
         checkpoint: restore the named cluster to this checkpoint before each drill; '' for no restore.
+        merge: make a kept cluster the current context of the user's kubeconfig.
     """
 
     def __init__(
@@ -36,9 +37,11 @@ class Pool:
         keep: bool = False,
         show_commands: bool = False,
         checkpoint: str = "",
+        merge: bool = True,
     ) -> None:
         self.console = Console(show_commands=show_commands)
         self._name, self._fresh, self._keep, self._checkpoint = name, fresh, keep, checkpoint
+        self._merge = merge and keep
         self._place: Platform | None = None
         self._made: list[str] = []
 
@@ -72,7 +75,7 @@ class Pool:
         name = self._new_name(self._place)
         self._made.append(name)
         program_name.about(name)
-        return up.up(self._place, drill.spec(name), self.console, merge=self._keep)
+        return up.up(self._place, drill.spec(name), self.console, merge=self._merge)
 
     def close(self) -> None:
         """Remove the created clusters, unless they are to be kept."""

@@ -73,6 +73,7 @@ def run(
     slow: bool = False,
     parts: Parts | None = None,
     watching: Watching | None = None,
+    summary: bool = True,
 ) -> tuple[Run, Path]:
     """Run a drill whose programs `build` has built.
 
@@ -80,6 +81,7 @@ def run(
         cluster: a healthy cluster that fits the drill.
         parts: None for a cluster that kubedrill created.
         watching: services of the user's to sample, too.
+        summary: print the figures and the verdict at the end.
 
     Returns:
         The run and its folder, which holds report.json, the samples, junit.xml and index.html.
@@ -112,7 +114,10 @@ def run(
         about = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
         with live.going_on(folder, about, lambda: _present(narrator, monitor, clock)) as tell:
             tell()
-            return _run(drill, made.caretaker(cluster, console), lab, narrator, folder, clock, watching or Watching())
+            done = _run(drill, made.caretaker(cluster, console), lab, narrator, folder, clock, watching or Watching())
+            if summary:
+                _summary(done, folder, console)
+            return done, folder
 
 
 def _run(
@@ -123,7 +128,7 @@ def _run(
     folder: Path,
     clock: RunClock,
     watching: Watching,
-) -> tuple[Run, Path]:
+) -> Run:
     cluster, console = caretaker.cluster, caretaker.console
     monitor, journal = lab.monitor, Journal.of(cluster.spec.name)
     watch = cpu.Stopwatch(read=cpu.read)
@@ -192,8 +197,7 @@ def _run(
         caretaker.record(done, taken)
     finally:  # a full disk must not leave the drill's objects in the cluster
         caretaker.clear(lab)
-    _summary(done, folder, console)
-    return done, folder
+    return done
 
 
 def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool) -> list[str]:

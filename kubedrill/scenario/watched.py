@@ -132,6 +132,10 @@ class Watched:
             moments = [(start, end) for start, end in both if start < end]
         return bool(nodes and moments)
 
+    def was_hit(self, lane: str) -> bool:
+        """Return whether a fault is known to have hit a pod of a lane's Service."""
+        return lane in self._seen and self._seen[lane].hit
+
     def missed(self, lane: str) -> bool:
         """Return whether the drill aimed at the pods of a lane's Service, and has hit no pod of any Service."""
         known = lane in self._seen and self._seen[lane].compared

@@ -19,7 +19,7 @@ from kubedrill.images.components import Component
 
 ROOT = paths.repository()
 WORKFLOWS = sorted((ROOT / ".github" / "workflows").glob("*.yml"))
-ACTIONS = sorted((ROOT / ".github" / "actions").glob("*/action.yml"))
+ACTIONS = [*sorted((ROOT / ".github" / "actions").glob("*/action.yml")), ROOT / "action.yml"]
 # What a job may ask for. Whoever needs more says so here, and why.
 PERMISSIONS = {
     "contents": {"read"},

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.checkup import hazards, patch_file, proof, rules, scope, state, workloads
-from kubedrill.checkup.findings import ACCEPT, Finding
+from kubedrill.checkup import formats, hazards, patch_file, proof, rules, scope, state, workloads
+from kubedrill.checkup.findings import Finding
+from kubedrill.checkup.gate import Gate
 from kubedrill.checkup.workloads import Inventory, Workload
+from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import STATUS
-from kubedrill.console import Console, several
+from kubedrill.console import Console
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.store import HELLO
 from kubedrill.kube.kubeconfig import PREFIX
-from kubedrill.kube.network import to_yaml
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login
 from kubedrill.scenario import remote_lab, runner
+from kubedrill.spec import nearest
 
 
 @dataclass(frozen=True)
@@ -48,6 +52,8 @@ def checkup(
     image: str,
     pull_secret: str,
     delete_data: bool = False,
+    form: str = "text",
+    gate: Gate | None = None,
 ) -> int:
     """Examine workloads, or run a drill on one. Return the exit status: that of the drill, or 1 if anything was found.
 
@@ -64,8 +70,12 @@ def checkup(
         raise InvalidSpec("--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"])
     if delete_data and not prove:
         raise InvalidSpec("--delete-emptydir-data needs --prove")
-    login = _login(name, context, kubeconfig)
+    if prove and form != "text":
+        raise InvalidSpec("--prove is a drill, which has a report of its own", todo=["leave out --format"])
+    formats.writer(form)
+    login, gate = _login(name, context, kubeconfig), gate or Gate()
     there = _take(login, prove.partition("/")[0] or namespace)
+    unknown = gate.accept(there)
     everything = rules.findings_of(there)
     findings = [one for one in everything if not one.accepted]
     if prove:
@@ -75,26 +85,21 @@ def checkup(
         rights.require(login.kubectl, rights.CHECKUP)
         obstacles.require_none(login.kubectl, rights.CHECKUP)
     elif not everything and not there.serving:
-        raise NotFound(
-            f"there are no workloads behind a Service{f' in {namespace}' if namespace else ''}",
-            evidence=scope.left_out(there)[:-1],
-            todo=["see all namespaces: kubectl get services --all-namespaces"],
-        )
-    if patch and (kept := patch_file.write(Path(patch), patch_file.text(findings, there))):
-        console.line(f"{patch} had other content, which is now in {kept}")
+        raise _no_workloads(login, there, namespace)
+    kept = patch_file.write(Path(patch), patch_file.text(findings, there)) if patch else None
+    moved = [f"{patch} had other content, which is now in {kept}"] if kept else []
     if prove:
+        for line in moved:
+            console.line(line)
         drill = proof.proof(prove, findings, delete_data=delete_data)
         run, _ = runner.run(drill, foreign.attach(login, image or HELLO, pull_secret), console, parts=remote_lab.PARTS)
         return STATUS[run.verdict]
     given = {"--context": context, "--kubeconfig": kubeconfig, "--name": name}
     where = [word for flag, value in given.items() if value for word in (flag, value)]
     commands = _Commands(where, ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])])
-    lines = [line for number, one in enumerate(findings, 1) for line in _described(number, one, there, commands)]
-    lines += _summary(findings, there, commands, patch, namespace)
-    for line in (*lines, scope.examined(there), *scope.left_out(there, [one for one in everything if one.accepted])):
-        # Text from the cluster must not steer the terminal.
-        console.line("".join(letter if letter.isprintable() else " " for letter in line))
-    return int(not all(one.note for one in findings))
+    advice = [*moved, *_advice(findings, commands, patch, namespace), *unknown]
+    checkup_files.show(console, formats.Checked(there, everything, advice, _proofs(findings, there, commands)), form)
+    return gate.status(findings)
 
 
 def _login(name: str, context: str, kubeconfig: str) -> Login:
@@ -127,18 +132,15 @@ def _take(login: Login, namespace: str) -> Inventory:
         ) from error
 
 
-def _described(number: int, found: Finding, there: Inventory, commands: _Commands) -> Iterator[str]:
-    yield f"{number}. {found.workload}: {found.what} ({found.rule}{', only a note' if found.note else ''})"
-    yield f"   {found.hurts}"
-    if found.no_patch:
-        yield f"   no patch: {found.no_patch}"
-    if found.by_hand:
-        yield "   the fields, for you to judge and change:"
-    yield from (f"       {line}" for line in (found.yaml() or to_yaml(found.by_hand)).splitlines())
-    workload = next((one for one in there.serving if one.item is found.subject), None)
-    if workload and not found.note:
-        steps = zip(("to see it", "and in another terminal"), _proof(found, workload, there, commands), strict=False)
-        yield from (f"   {when}: {command}" for when, command in steps)
+def _proofs(findings: Sequence[Finding], there: Inventory, commands: _Commands) -> dict[str, list[str]]:
+    """Return for each workload the lines with commands that show its findings."""
+    serving = {id(one.item): one for one in there.serving}
+    found: dict[str, dict[str, None]] = {}
+    for one in findings:
+        if (workload := serving.get(id(one.subject))) and not one.note:
+            steps = zip(("to see it", "and in another terminal"), _proof(one, workload, there, commands), strict=False)
+            found.setdefault(one.workload, {}).update({f"{when}: {command}": None for when, command in steps})
+    return {name: list(lines) for name, lines in found.items()}
 
 
 def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Commands) -> list[str]:
@@ -157,24 +159,26 @@ def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Comm
     return [commands.ours("checkup", "--prove", str(workload))]
 
 
-def _summary(
-    findings: Sequence[Finding], there: Inventory, commands: _Commands, patch: str, namespace: str
-) -> Iterator[str]:
+def _advice(findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str) -> Iterator[str]:
     counted = [one for one in findings if not one.note]
-    if not counted:
-        yield f"nothing found in {several(len(there.serving), 'workload')} behind a Service"
-        return
-    patched = sum(bool(one.patch) for one in counted)
-    yield f"{several(len(counted), 'finding')}, {patched} with a patch"
-    if replaced := dict.fromkeys(one.workload for one in counted for p in one.patches if "template" in p["spec"]):
-        yield f"the patches replace the pods of {', '.join(replaced)}: data in their memory, /tmp and emptyDir is lost"
-    if doubled := [one.workload for one in counted if one.patch and one.rule == "one-replica"]:
-        yield f"the patches set two pods of {', '.join(doubled)}: if you scale these yourself, write them again"
+    patched = any(one.patch for one in counted)
     if patched and patch:
         yield f"the patches are in {patch}: {commands.kubectl('apply', '--filename', patch)}"
     elif patched:
         narrowed = ("--namespace", namespace) if namespace else ()
         yield f"to write the patches to a file: {commands.ours('checkup', *narrowed, '--patch', 'FILE')}"
-    elif patch:
+    elif patch and counted:
         yield f"no change is safe to make for you, so {patch} is empty"
-    yield f"to accept a finding, give its object an annotation with the rule's name: {ACCEPT}={counted[-1].rule}"
+    if doubled := [one.workload for one in counted if one.patch and one.rule == "one-replica"]:
+        yield f"the patches set two pods of {', '.join(doubled)}: if you scale these yourself, write them again"
+    yield from checkup_files.warnings(findings)
+
+
+def _no_workloads(login: Login, there: Inventory, namespace: str) -> NotFound:
+    what = f"there are no workloads behind a Service{f' in {namespace}' if namespace else ''}"
+    with contextlib.suppress(CommandFailed):  # the user may not list namespaces
+        listed = json.loads(login.kubectl("get", "namespaces", "--output=json").stdout)["items"] if namespace else []
+        if (known := [one["metadata"]["name"] for one in listed]) and namespace not in known:
+            what = f"there is no namespace '{namespace}'{nearest(namespace, known)}"
+    see = "see all namespaces: kubectl get services --all-namespaces"
+    return NotFound(what, evidence=scope.left_out(there)[:-1], todo=[see])

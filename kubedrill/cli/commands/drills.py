@@ -110,12 +110,12 @@ def _require_control_plane(there: cluster.Cluster, notes: Journal) -> None:
 
 def list_drills(console: Console) -> int:
     """Print all drills and the clusters that they need."""
-    rows = [(one.name, discovery.needs(one), one.title) for one in _drills(discovery.folders())]
+    rows = [(one.name, discovery.needs(one), one.title) for one in found_in(discovery.folders())]
     console.table(("drill", "needs", "what it does"), rows)
     return 0
 
 
-def _drills(folders: Sequence[Path]) -> list[Scenario]:
+def found_in(folders: Sequence[Path]) -> list[Scenario]:
     """Return the drills of some folders. A drill of the user replaces kubedrill's own of the same name.
 
     Raises:
@@ -156,7 +156,7 @@ def scenario(
     """
     cluster_settings.parse(settings)
     folders = discovery.folders()
-    there = _drills(folders)
+    there = found_in(folders)
     known = [drill.name for drill in there]
     unknown = [f"'{one}'{spec.nearest(one, known)}" for one in names if one not in known]
     if unknown or (not names and not everything):

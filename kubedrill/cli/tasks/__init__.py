@@ -1,7 +1,7 @@
 """The tasks with their flags and help. The modules in `commands/` do the work."""
 
 from kubedrill.cli.tasks.clusters import down, exec_, kubeconfig, logs, shell, status, up
-from kubedrill.cli.tasks.drills import heal, matrix, measure, report, scenario
+from kubedrill.cli.tasks.drills import heal, matrix, measure, rehearse, report, scenario
 from kubedrill.cli.tasks.host import bench, build, doctor, prune, setup, test
 from kubedrill.cli.tasks.inspect import checkup, components, course, dashboard
 from kubedrill.cli.tasks.operations import (
@@ -41,6 +41,7 @@ __all__ = [
     "pause",
     "prune",
     "registry",
+    "rehearse",
     "remove_node",
     "report",
     "restore",

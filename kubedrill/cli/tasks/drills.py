@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 from invoke.context import Context
 
-from kubedrill.cli.invoke import ANY_CLUSTER, DrillNames, MayNameCluster, console, friendly, task
+from kubedrill.cli.exit_status import gating
+from kubedrill.cli.invoke import ANY_CLUSTER, DrillNames, Gating, MayNameCluster, console, friendly, task
 
 _Texts = Sequence[str] | None
 # Flags that name services of the user's.
@@ -154,6 +155,70 @@ def measure(
         pull_secret=pull_secret,
         watching=Watching.of(url or (), service or (), within or (), good=good, headers=header or (), host=host),
     )
+
+
+@task(
+    klass=Gating,
+    iterable=["filename", "image", "event", "service", "within", "header"],
+    help={
+        "filename": "file or directory with your manifests; - for standard input; repeatable",
+        "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
+        "event": "play only this: rollout, drain, node-failure, zone-failure, dependency, or any drill; repeatable",
+        "service": "probe a Service so, not as the kubelet does: shop/web:80/cart, shop/cart:7070:grpc; repeatable",
+        "within": "what you accept: 'shop/db 30s', 'drain shop/web 1%', 'all p99 200ms'; repeatable",
+        "verify": "your own check, before and after each event; its kubectl reaches the rehearsal's cluster",
+        "with_fixes": "play everything again with the fixes of checkup, and show both tables",
+        "baseline": "report.json of an earlier rehearsal: fail only on what got worse",
+        "out": "new directory for the page, report.json, junit.xml, summary.md and the fixes",
+        "config": "file with these flags as keys (default without --filename: rehearse.yaml)",
+        "name": "use this cluster of kubedrill's, and remove the application afterwards (default: a new cluster)",
+        "keep": "keep the new cluster, with the application",
+        "namespace": "namespace of objects that name none",
+        "workers": "workers of the new cluster, in three zones (default: 3)",
+        "timeout": "how long pods may take to get ready, and a drain to end (default: 3m)",
+        "good": "status codes that count as good (default: 200-399, and 200-299 for --service)",
+        "header": "header to send to all Services: 'NAME: VALUE'; repeatable",
+        "host": _WATCHING["host"],
+    },
+)
+@gating
+def rehearse(
+    c: Context,
+    filename: _Texts = None,
+    image: _Texts = None,
+    event: _Texts = None,
+    service: _Texts = None,
+    within: _Texts = None,
+    verify: str = "",
+    baseline: str = "",
+    out: str = "",
+    config: str = "",
+    name: str = "",
+    keep: bool = False,
+    with_fixes: bool = False,
+    namespace: str = "",
+    workers: str = "",
+    timeout: str = "",
+    good: str = "",
+    header: _Texts = None,
+    host: str = "",
+) -> int:
+    """Play failures on your manifests, and measure each Service.
+
+    It creates a cluster with three zones, applies your files, and plays rollouts, drains, node and zone failures, and
+    failing dependencies. Exit status: 0 passed, 1 failed, 2 error, 3 inconclusive.
+
+    Examples:
+        invoke rehearse --filename k8s/ --image shop:dev
+        helm template shop ./chart | invoke rehearse --filename - --with-fixes --out rehearsal
+    """
+    from kubedrill.cli.commands import rehearse as command
+    from kubedrill.rehearsal import settings
+
+    lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
+    texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
+    flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
+    return command.rehearse(console(), settings.load(config, flags), name=name, keep=keep, out=out)
 
 
 @task(

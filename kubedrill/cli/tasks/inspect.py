@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from invoke.context import Context
 
+from kubedrill.cli.exit_status import gating
 from kubedrill.cli.invoke import (
     ANY_CLUSTER,
     NAME,
     UNNAMED,
+    Gating,
     MayNameCluster,
     MayNameLesson,
     MayNameNode,
@@ -124,13 +128,19 @@ def course(
 @task(
     help={
         **ANY_CLUSTER,
-        "namespace": "examine only this namespace",
-        "patch": "write the changes that are safe to this file, for kubectl apply",
+        "namespace": "examine only this namespace; with --filename, objects without one are in it",
+        "patch": "write the safe changes to this file, for kubectl apply; with --filename, to a kustomize directory",
         "prove": "drain the node of one of this workload's pods, and measure the downtime",
         "delete_emptydir_data": "with --prove: evict pods even if their data is lost with them, as in an emptyDir",
-    }
+        "filename": "examine this file or directory instead of a cluster; - for standard input; repeatable",
+        "format": "how to print the findings",
+        "accept": "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; repeatable",
+        "fail_on": "the mildest severity that gives exit status 1: error, warning, note or never",
+    },
+    iterable=["filename", "accept"],
+    klass=Gating,
 )
-@friendly
+@gating
 def checkup(
     c: Context,
     context: str = "",
@@ -142,15 +152,32 @@ def checkup(
     image: str = "",
     pull_secret: str = "",
     delete_emptydir_data: bool = False,
+    filename: Sequence[str] | None = None,
+    format: str = "text",
+    accept: Sequence[str] | None = None,
+    fail_on: str = "warning",
 ) -> int:
-    """Find what would cause downtime of your workloads.
+    """Find what would cause downtime, in manifests or a cluster.
 
-    It says how to fix each finding. The exit status is 1 if there is any.
+    It says how to fix each finding. Exit status: 0 nothing found, 1 findings, 2 error.
 
     Examples:
+        invoke checkup --filename k8s/ --patch fixes
+        helm template shop ./chart | invoke checkup --filename - --format sarif
         invoke checkup --namespace shop --patch fixes.yaml
         invoke checkup --context prod
     """
+    from kubedrill.checkup.gate import Gate
+    from kubedrill.errors import InvalidSpec
+
+    gate = Gate(accept or (), fail_on)
+    if filename:
+        from kubedrill.cli.commands import checkup_files
+
+        if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
+            todo = ["leave out the flags for clusters", "to measure manifests: invoke rehearse --filename PATH"]
+            raise InvalidSpec("--filename examines files, and no cluster", todo=todo)
+        return checkup_files.checkup(console(), filename, namespace=namespace, patch=patch, form=format, gate=gate)
     from kubedrill.cli.commands import checkup as command
 
     return command.checkup(
@@ -164,4 +191,6 @@ def checkup(
         image=image,
         pull_secret=pull_secret,
         delete_data=delete_emptydir_data,
+        form=format,
+        gate=gate,
     )

@@ -84,7 +84,7 @@ def test_an_annotation_accepts_a_finding(checkup: Checkup, tmp_path: Path) -> No
     made = marked(made, annotations={"kubedrill.io/accept": "abrupt-end, one-nod"})
     status, said = checkup(made, *ALL, patch=str(tmp_path / "fixes.yaml"))
     assert (status, (tmp_path / "fixes.yaml").read_text()) == (0, "")
-    assert "accepted by an annotation: abrupt-end of shop/cart" in said
+    assert "accepted: abrupt-end of shop/cart" in said
     assert "did you mean 'one-node'" in said
 
 

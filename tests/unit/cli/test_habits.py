@@ -64,7 +64,7 @@ def test_each_example_runs_its_command(command: str, ran: Ran, capsys: Capture) 
     examples = said.partition("Examples:\n")[2].splitlines()
     assert examples
     for example in examples:
-        assert status_of(example.partition("  #")[0].partition(" >")[0].removeprefix("  kubedrill")) == 0
+        assert status_of(example.partition("  #")[0].partition(" >")[0].partition(" kubedrill")[2]) == 0
     assert [name for name, _ in ran] == len(examples) * [command]
 
 

@@ -1,0 +1,111 @@
+name: kubedrill rehearsal
+description: Check Kubernetes manifests, then measure their downtime in rollouts, drains, and node and zone failures.
+
+inputs:
+  filename:
+    description: File or directory with rendered manifests.
+    required: true
+  checkup:
+    description: Further flags of `kubedrill checkup`, such as --fail-on error.
+    default: ""
+  rehearse:
+    description: Further flags of `kubedrill rehearse`, such as --config k8s/rehearse.yaml.
+    default: ""
+  artifact:
+    description: Name of the artifact with the report.
+    default: rehearsal
+
+runs:
+  using: composite
+  steps:
+    - id: python
+      uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+      with:
+        python-version: "3.12"
+        update-environment: false
+    - name: Install
+      id: install
+      shell: bash
+      env:
+        PYTHON: ${{ steps.python.outputs.python-path }}
+      run: |
+        "$PYTHON" -m venv "$RUNNER_TEMP/kubedrill"
+        "$RUNNER_TEMP/kubedrill/bin/pip" install --quiet "$GITHUB_ACTION_PATH"
+        echo "$RUNNER_TEMP/kubedrill/bin" >>"$GITHUB_PATH"
+        echo "out=$(mktemp -d -p "$RUNNER_TEMP")" >>"$GITHUB_OUTPUT"
+        # A saved build fits only the kubedrill that made it.
+        cd "$GITHUB_ACTION_PATH"
+        key=$(find images kubedrill -type f ! -name '*.pyc' -print0 | sort -z | xargs -0 sha256sum | sha256sum)
+        echo "key=kubedrill-$RUNNER_OS-$RUNNER_ARCH-${key:0:16}" >>"$GITHUB_OUTPUT"
+    - name: Check the manifests
+      id: checkup
+      shell: bash
+      env:
+        FILENAME: ${{ inputs.filename }}
+        FLAGS: ${{ inputs.checkup }}
+        OUT: ${{ steps.install.outputs.out }}
+      run: |
+        # Quotes group words, and nothing is expanded.
+        mapfile -d '' flags < <(xargs -r printf '%s\0' <<<"$FLAGS")
+        wait $!
+        status=0
+        kubedrill checkup --filename "$FILENAME" "${flags[@]}" --format sarif >"$OUT/checkup.sarif" || status=$?
+        [ "$status" -le 1 ] || exit "$status"
+        kubedrill checkup --filename "$FILENAME" "${flags[@]}" --format markdown >>"$GITHUB_STEP_SUMMARY" || true
+        echo "status=$status" >>"$GITHUB_OUTPUT"
+    - name: Upload the findings
+      # This needs code scanning, and the permission `security-events: write`. The summary has the findings anyway.
+      continue-on-error: true
+      uses: github/codeql-action/upload-sarif@ff2f1c621b7f889edc0d3c761ac2e6a3f8cdb0dd # v4.37.7
+      with:
+        sarif_file: ${{ steps.install.outputs.out }}/checkup.sarif
+        category: kubedrill-${{ inputs.artifact }}
+    - name: Restore the saved nodes
+      id: cache
+      uses: actions/cache/restore@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
+      with:
+        path: ${{ runner.temp }}/kubedrill-nodes.tar
+        key: ${{ steps.install.outputs.key }}
+    - name: Load or build the nodes
+      shell: bash
+      run: |
+        kubedrill setup
+        if [ -e "$RUNNER_TEMP/kubedrill-nodes.tar" ]; then
+          kubedrill build --load "$RUNNER_TEMP/kubedrill-nodes.tar"
+        else
+          kubedrill build --save "$RUNNER_TEMP/kubedrill-nodes.tar"
+        fi
+    - name: Save the nodes
+      if: steps.cache.outputs.cache-hit != 'true'
+      uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
+      with:
+        path: ${{ runner.temp }}/kubedrill-nodes.tar
+        key: ${{ steps.install.outputs.key }}
+    - name: Rehearse
+      id: rehearse
+      shell: bash
+      env:
+        FILENAME: ${{ inputs.filename }}
+        FLAGS: ${{ inputs.rehearse }}
+        OUT: ${{ steps.install.outputs.out }}
+      run: |
+        mapfile -d '' flags < <(xargs -r printf '%s\0' <<<"$FLAGS")
+        wait $!
+        status=0
+        kubedrill rehearse --filename "$FILENAME" "${flags[@]}" --out "$OUT" || status=$?
+        [ ! -e "$OUT/summary.md" ] || cat "$OUT/summary.md" >>"$GITHUB_STEP_SUMMARY"
+        echo "status=$status" >>"$GITHUB_OUTPUT"
+    - name: Upload the report
+      uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+      with:
+        name: ${{ inputs.artifact }}
+        path: ${{ steps.install.outputs.out }}
+    - name: Verdict
+      shell: bash
+      env:
+        CHECKUP: ${{ steps.checkup.outputs.status }}
+        REHEARSE: ${{ steps.rehearse.outputs.status }}
+      run: |
+        [ "$CHECKUP" = 0 ] || echo "::error title=kubedrill checkup::The manifests have findings; see the summary"
+        [ "$REHEARSE" = 0 ] || echo "::error title=kubedrill rehearse::Exit status $REHEARSE (1 failed, 2 error, 3 inconclusive)"
+        [ "$CHECKUP$REHEARSE" = 00 ]

@@ -1,0 +1,76 @@
+"""The task `checkup --filename`: examine manifests without a cluster. It imports only what that needs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from kubedrill import manifest_files, manifest_objects
+from kubedrill.checkup import component, formats, of_files, rules
+from kubedrill.checkup.findings import ACCEPT, Finding
+from kubedrill.checkup.formats import Checked
+from kubedrill.checkup.gate import Gate
+from kubedrill.console import Console, raw
+from kubedrill.errors import InvalidSpec
+from kubedrill.manifest_objects import Located
+
+
+def checkup(console: Console, paths: Sequence[str], *, namespace: str, patch: str, form: str, gate: Gate) -> int:
+    """Examine the objects in files, and return the exit status.
+
+    Args:
+        patch: a directory for the kustomize component; '' for none.
+
+    Raises:
+        KubedrillError: a file cannot be read or is no manifest, or the directory has other content.
+    """
+    formats.writer(form)
+    if Path(patch).suffix in (".yaml", ".yml", ".json"):
+        raise InvalidSpec(
+            "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
+            todo=["for example: --patch fixes"],
+        )
+    found = manifest_objects.objects(manifest_files.read(paths), but=of_files.SKIPPED)
+    there = of_files.inventory(found, namespace)
+    if namespace and not there.items and (others := of_files.inventory(found).items):
+        known = sorted({one["metadata"]["namespace"] for one in others})
+        raise InvalidSpec(f"these files have nothing in the namespace {namespace}, but in: {', '.join(known)}")
+    unknown = gate.accept(there)
+    everything = rules.findings_of(there)
+    findings = [one for one in everything if not one.accepted]
+    if patch and (texts := component.files(findings, there)):
+        component.write(Path(patch), texts)
+    show(console, Checked(there, everything, [*_advice(findings, patch), *unknown]), form)
+    return gate.status(findings)
+
+
+def show(console: Console, result: Checked, form: str) -> None:
+    """Print a result. Only text is wrapped and colored."""
+    text = formats.writer(form)(result)
+    if form != "text":
+        raw(text)
+        return
+    for line in text.splitlines():
+        console.line(line)
+
+
+def warnings(findings: Sequence[Finding]) -> Iterator[str]:
+    """Say what the patches do to running pods, and how to accept a finding."""
+    if replaced := dict.fromkeys(one.workload for one in findings for p in one.patches if "template" in p["spec"]):
+        yield f"the patches replace the pods of {', '.join(replaced)}: data in their memory, /tmp and emptyDir is lost"
+    if counted := [one for one in findings if not one.note]:
+        rule, workload = counted[-1].rule, counted[-1].workload
+        yield f"to accept a finding: --accept {rule}:{workload}, or annotate its object: {ACCEPT}={rule}"
+
+
+def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
+    patched = [one for one in findings if one.patch]
+    if patched and patch:
+        yield f"the patches are in {patch}: list it under `components` in your kustomization"
+    elif patched:
+        yield "to write the patches as a kustomize component, add: --patch DIRECTORY"
+    elif patch:
+        yield f"no change is safe to make for you, so {patch} was not written"
+    if any(isinstance(one.subject, Located) and one.subject.template for one in patched):
+        yield "with Helm, make these changes in the chart or its values, and never by kubectl"
+    yield from warnings(findings)

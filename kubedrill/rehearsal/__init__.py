@@ -1,0 +1,1 @@
+"""Rehearse failures with the user's manifests, and measure what clients of each Service see. Start with `runs.py`."""

@@ -1,0 +1,244 @@
+"""The events of a rehearsal. Each is a part of a drill, aimed at the user's own pods."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from kubedrill.api import (
+    NODE_GRACE,
+    CheckResult,
+    CommandFailed,
+    Drain,
+    Fault,
+    KillNode,
+    KubedrillError,
+    Lab,
+    NodeSnapshot,
+    Partition,
+    ServiceDown,
+    SlowService,
+    names,
+    recovery,
+)
+from kubedrill.checkup.workloads import Inventory
+from kubedrill.clusters import drain as draining
+from kubedrill.errors import TimedOut
+from kubedrill.kube import objects
+from kubedrill.kube.objects import Object
+from kubedrill.rehearsal.application import Application, rolls
+from kubedrill.rehearsal.probes import service_of
+from kubedrill.scenario import bystanders
+
+# Milliseconds for each round trip to a slow Service, and seconds for which it is down, and slow.
+DELAY, LASTS = 250, 5
+# Seconds between NotReady and the eviction, and after the pods are replaced: the samples must tell these apart.
+_PAUSE = 2
+_DRAIN = ("--ignore-daemonsets", "--delete-emptydir-data", "--force")
+
+
+@dataclass
+class Part:
+    """One fault of an event, until all is as before. Times are seconds of the run.
+
+    Args:
+        what: the situation, after 'while'.
+        hit: the rows whose pods the fault has reached.
+        wiped: those of them that had no pod left.
+        subject: the Service that is down or slow on purpose.
+        evicted: when the pods of lost nodes were evicted, which Kubernetes' defaults do `later` by some seconds.
+        returned: when these nodes were given back.
+        blocked: why the fault could not be carried out.
+    """
+
+    what: str
+    start: float
+    hit: Collection[str] = ()
+    wiped: Collection[str] = ()
+    subject: str = ""
+    slow: bool = False
+    end: float = math.inf
+    evicted: float = math.inf
+    later: Mapping[str, float] = field(default_factory=dict)
+    returned: float = math.inf
+    blocked: str = ""
+
+
+# An event yields each part before its fault, so that the part is known if the event ends with an error.
+Event = Callable[[Lab, Application], Iterator[Part]]
+
+
+def rollout(lab: Lab, app: Application) -> Iterator[Part]:
+    """Restart each workload, as a new release does."""
+    for one in lab.read(app.now).workloads:
+        if not rolls(one):
+            lab.note(f"{one} is not restarted: it has no pods, or does not update all of them by itself")
+            continue
+        yield Part(f"{one} restarts", lab.now(), app.rows_of(one))
+        words = ("rollout", "restart", f"--namespace={one.namespace}", f"{one.kind.lower()}/{one.name}")
+        lab.change(f"$ kubectl {' '.join(words)}")
+        lab.kubectl_retrying(*words)
+        app.await_normal(f"{one} has new pods")
+    _await_old_pods(lab, app)
+
+
+def _await_old_pods(lab: Lab, app: Application) -> None:
+    """Wait until old pods have ended. Clients that keep their connections notice only that."""
+
+    def going() -> list[str]:
+        return [pod["metadata"]["name"] for pod in app.now().pods if "deletionTimestamp" in pod["metadata"]]
+
+    try:
+        lab.expect_quietly(going, lambda left: (not left, ", ".join(left)), within=35)
+    except TimedOut as error:
+        lab.say(f"old pods are still ending: {'; '.join(error.evidence)}")
+    app.await_normal("all Services respond")
+
+
+def drain(lab: Lab, app: Application) -> Iterator[Part]:
+    """Drain each worker in turn, as an upgrade does."""
+    for node in names(lab.workers()):
+        moving = [pod for pod in lab.read(app.now).pods if pod["spec"].get("nodeName") == node and not _stays(pod)]
+        if not moving:
+            continue
+        ids = {pod["metadata"]["uid"] for pod in moving}
+        hit = [row for row, pods in app.pods().items() if any(pod["metadata"]["uid"] in ids for pod in pods)]
+        yield (part := Part(f"{node} is drained", lab.now(), hit))
+        try:
+            draining.require_drainable(lab.control_planes()[0], node, _DRAIN, "")
+        except KubedrillError as error:
+            part.hit, part.blocked = (), error.what
+            lab.say(error.what)
+            continue
+        try:
+            with lab.fault(Drain(node, app.timeout, delete_data=True), role="runs pods of yours"):
+                lab.hold(1)
+        except CommandFailed as error:
+            part.blocked = f"the drain of {node} did not end: {error.output.strip().splitlines()[-1]}"
+            lab.say(part.blocked)
+        app.await_normal("all pods are ready again")
+
+
+def _stays(pod: Object) -> bool:
+    return any(one["kind"] == "DaemonSet" for one in pod["metadata"].get("ownerReferences") or ())
+
+
+def node_failure(lab: Lab, app: Application) -> Iterator[Part]:
+    """Kill workers, one at a time, until each Service has lost a pod."""
+    for node, lost in _in_turn(app, {name: [name] for name in names(lab.workers())}):
+        yield from _lose(lab, app, f"{node} is dead", lost, [KillNode(node)])
+
+
+def zone_failure(lab: Lab, app: Application) -> Iterator[Part]:
+    """Cut zones off, one at a time, until each Service has lost a pod. Their pods go on running."""
+    zones: dict[str, list[str]] = {}
+    for node in lab.read(lab.api.nodes):
+        if node.zone and node.name in names(lab.workers()):
+            zones.setdefault(node.zone, []).append(node.name)
+    if len(zones) < 2:
+        lab.note("zone-failure is left out: the workers are not in several zones (invoke up --zones 3)")
+        return
+    for zone, lost in _in_turn(app, zones):
+        others = tuple(node.name for node in lab.cluster.nodes if node.name not in lost)
+        yield from _lose(lab, app, f"{zone} is cut off", lost, [Partition(name, others) for name in lost])
+
+
+def _in_turn(app: Application, places: Mapping[str, list[str]]) -> Iterator[tuple[str, list[str]]]:
+    """Yield the place whose loss hurts the most Services that it has not yet; those that lose all pods count first."""
+    hit, wiped = set[str](), set[str]()
+    for _ in places:
+        where = app.nodes()
+        lost = {place: {row for row, nodes in where.items() if nodes & {*among}} for place, among in places.items()}
+        alone = {place: {row for row in lost[place] if where[row] <= {*among}} for place, among in places.items()}
+        gain = {place: (len(alone[place] - wiped), len(lost[place] - hit)) for place in places}
+        best = max(gain, key=gain.__getitem__)
+        if not any(gain[best]):
+            return
+        hit, wiped = hit | lost[best], wiped | alone[best]
+        yield best, places[best]
+
+
+def _lose(lab: Lab, app: Application, what: str, lost: Sequence[str], faults: Sequence[Fault]) -> Iterator[Part]:
+    pods, grace = app.pods(), recovery.node_grace(lab)
+    there = {row: [pod for pod in found if pod["spec"].get("nodeName") in lost] for row, found in pods.items()}
+    hit = [row for row in there if there[row]]
+    yield (part := Part(what, lab.now(), hit, [row for row in hit if there[row] == pods[row]]))
+    with lab.fault(*faults, role="runs pods of yours"):
+        lab.expect(f"{', '.join(lost)}: NotReady", lab.api.nodes, partial(_unready, lost), within=2 * grace + 20)
+        lab.hold(_PAUSE)
+        tolerated = _evict(lab, app, lost)
+        part.evicted = lab.now()
+        usual = min(tolerated.values(), default=0)
+        waits = {row: min((tolerated.get(_named(pod), math.inf) for pod in there[row]), default=usual) for row in there}
+        part.later = {row: NODE_GRACE - grace + wait - _PAUSE for row, wait in waits.items()}
+        try:
+            lab.expect_quietly(app.now, partial(_replaced, lab, part.evicted, lost), within=app.timeout / 2)
+        except TimedOut as error:
+            lab.say(f"not all pods are replaced: {'; '.join(error.evidence)}")
+        lab.hold(_PAUSE)
+        part.returned = lab.now()
+    lab.expect("the nodes take pods again", lab.api.nodes, _usable, within=120)
+    app.await_normal("all pods are ready again")
+
+
+def _evict(lab: Lab, app: Application, lost: Sequence[str]) -> dict[tuple[str, str], float]:
+    """Delete pods now, as Kubernetes does when their toleration ends. Return these tolerations in seconds."""
+    pods = [pod for pod in lab.read(app.now).pods if pod["spec"].get("nodeName") in lost]
+    found = {_named(pod): seconds for pod in pods if (seconds := bystanders.unreachable_for(pod)) < math.inf}
+    lab.change(f"evicting {len(found)} pods now; Kubernetes would wait up to {max(found.values(), default=0):g} s")
+    for namespace in {namespace for namespace, _ in found}:
+        going = [name for space, name in found if space == namespace]
+        lab.kubectl_retrying("delete", "pods", f"--namespace={namespace}", "--ignore-not-found", "--wait=false", *going)
+    return found
+
+
+def _named(pod: Object) -> tuple[str, str]:
+    return pod["metadata"]["namespace"], pod["metadata"]["name"]
+
+
+def _replaced(lab: Lab, since: float, lost: Sequence[str], there: Inventory) -> CheckResult:
+    """Check that Deployments have their pods elsewhere. Nothing replaces a pod of a StatefulSet on a lost node."""
+    waiting, stuck = [], False
+    for one in there.workloads:
+        homeless = sum(not pod["spec"].get("nodeName") and bool(objects.why_waiting(pod)) for pod in one.pods)
+        ready = sum(pod["spec"]["nodeName"] not in lost for pod in one.ready())
+        stuck = stuck or (not ready and one.replicas > 0 and (one.kind != "Deployment" or homeless > 0))
+        if one.kind == "Deployment" and ready + homeless < one.replicas:
+            waiting.append(str(one))
+    # New pods may wait for a workload that cannot come back.
+    return not waiting or (stuck and lab.now() - since > lab.cluster.limit(8)), ", ".join(waiting)
+
+
+def _unready(lost: Sequence[str], nodes: Sequence[NodeSnapshot]) -> CheckResult:
+    ready = [node.name for node in nodes if node.name in lost and node.ready]
+    return not ready, f"still Ready: {', '.join(ready) or 'none'}"
+
+
+def _usable(nodes: Sequence[NodeSnapshot]) -> CheckResult:
+    bad = [node.name for node in nodes if not node.ready or any("node.kubernetes.io/" in one for one in node.taints)]
+    return not bad, ", ".join(bad) or "all"
+
+
+def dependency(lab: Lab, app: Application) -> Iterator[Part]:
+    """Make one Service after another refuse connections, then slow; the others show who depends on it."""
+    services = list(dict.fromkeys(map(service_of, app.probes.values())))
+    for service in services if len(services) > 1 else ():
+        others = [row for row, probe in app.probes.items() if service_of(probe) != service]
+        for slow in (False, True):
+            fault = SlowService.of(lab.cluster, service, DELAY) if slow else ServiceDown.of(lab.cluster, service)
+            what = f"{service} is {f'{DELAY} ms away' if slow else 'down'}"
+            yield Part(what, lab.now(), others, subject=service, slow=slow)
+            with lab.fault(fault, role="others may depend on it"):
+                lab.hold(LASTS)
+            app.await_normal("all Services respond")
+
+
+EVENTS: Mapping[str, Event] = {
+    "rollout": rollout,
+    "drain": drain,
+    "node-failure": node_failure,
+    "zone-failure": zone_failure,
+    "dependency": dependency,
+}

@@ -1,0 +1,268 @@
+"""`checkup --filename`: the rules of a cluster on files as people save them, in each format."""
+
+from __future__ import annotations
+
+import copy
+import io
+import json
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from shop_objects import BARE, BUDGET, SERVER, SERVICE, autoscaler, deployment, marked
+
+from kubedrill import manifest_files, manifest_objects, shell
+from kubedrill.checkup import formats, of_files, rules
+from kubedrill.cli.main import program
+from kubedrill.errors import InvalidSpec
+from kubedrill.rehearsal.manifests import Manifests
+
+Run = Callable[..., tuple[int, str]]
+SPREAD = [{"topologyKey": "kubernetes.io/hostname"}]
+WEAK = """\
+# A shop
+apiVersion: v1
+kind: Service
+metadata: {name: cart}
+spec:
+  selector: {app: cart, version: 1.5}
+  ports: [{port: 80}]
+---
+---
+# Source: shop/templates/cart.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: cart
+  creationTimestamp: null
+  labels: {app.kubernetes.io/managed-by: Helm, built: 2001-12-14}
+spec:
+  selector: {matchLabels: &labels {app: cart}}
+  template:
+    metadata: {labels: {<<: *labels, version: "1.5"}}
+    spec:
+      containers: [{name: web, image: cart, env: [{name: PASSWORD, value: hunter2}], ports: [{containerPort: 80}]}]
+---
+apiVersion: serving.knative.dev/v1
+kind: Service
+metadata: {name: other}
+spec: {ports: 1}
+"""
+
+
+@pytest.fixture
+def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Run:
+    """Run the command in a directory with a.yaml, and return its status and all that it prints."""
+    monkeypatch.chdir(tmp_path)
+    Path("a.yaml").write_text(WEAK)
+
+    def checkup(*words: str) -> tuple[int, str]:
+        try:
+            program().run(["kubedrill", "checkup", *words])
+        except SystemExit as ended:
+            return int(ended.code or 0), "".join(capsys.readouterr())
+        return 0, "".join(capsys.readouterr())
+
+    return checkup
+
+
+def found(*objects: dict[str, Any]) -> dict[str, Any]:
+    located = manifest_objects.objects([manifest_files.Manifest("a.yaml", yaml.safe_dump_all(objects))])
+    return {one.rule: one for one in rules.findings_of(of_files.inventory(located))}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_json_has_each_finding_with_its_place(run: Run, encoding: str) -> None:
+    Path("a.yaml").write_bytes(WEAK.replace("\n", "\r\n").encode(encoding))
+    status, said = run("--filename", "a.yaml", "--format", "json")
+    findings = json.loads(said)["findings"]
+    assert status == 1
+    assert [(one["rule"], one["severity"]) for one in findings] == [
+        ("one-replica", "error"),
+        ("no-budget", "warning"),
+        ("no-readiness", "warning"),
+        ("abrupt-end", "warning"),
+    ]
+    places = {(one["workload"], one["file"], one["line"], one["template"]) for one in findings}
+    assert places == {("default/cart", "a.yaml", 11, "shop/templates/cart.yaml")}
+    assert findings[0]["patch"]["spec"]["replicas"] == 2
+    assert "hunter2" not in said
+
+
+def test_a_list_on_standard_input(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    text = json.dumps({"apiVersion": "v1", "kind": "List", "items": [SERVICE, deployment(1)]}, indent="\t")
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
+    first = json.loads(run("-f", "-", "-o", "json")[1])["findings"][0]
+    assert (first["file"], text.splitlines()[first["line"]].strip()) == ("-", '"apiVersion": "apps/v1",')
+
+
+@pytest.mark.parametrize(
+    ("words", "status"),
+    [
+        ((), 1),
+        (("--fail-on", "never"), 0),
+        (("--accept", "one-replica:default/cart"), 1),
+        (("--accept", "one-replica:cart", "--fail-on", "error"), 0),
+        (("--accept", "one-replica:default/crat", "--fail-on", "error"), 1),
+        (("--accept", "one-replica", "--accept", "no-readiness", "--accept", "abrupt-end:*"), 0),
+        (("--accept", "one-replika:cart"), 2),
+        (("--fail-on", "fatal"), 2),
+        (("--format", "xml"), 2),
+        (("--jsno",), 2),
+        (("--filename", "missing.yaml"), 2),
+        (("--context", "prod"), 2),
+        (("--patch", "a.yaml"), 2),
+    ],
+)
+def test_the_exit_status(run: Run, words: tuple[str, ...], status: int) -> None:
+    assert run("--filename", "a.yaml", *words)[0] == status
+    assert Path("a.yaml").read_text() == WEAK
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "reason"),
+    [
+        ("  name: cart\n", "  name: {{ .Release.Name }}\n", "line 14: a template that was not rendered"),
+        ("  name: cart\n", "  name: {{ .Release.Name }}-cart\n", "line 14: a template that was not rendered"),
+        ("  name: cart\n", '  name: "{{ name }}"\n', "line 11: a template that was not rendered"),
+        ("  template:\n", "  {{- if .Values.x }}\n  template:\n", "line 19: a template that was not rendered"),
+        ("  template:\n", "  replicas: $N\n  template:\n", "line 11: the Deployment cart: spec.replicas must be"),
+        ("  template:\n", "  paused: !Ref x\n  template:\n", "line 19: not YAML"),
+        ("  template:\n", "  x: &x [*x]\n  template:\n", "line 19: the alias *x has no complete anchor"),
+        ("  ports: [{port: 80}]", "\tports: []", "line 7: not YAML"),
+    ],
+)
+def test_what_is_no_manifest_gets_its_line(run: Run, old: str, new: str, reason: str) -> None:
+    Path("a.yaml").write_text(WEAK.replace(old, new))
+    status, said = run("--filename", ".")
+    assert status == 2
+    assert f"a.yaml, {reason}" in said
+
+
+def test_aliases_cannot_multiply(run: Run) -> None:
+    levels = [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]" for n in range(1, 30)]
+    Path("a.yaml").write_text("\n".join([WEAK, "a0: &a0 x", *levels]))
+    assert "1000000 values in all" in run("--filename", "a.yaml")[1]
+    levels = [f"a{n}: &a{n} {'[' * 100}*a{n - 1}{']' * 100}" for n in range(1, 30)]
+    Path("a.yaml").write_text("\n".join([WEAK, "a0: &a0 x", *levels]))
+    assert "nested more than 200" in run("--filename", "a.yaml")[1]
+
+
+def _paths(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
+    inner = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for key, one in inner:
+        yield (*path, key)
+        yield from _paths(one, (*path, key))
+
+
+def test_no_field_of_another_type_crashes_a_rule() -> None:
+    server = {**SERVER, "resources": {"requests": {"cpu": "1"}}, "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+    terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]}]}
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}, "podAntiAffinity": {}}
+    made = deployment(containers=[server], affinity=affinity, volumes=[{"name": "v", "nfs": {"path": "/"}}])
+    made["spec"]["strategy"] = {"rollingUpdate": {"maxUnavailable": "100%"}}
+    quota = {**SERVICE, "kind": "ResourceQuota", "spec": {"hard": {"cpu": "1"}}}
+    everything = json.loads(json.dumps([made, SERVICE, BUDGET, autoscaler(2, 3), quota]))
+    refused = 0
+    for *way, last in _paths(everything):
+        for wrong in (None, "x", 7, [], ["x"], {"x": []}):
+            changed = holder = copy.deepcopy(everything)
+            for key in way:
+                holder = holder[key]
+            holder[last] = wrong
+            text = json.dumps({"kind": "List", "items": changed})
+            try:
+                there = of_files.inventory(manifest_objects.objects([manifest_files.Manifest("a", text)]))
+            except InvalidSpec:
+                refused += 1
+                continue
+            formats.writer("text")(formats.Checked(there, rules.findings_of(there)))
+    assert refused > 100
+
+
+@pytest.mark.parametrize(
+    ("spec", "replicas", "blocks"),
+    [
+        ({"minAvailable": "67%"}, 3, True),
+        ({"minAvailable": "66%"}, 3, False),
+        ({"maxUnavailable": 0}, 3, True),
+        ({"maxUnavailable": "1%"}, 3, False),
+        ({"minAvailable": 2}, 2, True),
+        ({}, 2, True),
+    ],
+)
+def test_a_budget_is_counted_as_the_cluster_would(spec: dict[str, Any], replicas: int, blocks: bool) -> None:
+    budget = {**BUDGET, "spec": {"selector": BUDGET["spec"]["selector"], **spec}}
+    assert ("never-evicted" in found(deployment(replicas), SERVICE, budget)) == blocks
+
+
+def test_where_pods_may_run_is_read_from_the_template() -> None:
+    assert not found(deployment(topologySpreadConstraints=SPREAD), SERVICE, BUDGET)
+    assert "podAntiAffinity" in found(deployment(), SERVICE, BUDGET)["one-node"].yaml()
+    pinned = deployment(topologySpreadConstraints=SPREAD, nodeSelector={"topology.kubernetes.io/zone": "a"})
+    assert [(rule, one.patch) for rule, one in found(pinned, SERVICE, BUDGET).items()] == [("one-zone", {})]
+
+
+def test_a_store_gets_no_patch() -> None:
+    findings = found(deployment(1, containers=[{**BARE, "image": "redis:8"}]), SERVICE)
+    assert "one-replica" in findings
+    assert not any(one.patch for one in findings.values())
+
+
+def test_pods_of_other_controllers_count() -> None:
+    assert "no-endpoints" in found(SERVICE)
+    assert not found(SERVICE, {**deployment(), "apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"})
+
+
+def test_references_and_autoscalers() -> None:
+    backend = {"service": {"name": "crat"}}
+    ingress = {**SERVICE, "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "spec": {"defaultBackend": backend}}
+    assert "the Service crat" in found(ingress)["no-target"].what
+    assert "the Deployment cart" in found(autoscaler(2, 3))["no-target"].what
+    assert found(deployment(), autoscaler(2, 3))["fixed-replicas"].note
+    keda = {**ingress, "apiVersion": "keda.sh/v1", "kind": "ScaledObject", "spec": {"scaleTargetRef": {"name": "cart"}}}
+    assert "ScaledObject" in found(deployment(1), SERVICE, keda)["one-replica"].no_patch
+
+
+def test_the_component_has_only_changes_and_replaces_nothing(run: Run) -> None:
+    for _ in range(2):  # the second time, it stands among the manifests
+        assert run("--filename", ".", "--patch", "fixes")[0] == 1
+    written = {one.name: one.read_text() for one in Path("fixes").iterdir()}
+    assert not [word for word in ("hunter2", "image", "namespace:") if word in "".join(written.values())]
+    status, said = run("--filename", ".", "--patch", "fixes", "--accept", "one-replica")
+    assert (status, "has other content" in said) == (2, True)
+    assert {one.name: one.read_text() for one in Path("fixes").iterdir()} == written
+
+
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+def test_kustomize_makes_of_the_component_what_a_rehearsal_plays(run: Run) -> None:
+    Path("a.yaml").write_text(WEAK.replace("2001-12-14", "x").replace("1.5}", '"1.5"}'))
+    run("--filename", "a.yaml", "--patch", "fixes")
+    Path("kustomization.yaml").write_text("resources: [a.yaml]\ncomponents: [fixes]\n")
+    Path("fixed.yaml").write_text(shell.run(["kubectl", "kustomize", "."]).stdout)
+    assert run("--filename", "fixed.yaml", "--fail-on", "note")[0] == 0
+    weak, fixed = (Manifests(manifest_objects.objects(manifest_files.read([one]))) for one in ("a.yaml", "fixed.yaml"))
+    ours, theirs = ({(one["apiVersion"], one["kind"]): one["spec"] for one in x.placed} for x in (weak.fixed(), fixed))
+    assert ours == theirs
+
+
+def test_sarif_has_rules_levels_and_places(run: Run) -> None:
+    Path("a.yaml").rename("my shop.yaml")
+    (sarif,) = json.loads(run("--filename", str(Path("my shop.yaml").resolve()), "--format", "sarif")[1])["runs"]
+    known, first = [one["id"] for one in sarif["tool"]["driver"]["rules"]], sarif["results"][0]
+    assert known == list(rules.RULES)
+    assert (known[first["ruleIndex"]], first["level"]) == ("one-replica", "error")
+    place = {"artifactLocation": {"uri": "my%20shop.yaml"}, "region": {"startLine": 11}}
+    assert first["locations"][0]["physicalLocation"] == place
+
+
+def test_names_stay_text(run: Run) -> None:
+    name = "<img src=x>|[a](b) @all \x1b[2J ../x"
+    Path("a.yaml").write_text(yaml.safe_dump_all([SERVICE, marked(deployment(1), name=name)]))
+    assert "\x1b" not in run("--filename", "a.yaml", "--patch", "fixes")[1]
+    assert {one.name for one in Path().iterdir()} == {"a.yaml", "fixes"}
+    assert r"\<img src=x\>\|\[a\](b) @&#8203;all" in run("--filename", "a.yaml", "--format", "markdown")[1]
