@@ -308,13 +308,18 @@ def abrupt_end(workload: Workload, there: Inventory) -> Iterator[Finding]:
 
 def same_probes(workload: Workload, _there: Inventory) -> Iterator[Finding]:
     """A container is restarted for the same reason for which it only should get no requests."""
-    server, ways = workload.ports[0].server, ("httpGet", "tcpSocket", "grpc", "exec")
-    ready, alive = ([server.get(kind, {}).get(way) for way in ways] for kind in ("readinessProbe", "livenessProbe"))
-    if any(ready) and ready == alive:
+    checks = [(_check(one, "readinessProbe"), _check(one, "livenessProbe")) for one in workload.template["containers"]]
+    if any(ready and ready == alive for ready, alive in checks):
         hurts = "if the check fails under load or with a dependency, all pods are restarted at once"
         why = "only you know what the check does; the liveness probe should test the process alone"
         found = finding("same-probes", workload, "its liveness and readiness probes are the same", hurts, hazard=why)
         yield replace(found, note=True)
+
+
+def _check(container: Object, kind: str) -> dict[str, Object]:
+    """Return what a probe checks, without its timing and headers."""
+    probe = container.get(kind, {})
+    return {way: {**probe[way], "httpHeaders": ()} for way in ("httpGet", "tcpSocket", "grpc", "exec") if way in probe}
 
 
 def _template_hazard(workload: Workload, there: Inventory) -> str:

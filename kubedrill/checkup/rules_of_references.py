@@ -11,6 +11,8 @@ from kubedrill.checkup.patch_file import APPLIED
 from kubedrill.checkup.workloads import CONTROLLERS, Inventory, sends_to
 from kubedrill.kube.objects import Object
 
+_POD, _INDEX = "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"
+
 
 def no_endpoints(there: Inventory) -> Iterator[Finding]:
     """A Service whose selector or named port matches nothing."""
@@ -22,12 +24,23 @@ def no_endpoints(there: Inventory) -> Iterator[Finding]:
         ports = [port for one in behind for port in one.ports if port.service is service]
         if ports and all(isinstance(one.target, str) and not one.container for one in ports):
             what = f"no container behind this Service has a port named {ports[0].target}"
-        elif not behind and not any(sends_to(service, pod) for pod in there.pods):
+        elif not behind and not any(sends_to(service, pod) for pod in (*there.pods, *_member(service, there))):
             what = f"this Service selects no pod{_here(there)}: {','.join(map('='.join, spec['selector'].items()))}"
         else:
             continue
         hurts, why = "each request to it fails", "compare it with the pods that you mean, or delete it"
         yield Finding("no-endpoints", named(service), what, hurts, {}, no_patch=why, subject=service)
+
+
+def _member(service: Object, there: Inventory) -> Iterator[Object]:
+    """Yield the pods of StatefulSets in files that a Service may mean by the labels that the controller adds."""
+    selector = service["spec"]["selector"]
+    number = selector.get(_INDEX) or selector.get(_POD, "").rpartition("-")[2]
+    for one in there.workloads if there.of_files and number.isdecimal() else ():
+        first = one.item["spec"].get("ordinals", {}).get("start", 0)
+        if one.kind == "StatefulSet" and first <= int(number) < first + max(one.replicas, one.fewest):
+            about = one.new_pod["metadata"]
+            yield {"metadata": {**about, "labels": {**about["labels"], _POD: f"{one.name}-{number}", _INDEX: number}}}
 
 
 def no_target(there: Inventory) -> Iterator[Finding]:

@@ -46,6 +46,7 @@ _WORKLOAD = {
     "replicas": int,
     "selector": _SELECTOR,
     "serviceName": str,
+    "ordinals": {"start": int},
     "strategy": _STRATEGY,
     "updateStrategy": _STRATEGY,
     "template!": {"metadata!": _ABOUT, "spec!": _POD},

@@ -266,3 +266,24 @@ def test_names_stay_text(run: Run) -> None:
     assert "\x1b" not in run("--filename", "a.yaml", "--patch", "fixes")[1]
     assert {one.name for one in Path().iterdir()} == {"a.yaml", "fixes"}
     assert r"\<img src=x\>\|\[a\](b) @&#8203;all" in run("--filename", "a.yaml", "--format", "markdown")[1]
+
+
+@pytest.mark.parametrize(
+    ("label", "value", "matches"),
+    [
+        ("statefulset.kubernetes.io/pod-name", "cart-1", True),
+        ("statefulset.kubernetes.io/pod-name", "cart-2", False),
+        ("statefulset.kubernetes.io/pod-name", "crat-1", False),
+        ("apps.kubernetes.io/pod-index", "0", True),
+    ],
+)
+def test_a_service_for_one_pod_of_a_statefulset(label: str, value: str, matches: bool) -> None:
+    service = {**SERVICE, "spec": {**SERVICE["spec"], "selector": {"app": "cart", label: value}}}
+    assert ("no-endpoints" not in found(service, deployment(2, "StatefulSet"))) == matches
+
+
+@pytest.mark.parametrize(("path", "same"), [("/ready", True), ("/alive", False)])
+def test_the_same_probes_in_any_container_and_with_other_headers(path: str, same: bool) -> None:
+    alive = {"httpGet": {"port": 8080, "path": path, "httpHeaders": [{"name": "Cookie", "value": "a"}]}}
+    second = {"name": "second", "readinessProbe": SERVER["readinessProbe"], "livenessProbe": alive}
+    assert ("same-probes" in found(SERVICE, deployment(containers=[SERVER, second]))) == same
