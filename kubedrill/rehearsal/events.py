@@ -23,18 +23,21 @@ from kubedrill.api import (
     names,
     recovery,
 )
-from kubedrill.checkup.workloads import Inventory
+from kubedrill.checkup.workloads import Inventory, Workload
 from kubedrill.clusters import drain as draining
 from kubedrill.errors import TimedOut
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.application import Application, rolls
 from kubedrill.rehearsal.probes import service_of
+from kubedrill.report.formatting import count
 from kubedrill.scenario import bystanders
 
 # Milliseconds for each round trip to a slow Service, and seconds for which it is down, and slow.
-DELAY, LASTS = 250, 5
-# Seconds between NotReady and the eviction, and after the pods are replaced: the samples must tell these apart.
+DELAY, LASTS = 250, 3
+# Workloads that restart together. A release restarts all, but their starts would take the cores from the probes.
+_AT_ONCE = 4
+# Seconds between NotReady, the eviction and the return of a node: the samples must tell these apart.
 _PAUSE = 2
 _DRAIN = ("--ignore-daemonsets", "--delete-emptydir-data", "--force")
 
@@ -50,6 +53,7 @@ class Part:
         subject: the Service that is down or slow on purpose.
         evicted: when the pods of lost nodes were evicted, which Kubernetes' defaults do `later` by some seconds.
         returned: when these nodes were given back.
+        stuck: the rows that could get no pod until then.
         blocked: why the fault could not be carried out.
     """
 
@@ -63,6 +67,7 @@ class Part:
     evicted: float = math.inf
     later: Mapping[str, float] = field(default_factory=dict)
     returned: float = math.inf
+    stuck: Collection[str] = ()
     blocked: str = ""
 
 
@@ -72,15 +77,17 @@ Event = Callable[[Lab, Application], Iterator[Part]]
 
 def rollout(lab: Lab, app: Application) -> Iterator[Part]:
     """Restart each workload, as a new release does."""
-    for one in lab.read(app.now).workloads:
-        if not rolls(one):
-            lab.note(f"{one} is not restarted: it has no pods, or does not update all of them by itself")
-            continue
-        yield Part(f"{one} restarts", lab.now(), app.rows_of(one))
-        words = ("rollout", "restart", f"--namespace={one.namespace}", f"{one.kind.lower()}/{one.name}")
-        lab.change(f"$ kubectl {' '.join(words)}")
-        lab.kubectl_retrying(*words)
-        app.await_normal(f"{one} has new pods")
+    found = lab.read(app.now).workloads
+    for one in (one for one in found if not rolls(one)):
+        lab.note(f"{one} is not restarted: it has no pods, or does not update all of them by itself")
+    rolling = [*filter(rolls, found)]
+    for group in (rolling[first : first + _AT_ONCE] for first in range(0, len(rolling), _AT_ONCE)):
+        for one in group:
+            yield Part(f"{one} restarts", lab.now(), app.rows_of(one))
+            words = ("rollout", "restart", f"--namespace={one.namespace}", f"{one.kind.lower()}/{one.name}")
+            lab.change(f"$ kubectl {' '.join(words)}")
+            lab.kubectl_retrying(*words)
+        app.await_normal("the new pods serve")
     _await_old_pods(lab, app)
 
 
@@ -173,11 +180,8 @@ def _lose(lab: Lab, app: Application, what: str, lost: Sequence[str], faults: Se
         usual = min(tolerated.values(), default=0)
         waits = {row: min((tolerated.get(_named(pod), math.inf) for pod in there[row]), default=usual) for row in there}
         part.later = {row: NODE_GRACE - grace + wait - _PAUSE for row, wait in waits.items()}
-        try:
-            lab.expect_quietly(app.now, partial(_replaced, lab, part.evicted, lost), within=app.timeout / 2)
-        except TimedOut as error:
-            lab.say(f"not all pods are replaced: {'; '.join(error.evidence)}")
-        lab.hold(_PAUSE)
+        _await_replacement(lab, app, lost)
+        part.stuck = {row for one in _stuck(lab.read(app.now), lost) for row in app.rows_of(one)}
         part.returned = lab.now()
     lab.expect("the nodes take pods again", lab.api.nodes, _usable, within=120)
     app.await_normal("all pods are ready again")
@@ -187,7 +191,8 @@ def _evict(lab: Lab, app: Application, lost: Sequence[str]) -> dict[tuple[str, s
     """Delete pods now, as Kubernetes does when their toleration ends. Return these tolerations in seconds."""
     pods = [pod for pod in lab.read(app.now).pods if pod["spec"].get("nodeName") in lost]
     found = {_named(pod): seconds for pod in pods if (seconds := bystanders.unreachable_for(pod)) < math.inf}
-    lab.change(f"evicting {len(found)} pods now; Kubernetes would wait up to {max(found.values(), default=0):g} s")
+    longest = max(found.values(), default=0)
+    lab.change(f"evicting {count(len(found), 'pod')} now; Kubernetes would wait up to {longest:g} s")
     for namespace in {namespace for namespace, _ in found}:
         going = [name for space, name in found if space == namespace]
         lab.kubectl_retrying("delete", "pods", f"--namespace={namespace}", "--ignore-not-found", "--wait=false", *going)
@@ -198,17 +203,44 @@ def _named(pod: Object) -> tuple[str, str]:
     return pod["metadata"]["namespace"], pod["metadata"]["name"]
 
 
-def _replaced(lab: Lab, since: float, lost: Sequence[str], there: Inventory) -> CheckResult:
-    """Check that Deployments have their pods elsewhere. Nothing replaces a pod of a StatefulSet on a lost node."""
-    waiting, stuck = [], False
-    for one in there.workloads:
-        homeless = sum(not pod["spec"].get("nodeName") and bool(objects.why_waiting(pod)) for pod in one.pods)
-        ready = sum(pod["spec"]["nodeName"] not in lost for pod in one.ready())
-        stuck = stuck or (not ready and one.replicas > 0 and (one.kind != "Deployment" or homeless > 0))
-        if one.kind == "Deployment" and ready + homeless < one.replicas:
-            waiting.append(str(one))
-    # New pods may wait for a workload that cannot come back.
-    return not waiting or (stuck and lab.now() - since > lab.cluster.limit(8)), ", ".join(waiting)
+def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
+    """Wait until the application is as well as it gets without the lost nodes."""
+    since = lab.now()
+
+    def replaced(there: Inventory) -> CheckResult:
+        waiting = [
+            str(one)
+            for one in there.workloads
+            if one.kind == "Deployment" and _elsewhere(one, lost) + _homeless(one) < one.replicas
+        ]
+        # New pods may wait for a workload that cannot come back.
+        enough = bool(_stuck(there, lost)) and lab.now() - since > lab.cluster.limit(12)
+        return not waiting or enough, ", ".join(waiting)
+
+    try:
+        if _stuck(lab.expect_quietly(app.now, replaced, within=app.timeout / 2), lost):
+            lab.hold(_PAUSE)
+        else:  # without a readiness probe, a pod is ready before it serves
+            lab.expect_quietly(app.failing, lambda rows: (not rows, f"requests fail: {', '.join(rows)}"), within=20)
+    except TimedOut as error:
+        lab.say(f"the application does not recover without the lost nodes: {'; '.join(error.evidence)}")
+
+
+def _stuck(there: Inventory, lost: Sequence[str]) -> list[Workload]:
+    """Return the workloads that have no pod, and get none. Nothing replaces a pod of a StatefulSet on a lost node."""
+    return [
+        one
+        for one in there.workloads
+        if one.replicas and not _elsewhere(one, lost) and (one.kind != "Deployment" or _homeless(one))
+    ]
+
+
+def _elsewhere(workload: Workload, lost: Sequence[str]) -> int:
+    return sum(pod["spec"]["nodeName"] not in lost for pod in workload.ready())
+
+
+def _homeless(workload: Workload) -> int:
+    return sum(not pod["spec"].get("nodeName") and bool(objects.why_waiting(pod)) for pod in workload.pods)
 
 
 def _unready(lost: Sequence[str], nodes: Sequence[NodeSnapshot]) -> CheckResult:
@@ -223,10 +255,11 @@ def _usable(nodes: Sequence[NodeSnapshot]) -> CheckResult:
 
 def dependency(lab: Lab, app: Application) -> Iterator[Part]:
     """Make one Service after another refuse connections, then slow; the others show who depends on it."""
-    services = list(dict.fromkeys(map(service_of, app.probes.values())))
-    for service in services if len(services) > 1 else ():
-        others = [row for row, probe in app.probes.items() if service_of(probe) != service]
-        for slow in (False, True):
+    pods = {row: {*map(_named, found)} for row, found in app.pods().items()}
+    for service, own in {service_of(probe): pods[row] for row, probe in app.probes.items()}.items():
+        # Another Service of the same pods, such as that for the peers of a database, is no dependency.
+        others = [row for row, probe in app.probes.items() if service_of(probe) != service and not pods[row] & own]
+        for slow in (False, True) if others else ():
             fault = SlowService.of(lab.cluster, service, DELAY) if slow else ServiceDown.of(lab.cluster, service)
             what = f"{service} is {f'{DELAY} ms away' if slow else 'down'}"
             yield Part(what, lab.now(), others, subject=service, slow=slow)

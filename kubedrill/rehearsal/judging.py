@@ -45,7 +45,7 @@ class Judge:
     def cell(self, row: str, event: str, parts: Sequence[Part]) -> Cell:
         """Require the limits of a Service during an event, and return its cell."""
         probe = self.probes[row]
-        parts = [one for one in parts if one.subject != service_of(probe)]
+        parts = [one for one in parts if not one.subject or row in one.hit]
         cell = self._measured(row, event, parts)
         if not cell.failed and not any(row in one.hit for one in parts):
             return replace(cell, state="not hit")
@@ -116,9 +116,9 @@ class Judge:
         for part in (one for one in parts if one.subject):
             cell = self._measured(row, "", [part])
             took = [one.end - one.start for one in everything if part.start <= one.start < part.end]
-            # A busy host delays single requests, too.
+            # A busy host delays single requests, too, and loses some.
             late = sum(seconds > usual + 0.8 * DELAY / 1000 for seconds in took)
-            if cell.failed:
+            if 4 * cell.failed > cell.requests:
                 yield f"while {part.what}, {cell.failed} of {cell.requests} requests fail"
             elif part.slow and 4 * late > len(took):
                 yield f"while {part.what}, p99 is {milliseconds(cell.p99)}"
@@ -126,15 +126,17 @@ class Judge:
     def _with_defaults(self, row: str, parts: Sequence[Part]) -> Iterator[str]:
         """Say how long an outage would last if Kubernetes took its usual time to evict pods."""
         found = [
-            math.inf if gap.end >= part.returned else gap.measured + part.later[row]
+            (row in part.stuck, min(gap.end, part.returned) - gap.start + part.later[row], gap.end >= part.returned)
             for part in parts
             for gap in self._outages(row, [part])
             if gap.start < part.evicted - 1 and part.evicted < gap.end
         ]
-        if found and max(found) == math.inf:
+        stuck, seconds, cut_short = max(found, default=(False, 0, False))
+        if stuck:
             yield "it is down until the node is back, or somebody removes the node and its pods"
         elif found:
-            yield f"with Kubernetes' defaults it would be down for about {max(found) / 60:.0f} minutes"
+            about = "at least" if cut_short else "about"
+            yield f"with Kubernetes' defaults it would be down for {about} {seconds / 60:.0f} minutes"
 
     def _findings(self, row: str, event: str) -> list[Finding]:
         there, name = self.manifests.inventory, service_of(self.probes[row])

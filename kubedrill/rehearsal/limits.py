@@ -31,7 +31,7 @@ class Limits:
     """What the user accepts.
 
     Args:
-        given: the limits of `--within`, each with its event; '' for all events.
+        given: the limits of `--within`, each with its event; '' for all but `dependency`.
         baseline: the cells of an earlier rehearsal.
     """
 
@@ -63,7 +63,8 @@ class Limits:
     def wanted(self, lane: str, event: str) -> dict[str, float]:
         """Return the limits of a cell by their kinds. Those of the user replace the default."""
         found: dict[str, float] = {}
-        for when in ("", event):
+        # How long a dependency is away is not up to the application, so only limits that name this event apply.
+        for when in (event,) if event == "dependency" else ("", event):
             found |= {one.kind: one.seconds for named, one in self.given if (named, one.lane) == (when, lane)}
         # A limit for latency alone says nothing about failed requests.
         if event in DEFAULTS and not found.keys() - {LATENCY}:

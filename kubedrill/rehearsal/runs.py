@@ -60,10 +60,8 @@ class Rehearsal:
         objects = manifest_objects.objects(manifest_files.read(settings.filename))
         self._manifests = Manifests(objects, settings.namespace)
         for one in self._manifests.placed:
-            if (name := one["metadata"]["name" if one["kind"] == "Namespace" else "namespace"]) in (
-                "drill",
-                "kubedrill",
-            ):
+            name = one["metadata"]["name" if one["kind"] == "Namespace" else "namespace"]
+            if name in ("drill", "kubedrill"):
                 raise one.invalid(f"drills use and delete the namespace {name}")
         there, custom = self._manifests.inventory, self._manifests.has_custom_kinds
         self._probes, self._notes = probes.of(there, settings, operators=custom)
@@ -114,10 +112,15 @@ class Rehearsal:
         pool = Pool(name=name, fresh=not name, keep=keep, merge=False)
         with contextlib.closing(pool):
             with contextlib.ExitStack() as files:
-                found = [files.enter_context(load.found(engine, one)) for one in dict.fromkeys(self._settings.image)]
+
+                def read(image: str) -> load.Archive:
+                    with self._console.step(f"read {image}"):
+                        return files.enter_context(load.found(engine, image))
+
+                found = [*map(read, dict.fromkeys(self._settings.image))]
                 loaded = {full for archive in found for full in archive.names}
                 local = [one for one in self._manifests.images() if archives.full_name(one) not in ("", *loaded)]
-                found += [files.enter_context(load.found(engine, one)) for one in local if engine.has_image(one)]
+                found += [read(one) for one in local if engine.has_image(one)]
                 there = pool.cluster(needs)
                 for archive in found:
                     with only_one(there.spec.name), self._console.step(f"loaded {', '.join(archive.names)}"):

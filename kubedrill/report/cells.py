@@ -57,11 +57,12 @@ def lines(cell: Cell | None) -> list[str]:
 
 def explained(cells: Sequence[Cell]) -> dict[str, list[str]]:
     """Return the notes of each Service. One that several events share stands once, behind their names."""
-    found: dict[str, dict[str, list[str]]] = {}
+    found: dict[str, dict[str, list[str]]] = {cell.service: {} for cell in cells}
     for cell in cells:
         for note in cell.notes:
             found.setdefault(cell.service, {}).setdefault(note, []).append(cell.event)
-    return {name: [f"{', '.join(events)}: {note}" for note, events in told.items()] for name, told in found.items()}
+    lines = {name: [f"{', '.join(events)}: {note}" for note, events in told.items()] for name, told in found.items()}
+    return {name: some for name, some in lines.items() if some}
 
 
 def change(run: Run) -> str:

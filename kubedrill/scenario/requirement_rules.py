@@ -147,11 +147,13 @@ def _gap(
     open_ones = [one for one in found if one.longest > at_most]
     late = all(one.longest - one.silent <= at_most or one.shortest + one.silent > at_most for one in open_ones)
     most, seldom = max(open_ones, key=lambda one: one.longest), figures.interval > USUAL
-    said += f", but it may have been {f'{longest:.2f}' if measured <= at_most else f'only {shortest:.2f}'} s"
-    if late:
-        said += f", since requests were {most.silent:.2f} s late"
-    elif seldom:
-        said += f", since requests were {figures.interval:g} s apart"
+    doubt = f", but it may have been {f'{longest:.2f}' if measured <= at_most else f'only {shortest:.2f}'} s"
+    if most.shortest > at_most:
+        said += f", but {most.bad} requests in a row may fail by chance, and {in_a_row} would prove it"
+    elif late:
+        said += f"{doubt}, since requests were {most.silent:.2f} s late"
+    else:
+        said += f"{doubt}, since requests were {figures.interval:g} s apart" if seldom else doubt
     busy = (late or seldom) and not any(_ended_early(one, figures) for one in open_ones)
     return _undecided(Requirement(text, f"{said}; {at_most:g} s are allowed", False, rule), "busy" if busy else "other")
 

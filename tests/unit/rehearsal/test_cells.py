@@ -86,6 +86,12 @@ def test_limits(event: str, bad: range, within: list[str], state: str) -> None:
     assert judge(bad, within).cell(ROW, event, [HIT]).state == state
 
 
+def test_a_few_failures_in_a_row_prove_no_outage_while_a_pod_is_left() -> None:
+    cell = judge(range(200, 240), ["all 2s"]).cell(ROW, "node-failure", [replace(CRASH, wiped=())])
+    assert cell.state == "undecided"
+    assert "40 requests in a row may fail by chance, and 50 would prove it" in cell.notes[0]
+
+
 def test_a_cell_that_no_fault_reached_does_not_pass() -> None:
     spared = judge()
     assert (spared.cell(ROW, "drain", [replace(HIT, hit=())]).state, spared.lab.requirements) == ("not hit", [])
@@ -99,7 +105,9 @@ def test_a_bad_cell_has_bounds_findings_and_the_figure_for_the_defaults() -> Non
         "it has one pod (one-replica, a.yaml:1); fix: two replicas on different nodes",
         "with Kubernetes' defaults it would be down for about 6 minutes",
     )
-    assert "until the node is back" in judge(range(100, 450)).cell(ROW, "node-failure", [CRASH]).notes[-1]
+    late = judge(range(100, 450))
+    assert "down for at least 6 minutes" in late.cell(ROW, "node-failure", [CRASH]).notes[-1]
+    assert "until the node is back" in late.cell(ROW, "node-failure", [replace(CRASH, stuck=[ROW])]).notes[-1]
     assert judge(range(200, 220)).cell(ROW, "rollout", [HIT]).rules == ("no-readiness", "abrupt-end")
 
 
@@ -110,10 +118,12 @@ def test_a_dependency_is_named_and_fails_only_by_a_limit() -> None:
         Part("shop/cart is down", 30, [], subject=ROW, end=40),
     ]
     assert judge(range(300, 350)).cell(ROW, "dependency", parts).state == "ok"
+    assert judge(range(120, 123)).cell(ROW, "dependency", parts).state == "ok", "a few timeouts blame nobody"
     cell = judge(range(100, 150), slow=range(200, 250)).cell(ROW, "dependency", parts)
     assert cell.state == "suffers"
     assert cell.notes == ("while shop/db is down, 50 of 100 requests fail", "while shop/db is slow, p99 is 500 ms")
-    assert judge(range(100, 150), ["all 1s"]).cell(ROW, "dependency", parts).state == "failed"
+    for limit, state in (("all 1s", "suffers"), ("dependency all 1s", "failed")):
+        assert judge(range(100, 150), [limit]).cell(ROW, "dependency", parts).state == state
     drained = [Cell(name, "drain", "failed", 9, 1, missed=("downtime",)) for name in (ROW, "shop/db")]
     told = judging.with_causes([*drained, cell], {"dependency": parts}, {ROW: ROW, "shop/db": "shop/db"})
     assert told[0].notes == ("it needs shop/db, whose requests failed, too",)

@@ -36,6 +36,7 @@ OTHERS = {
     "kind in turn",
     "zones, sizes and an older kubelet",
     "lost members of etcd",
+    "rehearsals",
     "released drills",
     "the first lessons",
     "the quick start",

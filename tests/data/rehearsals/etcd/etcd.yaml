@@ -1,4 +1,4 @@
-# A sound application: three members of etcd on three nodes. Tests replace the image's tag with that of their nodes.
+# A sound application: three members of etcd on three nodes. The image is the one that nodes have.
 apiVersion: v1
 kind: Service
 metadata: {name: members}

@@ -1,0 +1,84 @@
+"""`rehearse` as users run it: it finds planted weaknesses, passes a sound application, and leaves nothing behind."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+import shop
+from verdicts import demand
+from workload import kubectl
+
+from kubedrill import paths, shell
+from kubedrill.cli.commands.remote import STATUS
+from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.results import run as results
+from kubedrill.results.run import Cell, Run
+
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
+SPEC = {"controlPlanes": 1, "workers": 2}
+SAMPLES = paths.repository() / "tests" / "data" / "rehearsals"
+WEAK = f"--filename={SAMPLES / 'weak.yaml'}"
+MOVES = ("rollout", "drain", "node-failure", "zone-failure")
+
+
+def rehearse(out: Path, *words: str) -> Run:
+    said = shell.run([sys.executable, "-m", "kubedrill", "rehearse", f"--out={out}", *words], check=False, timeout=1500)
+    assert (out / "report.json").exists(), said.output
+    run = results.load(out)
+    assert said.status == STATUS[run.verdict]
+    return run
+
+
+def row(cells: tuple[Cell, ...], service: str) -> dict[str, Cell]:
+    return {one.event: one for one in cells if one.service == service}
+
+
+def test_planted_weaknesses_are_found_and_the_fixes_remove_them(place: Platform, tmp_path: Path) -> None:
+    before = place.provider.clusters()
+    run = rehearse(tmp_path, WEAK, "--with-fixes")
+    assert place.provider.clusters() == before
+    demand(run, "failed")
+    web = row(run.cells, "default/web")
+    assert [web[event].state for event in MOVES] == 4 * ["failed"]
+    assert "no-readiness" in web["rollout"].rules
+    assert "one-replica" in web["node-failure"].rules
+    assert "with Kubernetes' defaults it would be down for about 6 minutes" in web["node-failure"].notes
+    demand(results.load(tmp_path / "with-fixes"), "passed")
+    assert [row(run.with_fixes, "default/web")[event].state for event in MOVES] == 4 * ["ok"]
+
+
+def test_a_sound_etcd_passes_and_keeps_its_data(tmp_path: Path) -> None:
+    run = rehearse(tmp_path, f"--config={SAMPLES / 'etcd' / 'rehearse.yaml'}")
+    demand(run, "passed")
+    assert [row(run.cells, "default/etcd")[event].state for event in MOVES] == 4 * ["ok"]
+    assert [one.state for one in row(run.cells, "--verify").values()] == 5 * ["ok"]
+
+
+def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
+    files, events = f"--filename={shop.FOLDER / 'shop.yaml'}", ("--event=node-failure", "--event=dependency")
+    run = rehearse(tmp_path, files, f"--image={shop.images()}", *events)
+    demand(run, "failed")
+    assert "one-replica" in row(run.cells, "default/postgres")["node-failure"].rules
+    api = row(run.cells, "default/api")
+    assert "it needs default/postgres, whose requests failed, too" in api["node-failure"].notes
+    assert (api["dependency"].state, row(run.cells, "default/web")["dependency"].state) == ("suffers", "ok")
+
+
+def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None:
+    def objects() -> str:
+        return kubectl(
+            lab, "get", "deployments,services,poddisruptionbudgets", "--all-namespaces", "--output=name"
+        ).stdout
+
+    before, words = objects(), (WEAK, f"--name={lab.spec.name}", "--event=rollout")
+    demand(rehearse(tmp_path / "first", *words), "failed")
+    assert objects() == before
+    again = rehearse(tmp_path / "again", *words, f"--baseline={tmp_path / 'first' / 'report.json'}")
+    demand(again, "passed")
+    assert [one.state for one in again.cells] == ["known"]
+    kubectl(lab, "create", "service", "clusterip", "web", "--tcp=81")
+    refused = rehearse(tmp_path / "refused", *words)
+    assert "the cluster has Service web already" in refused.reason
+    assert kubectl(lab, "get", "service/web", "--output=jsonpath={.spec.ports[0].port}").stdout == "81"
