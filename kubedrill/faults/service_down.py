@@ -13,7 +13,7 @@ from kubedrill.providers.base import KUBERNETES, Computers
 
 @dataclass(frozen=True)
 class ServiceDown(Described):
-    """A Service that refuses new connections, and resets open ones at their next packet. Its pods stay ready.
+    """A Service that refuses new connections to its address; open ones hang. Its pods stay ready.
 
     `ServiceDown.of` fills in the fields.
 
@@ -45,20 +45,25 @@ class ServiceDown(Described):
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         nodes, chain = [node_name(cluster, node) for node in self.nodes], f"KUBEDRILL-DOWN-{mark}"
+        nat = "$ipt -w -t nat"
         inject = [
             "set -e",
             f"{EACH_FAMILY} $ipt -w -N {chain}; $ipt -w -N {chain}-NO",
             f"$ipt -w -A {chain}-NO -p tcp -j REJECT --reject-with tcp-reset; $ipt -w -A {chain}-NO -j REJECT",
-            f"$ipt -w -I OUTPUT -j {chain}; $ipt -w -I FORWARD -j {chain}; done",
+            f"$ipt -w -I OUTPUT -j {chain}; $ipt -w -I FORWARD -j {chain}",
+            # New connections skip the DNAT. A reset goes straight out of the pods' bridge, with the address of the
+            # packet that it refuses, and a client ignores one from a pod that it never called.
+            f"{nat} -N {chain}; {nat} -I OUTPUT -j {chain}; {nat} -I PREROUTING -j {chain}; done",
             'refuse() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0',
-            f'$ipt -w -A {chain} "$@" -j {chain}-NO; }}',
+            f'$ipt -w -A {chain} "$@" -j {chain}-NO; {nat} -A {chain} "$@" -j ACCEPT; }}',
             *(f"refuse {match}" for match in service_matches(self.at.addresses, self.at.node_ports, self.at.pods)),
         ]
         undo = (
             f"{EACH_FAMILY} $ipt -w -D OUTPUT -j {chain}; $ipt -w -D FORWARD -j {chain}; "
+            f"{nat} -D OUTPUT -j {chain}; {nat} -D PREROUTING -j {chain}; {nat} -F {chain}; {nat} -X {chain}; "
             f"for c in {chain} {chain}-NO; do $ipt -w -F $c; $ipt -w -X $c; done; done 2>/dev/null; true"
         )
-        gone = f"{EACH_FAMILY} all=$($ipt -w -S) || exit 1; case $all in *{chain}*) exit 1;; esac; done"
+        gone = f"{EACH_FAMILY} all=$($ipt -w -S && {nat} -S) || exit 1; case $all in *{chain}*) exit 1;; esac; done"
         return (
             Plan(
                 before=tuple(StateIs(node, "running") for node in nodes),

@@ -77,6 +77,7 @@ class Deployment:
             if new and not self.stays:
                 stack.enter_context(inject(_Visiting(to_yaml([*map(dict, new)])), lab.cluster, _journal(lab)))
             self._move_dns(lab, stack)
+            stack.enter_context(inject(_forgetting(lab.control_planes()[0].name), lab.cluster, _journal(lab)))
             self._apply(lab, objects)
             yield
 
@@ -148,6 +149,16 @@ class Deployment:
         lab.say(f"network policies admit the probe pod: {', '.join(key[1] for key in made)}")
         with inject(Objects(to_yaml([*made.values()])), lab.cluster, _journal(lab)):
             yield
+
+
+def _forgetting(node: str) -> Script:
+    """Make the probes' node forget unanswered connections soon.
+
+    It would send each new one from the same port to the same dead pod for two minutes, and so into later events.
+    """
+    setting, saved = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent", "/run/kubedrill-syn-sent"
+    undo = f"! [ -s {saved} ] || cat {saved} >{setting}; rm -f {saved}"
+    return Script(node, f"cat {setting} >{saved}; echo 3 >{setting}", undo)
 
 
 def _journal(lab: Lab) -> Journal:

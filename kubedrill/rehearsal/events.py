@@ -51,6 +51,7 @@ class Part:
         hit: the rows whose pods the fault has reached.
         wiped: those of them that had no pod left.
         subject: the Service that is down or slow on purpose.
+        held: from when to when it was so on all nodes.
         evicted: when the pods of lost nodes were evicted, which Kubernetes' defaults do `later` by some seconds.
         returned: when these nodes were given back.
         stuck: the rows that could get no pod until then.
@@ -63,6 +64,7 @@ class Part:
     wiped: Collection[str] = ()
     subject: str = ""
     slow: bool = False
+    held: tuple[float, float] = (0, 0)
     end: float = math.inf
     evicted: float = math.inf
     later: Mapping[str, float] = field(default_factory=dict)
@@ -262,9 +264,11 @@ def dependency(lab: Lab, app: Application) -> Iterator[Part]:
         for slow in (False, True) if others else ():
             fault = SlowService.of(lab.cluster, service, DELAY) if slow else ServiceDown.of(lab.cluster, service)
             what = f"{service} is {f'{DELAY} ms away' if slow else 'down'}"
-            yield Part(what, lab.now(), others, subject=service, slow=slow)
+            yield (part := Part(what, lab.now(), others, subject=service, slow=slow))
             with lab.fault(fault, role="others may depend on it"):
+                began = lab.now()
                 lab.hold(LASTS)
+                part.held = began, lab.now()
             app.await_normal("all Services respond")
 
 

@@ -114,14 +114,14 @@ class Judge:
         usual = self.lab.figures(self.probes[row].lane).latency.get("before", {}).get("p50", 0)
         everything = self.lab.monitor.samples()[self.probes[row].lane]
         for part in (one for one in parts if one.subject):
-            cell = self._measured(row, "", [part])
-            took = [one.end - one.start for one in everything if part.start <= one.start < part.end]
-            # A busy host delays single requests, too, and loses some.
-            late = sum(seconds > usual + 0.8 * DELAY / 1000 for seconds in took)
-            if 4 * cell.failed > cell.requests:
-                yield f"while {part.what}, {cell.failed} of {cell.requests} requests fail"
-            elif part.slow and 4 * late > len(took):
-                yield f"while {part.what}, p99 is {milliseconds(cell.p99)}"
+            samples = [one for one in everything if part.held[0] <= one.start < part.held[1]]
+            took = [one.end - one.start for one in samples]
+            failed = sum(one.outcome != "ok" for one in samples)
+            # A busy host loses some requests, too, and delays many; but only a slow dependency delays the fastest.
+            if 3 * failed > len(samples):
+                yield f"while {part.what}, {failed} of {len(samples)} requests fail"
+            elif part.slow and took and percentile(took, 10) > usual + 0.8 * DELAY / 1000:
+                yield f"while {part.what}, most requests take {milliseconds(percentile(took, 50))} or more"
 
     def _with_defaults(self, row: str, parts: Sequence[Part]) -> Iterator[str]:
         """Say how long an outage would last if Kubernetes took its usual time to evict pods."""

@@ -35,6 +35,8 @@ from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.runner import Parts
 
 NAME = "rehearse"
+# Seconds. Quicker requests mostly wait for each other, and take little of a core.
+_SLOW = 0.05
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
 
 
@@ -49,7 +51,16 @@ class _OfServices(Monitor):
         return [one for one in super()._pod_lanes() if one.own]
 
 
-PARTS = Parts(Lab, _OfServices, Caretaker)
+class _BeforeDeletion(Caretaker):
+    """Leaves the probe pod in a cluster that is deleted next."""
+
+    def clear(self, lab: Lab) -> None:
+        pass
+
+
+def parts(*, last: bool) -> Parts:
+    """Return what runs the events. `last` says that the cluster is deleted afterwards."""
+    return Parts(Lab, _OfServices, _BeforeDeletion if last else Caretaker)
 
 
 @dataclass
@@ -70,7 +81,7 @@ class Play:
 
         def body(lab: Lab) -> None:
             with self._application(lab) as app:
-                lab.baseline(3, inside=lab.control_planes()[0].name)
+                lab.baseline(3, inside=lab.control_planes()[0].name, every=duration(self.settings.interval))
                 app.await_normal("all Services respond")
                 for event in events:
                     if not self._play(lab, app, event):
@@ -120,6 +131,8 @@ class Play:
                 for earlier in parts[-1:]:
                     earlier.end = part.start
                 parts.append(part)
+                if len(parts) == 1:
+                    lab.hold(1)  # an outage begins with the requests that are open at the fault
         except Unmet as error:
             self._problems[COMPLETES, event] = str(error)
             return False
@@ -161,6 +174,12 @@ class Play:
 
     def _judge(self, lab: Lab, events: Sequence[str]) -> None:
         lab.verify()
+        figures = [lab.figures(probe.lane) for probe in self.probes.values()]
+        usual = [one.latency.get("before", {}).get("p50", 0) for one in figures]
+        if sum(seconds for seconds in usual if seconds > _SLOW) > figures[0].interval:
+            lab.note(
+                "the probes' requests are slow even at rest, and may overload this host; to send fewer: --interval"
+            )
         judge, cells = Judge(lab, self.probes, self.limits, self.deployment.manifests), []
         for event in events:
             played = event in self._parts

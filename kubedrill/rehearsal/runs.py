@@ -77,11 +77,12 @@ class Rehearsal:
         twice = self._settings.with_fixes and patched
         with self._cluster(needs, name, keep=keep) as (there, loaded):
             deployment = Deployment(self._manifests, loaded, self._console, borrowed=bool(name), stays=not name)
-            run, folder = self._play(there, replace(deployment, stays=not name and not twice))
+            run, folder = self._play(there, replace(deployment, stays=not name and not twice), keep=keep)
             fixed_folder = None
             if twice and run.cells:
                 self._console.say("the same events again, with the fixes")
-                fixed, fixed_folder = self._play(there, replace(deployment, manifests=self._manifests.fixed()))
+                patched_ones = replace(deployment, manifests=self._manifests.fixed())
+                fixed, fixed_folder = self._play(there, patched_ones, keep=keep)
                 problem = [f"with the fixes: {notes.bare(fixed)}"] if fixed.verdict != "passed" else []
                 run = _noted(replace(run, with_fixes=fixed.cells), problem)
         if self._settings.with_fixes and not patched:
@@ -129,7 +130,7 @@ class Rehearsal:
             if keep and not name:
                 self._console.say(f"the cluster stays; to use it: invoke kubeconfig --merge --name {there.spec.name}")
 
-    def _play(self, there: Cluster, deployment: Deployment) -> tuple[Run, Path]:
+    def _play(self, there: Cluster, deployment: Deployment, *, keep: bool) -> tuple[Run, Path]:
         """Run the events as one drill, then each further drill. Return the first run, with the cells of all."""
         done = []
         chosen: list[Scenario | None] = [*([None] if self._events else []), *self._drills]
@@ -137,7 +138,8 @@ class Rehearsal:
             how = replace(deployment, stays=deployment.stays and number == len(chosen))
             body = Play(how, self._probes, self._limits, self._settings, self._notes)
             made = body.around(drill) if drill else body.of_events(self._events)
-            run, folder = runner.run(made, there, self._console, parts=None if drill else play.PARTS, summary=False)
+            parts = None if drill else play.parts(last=how.stays and not keep)
+            run, folder = runner.run(made, there, self._console, parts=parts, summary=False)
             done.append((_with_cells(run, body), folder))
             if not body.cells and not drill:  # the application does not even start
                 break

@@ -33,6 +33,7 @@ class Settings:
     baseline: str = ""
     workers: str = "3"
     timeout: str = "3m"
+    interval: str = "100ms"
     with_fixes: bool = False
     # Not a key: the directory in which `verify` runs.
     directory: Path = Path()
@@ -44,6 +45,8 @@ class Settings:
         if not self.workers.isdecimal() or not 2 <= int(self.workers) <= MAX_WORKERS:
             raise InvalidSpec(f"workers must be a number from 2 to {MAX_WORKERS}, not '{self.workers}'")
         duration(self.timeout)
+        if not 0.1 <= duration(self.interval) <= 1:
+            raise InvalidSpec(f"the interval must be from 100ms to 1s, not '{self.interval}'")
 
 
 def load(config: str, flags: Mapping[str, Any]) -> Settings:

@@ -15,6 +15,7 @@ from kubedrill.cli.commands.remote import STATUS
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.results import run as results
 from kubedrill.results.run import Cell, Run
+from kubedrill.scenario import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
@@ -58,9 +59,12 @@ def test_a_sound_etcd_passes_and_keeps_its_data(tmp_path: Path) -> None:
 
 def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
     files, events = f"--filename={shop.FOLDER / 'shop.yaml'}", ("--event=node-failure", "--event=dependency")
-    run = rehearse(tmp_path, files, f"--image={shop.images()}", *events)
+    run = rehearse(tmp_path, files, f"--image={shop.images()}", "--interval=500ms", *events)
     demand(run, "failed")
     assert "one-replica" in row(run.cells, "default/postgres")["node-failure"].rules
+    folder = max(runner.runs().glob("*-rehearse"))
+    refused = [one.detail for one in results.read_samples(folder, "own-default-web-80") if one.outcome == "failed"]
+    assert any("connection refused" in one for one in refused), "a Service that is down refuses, and does not hang"
     api = row(run.cells, "default/api")
     assert "it needs default/postgres, whose requests failed, too" in api["node-failure"].notes
     assert (api["dependency"].state, row(run.cells, "default/web")["dependency"].state) == ("suffers", "ok")

@@ -179,6 +179,7 @@ def measure(
         "good": "status codes that count as good (default: 200-399, and 200-299 for --service)",
         "header": "header to send to all Services: 'NAME: VALUE'; repeatable",
         "host": _WATCHING["host"],
+        "interval": "time between two requests of a probe; more spares a heavy application (default: 100ms)",
     },
 )
 @gating
@@ -202,6 +203,7 @@ def rehearse(
     good: str = "",
     header: _Texts = None,
     host: str = "",
+    interval: str = "",
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -218,6 +220,7 @@ def rehearse(
     lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
+    flags["interval"] = interval
     return command.rehearse(console(), settings.load(config, flags), name=name, keep=keep, out=out)
 
 

@@ -113,15 +113,19 @@ def test_a_bad_cell_has_bounds_findings_and_the_figure_for_the_defaults() -> Non
 
 def test_a_dependency_is_named_and_fails_only_by_a_limit() -> None:
     parts = [
-        Part("shop/db is down", 10, [ROW], subject="shop/db", end=20),
-        Part("shop/db is slow", 20, [ROW], subject="shop/db", slow=True, end=30),
+        Part("shop/db is down", 10, [ROW], subject="shop/db", held=(10, 15), end=20),
+        Part("shop/db is slow", 20, [ROW], subject="shop/db", slow=True, held=(20, 25), end=30),
         Part("shop/cart is down", 30, [], subject=ROW, end=40),
     ]
     assert judge(range(300, 350)).cell(ROW, "dependency", parts).state == "ok"
     assert judge(range(120, 123)).cell(ROW, "dependency", parts).state == "ok", "a few timeouts blame nobody"
     cell = judge(range(100, 150), slow=range(200, 250)).cell(ROW, "dependency", parts)
     assert cell.state == "suffers"
-    assert cell.notes == ("while shop/db is down, 50 of 100 requests fail", "while shop/db is slow, p99 is 500 ms")
+    assert cell.notes == (
+        "while shop/db is down, 50 of 50 requests fail",
+        "while shop/db is slow, most requests take 500 ms or more",
+    )
+    assert judge(slow=range(200, 250, 2)).cell(ROW, "dependency", parts).state == "ok", "a busy host delays only some"
     for limit, state in (("all 1s", "suffers"), ("dependency all 1s", "failed")):
         assert judge(range(100, 150), [limit]).cell(ROW, "dependency", parts).state == state
     drained = [Cell(name, "drain", "failed", 9, 1, missed=("downtime",)) for name in (ROW, "shop/db")]

@@ -81,6 +81,7 @@ def test_flags_go_before_the_file_whose_paths_are_its_own(tmp_path: Path) -> Non
         (("--service", "shop/crat:80/"), "did you mean 'shop/cart'"),
         (("--service", "shop/cart:81/"), "has no port 81"),
         (("--within", "shop/crat 5s"), "did you mean 'shop/cart'"),
+        (("--interval", "5s"), "from 100ms to 1s"),
         (("--within", "shop/cart soon"), "not a duration"),
         (("--baseline", "a.yaml"), "has no table of a rehearsal"),
         (("--workers", "1"), "from 2 to"),
