@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -22,6 +23,12 @@ def only_one(name: str) -> contextlib.AbstractContextManager[None]:
         Busy: another process holds the lock.
     """
     return _locked(name, 0, f"using the cluster '{name}'", "wait until it ends, or use another cluster: --name OTHER")
+
+
+def directory(path: Path) -> contextlib.AbstractContextManager[None]:
+    """Lock a directory that a command will write to. Raise Busy if another process has done so."""
+    name = hashlib.sha256(os.fsencode(path.resolve())).hexdigest()[:16]
+    return _locked(f".{name}", 0, f"going to write to {path}", "name another directory")
 
 
 def in_turn(what: str) -> contextlib.AbstractContextManager[None]:

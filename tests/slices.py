@@ -71,6 +71,7 @@ _ZONES_AND_SIZES = (
     Turn("zone-failure", f"{_PRODUCTION}::{_PASSES}[zone-failure]", 5),
 )
 _REHEARSE = Turn("rehearsals", "test_rehearse.py", 20)
+_APPLY = Turn("manifests at creation", "test_apply_at_creation.py", 2)
 _SLOW_NETWORK = Turn("slow-network", f"test_slow_network.py::{_PASSES}", 6)
 _ENGINE = Turn("cold-restart-engine", f"test_engine_drill.py::{_PASSES}", 5)
 # Less than half an hour each, on a machine that is not busy, so most drills have two turns in four. Drills in VMs have
@@ -85,7 +86,7 @@ _SLICES = (
         *_ETCD,
         _ENGINE,
     ),
-    (_MINIKUBE, _REHEARSE, _SLOW_NETWORK, _CONFIGURATION, _STATIC_PODS, _DNS, *_SIZES),
+    (_MINIKUBE, _REHEARSE, _APPLY, _SLOW_NETWORK, _CONFIGURATION, _STATIC_PODS, _DNS, *_SIZES),
     (
         Turn("selfhosting-single", f"test_selfhosting_single.py::{_PASSES}_and_leaves_static_pods", 10),
         Turn("node-failure-default", "test_slow_drills.py::test_node_failure_with_the_defaults", 9),

@@ -170,6 +170,11 @@ def meanwhile(*, other_planes: bool, dns: bool) -> list[str]:
     )
 
 
+def mark() -> list[str]:
+    """Return the command that gives the first control plane its taints, once its kubelet has registered."""
+    return part(_MARK)
+
+
 def coredns() -> list[str]:
     """Return the command that installs CoreDNS alone, for clusters that get it later."""
     return _alone("addon", "coredns")

@@ -9,6 +9,7 @@ import difflib
 import re
 import shlex
 from collections.abc import Collection, Sequence
+from pathlib import Path
 
 from invoke.exceptions import ParseError
 
@@ -113,6 +114,8 @@ def unknown_command(word: str, commands: Collection[str], after: str = "") -> Pa
     meant = [f"did you mean: invoke {one}" for one in close]
     if after == "down" and word and not is_mistyped(word, commands):
         meant = [f"to delete that cluster: invoke down --name {shlex.quote(word)}"]
+    if after in ("checkup", "rehearse") and word and Path(word).exists():
+        meant = [f"for files: invoke {after} --filename {shlex.quote(word)}"]
     if after:
         return refusal(f"{after} does not expect '{word}'", *meant, f"see its arguments: invoke {after} --help")
     if word == "kubectl":

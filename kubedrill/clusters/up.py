@@ -123,7 +123,8 @@ def finish(
         cluster = attach(place.provider, spec.name)
         then_restore = _wake(place, cluster, existing, console) if existing else None
         steps = bring_up(place, cluster, images, console, existing)
-        steps.once_serving = theirs.apply_early
+        if spec.control_planes == 1:  # further ones join without their taint
+            steps.once_serving = theirs.apply_early
         if bare:
             steps.bare()
             surroundings.tell_open_ports(place.provider, place.engine, spec, console)

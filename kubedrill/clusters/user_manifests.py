@@ -6,7 +6,7 @@ import contextlib
 import re
 from collections.abc import Sequence
 
-from kubedrill.bootstrap.init_phases import SUPER_ADMIN_CONF
+from kubedrill.bootstrap import init_phases
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.console import Reporter, several
 from kubedrill.errors import KubedrillError, TimedOut
@@ -39,7 +39,9 @@ class UserManifests:
     def apply_early(self, first: Node) -> None:
         """Apply the manifests while nodes still join. `finish` repeats what fails, and reports it."""
         with contextlib.suppress(KubedrillError):
-            self._apply(first, SUPER_ADMIN_CONF, _EARLY)
+            if not self._done:  # a control plane takes any pod until it is marked
+                first.run(init_phases.mark(), timeout=300)
+            self._apply(first, init_phases.SUPER_ADMIN_CONF, _EARLY)
 
     def finish(self, cluster: Cluster) -> None:
         """Apply the manifests unless that has worked.

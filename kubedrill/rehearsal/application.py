@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
@@ -29,6 +30,10 @@ _GOOD = 5
 _HOPELESS = re.compile(r"ErrImage|ImagePull|InvalidImageName|CreateContainerConfigError|nodes are available")
 _CERTAIN = 30
 _PULL = "; load an image of your own with --image NAME"
+
+
+class _Hopeless(Unmet):
+    """A pod that has no log, and that no waiting helps."""
 
 
 class Application:
@@ -87,23 +92,29 @@ class Application:
                 del since[name]
             for name, why in stuck.items():
                 if self._lab.now() - since.setdefault(name, self._lab.now()) > self._lab.cluster.limit(_CERTAIN):
-                    raise Unmet(f"the pod {name} cannot start: {why}{_PULL if 'Image' in why else ''}")
+                    raise _Hopeless(f"the pod {name} cannot start: {why}{_PULL if 'Image' in why else ''}")
             return there
 
-        try:
+        with self.starting("to wait longer: --timeout"):
             self._lab.expect("all workloads are ready", read, _ready, within=self.timeout, every=1)
-        except Inconclusive as error:
-            if error.cause == "busy":
-                raise
-            raise Unmet("; ".join([str(error), *self._last_words(), "to wait longer: --timeout"])) from error
         self._lab.expect_quietly(self._dns, lambda moved: (moved, "CoreDNS is still moving"), within=60)
+
+    @contextlib.contextmanager
+    def starting(self, *advice: str) -> Iterator[None]:
+        """Let what goes wrong before any fault fail the application, with the end of its pods' logs."""
+        try:
+            yield
+        except (Inconclusive, Unmet) as error:
+            if isinstance(error, _Hopeless) or (isinstance(error, Inconclusive) and error.cause == "busy"):
+                raise
+            raise Unmet("; ".join([str(error), *self._last_words(), *advice])) from error
 
     def _dns(self) -> bool:
         pods, workers = self._lab.api.pods("kube-system", "k8s-app=kube-dns"), self._lab.workers()
         return all(pod.deleting or (pod.ready and all(pod.node != one.name for one in workers)) for pod in pods)
 
     def _last_words(self) -> Iterator[str]:
-        for pod in [pod for pod in self._lab.read(self.now).pods if not objects.is_ready(pod)][:3]:
+        for pod in [pod for pod in self._lab.read(self.now).pods if not objects.is_ready(pod) or _restarted(pod)][:3]:
             about = pod["metadata"]
             asked = ("logs", "--namespace", about["namespace"], about["name"], "--all-containers", "--tail=3")
             if said := " | ".join(self._lab.kubectl(*asked, check=False).stdout.strip().splitlines())[-300:]:
@@ -131,6 +142,10 @@ class Application:
         }
         good = {row for row, samples in newest.items() if [one.outcome for one in samples[-_GOOD:]] == ["ok"] * _GOOD}
         return [row for row in rows or self.probes if row not in good]
+
+
+def _restarted(pod: Object) -> bool:
+    return any(one.get("restartCount") for one in pod.get("status", {}).get("containerStatuses") or ())
 
 
 def _why(pod: Object) -> str:

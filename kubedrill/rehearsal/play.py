@@ -47,6 +47,10 @@ class _OfServices(Monitor):
         lane = Lane("api-read", "API read, new connections", self._interval, "read", "new")
         return [ApiRead(lane, way.endpoint())]
 
+    def doubts(self) -> list[str]:
+        """An application that does not start fails, although nothing was sampled."""
+        return super().doubts() if self.names() else []
+
     def _pod_lanes(self) -> list[in_pod.PodLane]:
         return [one for one in super()._pod_lanes() if one.own]
 
@@ -81,8 +85,9 @@ class Play:
 
         def body(lab: Lab) -> None:
             with self._application(lab) as app:
-                lab.baseline(3, inside=lab.control_planes()[0].name, every=duration(self.settings.interval))
-                app.await_normal("all Services respond")
+                with app.starting():
+                    lab.baseline(3, inside=lab.control_planes()[0].name, every=duration(self.settings.interval))
+                    app.await_normal("all Services respond")
                 for event in events:
                     if not self._play(lab, app, event):
                         break

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shutil
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -26,7 +27,7 @@ from kubedrill.rehearsal.settings import Settings
 from kubedrill.report import cells
 from kubedrill.results import notes
 from kubedrill.results import run as results
-from kubedrill.results.run import Run
+from kubedrill.results.run import Cell, Run
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.pool import Pool
 
@@ -87,7 +88,7 @@ class Rehearsal:
                 run = _noted(replace(run, with_fixes=fixed.cells), problem)
         if self._settings.with_fixes and not patched:
             run = _noted(run, ["no change is safe to make for you, so nothing was played with fixes"])
-        if patched:
+        if patched and run.cells:
             component.write(folder / "fixes", component.files(self._manifests.findings, self._manifests.inventory))
         _write(run, folder)
         report.index(runner.runs())
@@ -149,7 +150,12 @@ class Rehearsal:
         whole = replace(
             first, cells=table, verdict=worst.verdict, cause=worst.cause, reason=notes.bare(worst), notes=()
         )
-        told = [f"{run.drill}: {run.verdict}; its own report: {place / 'index.html'}" for run, place in others]
+        told = []
+        for run, place in others:
+            page = shutil.copyfile(place / "index.html", folder / f"drill-{run.drill}.html")
+            told.append(f"{run.drill}: {run.verdict}; its own report is beside this one: {page.name}")
+        if whole.reason.endswith(" cells"):
+            whole = replace(whole, reason=_counted(table))
         whole = _noted(whole, [*first.notes, *told])
         _write(whole, folder)
         return whole, folder
@@ -157,16 +163,21 @@ class Rehearsal:
 
 def _with_cells(run: Run, body: Play) -> Run:
     """Return a run with its table, and without the words that the table makes needless."""
-    reason, counts = notes.bare(run), Counter(cell.state for cell in body.cells)
+    reason = notes.bare(run)
     if (
         run.drill == play.NAME
         and body.cells
         and not run.ended
         and (run.verdict != "inconclusive" or run.cause == "busy")
     ):
-        reason = ", ".join(f"{count} {state}" for state, count in counts.most_common()) + f" of {counts.total()} cells"
+        reason = _counted(body.cells)
     kept = [one for one in run.notes if not body.cells or not one.startswith(("failed requests", "no pod of "))]
     return _noted(replace(run, cells=tuple(body.cells), reason=reason, notes=()), kept)
+
+
+def _counted(table: Sequence[Cell]) -> str:
+    counts = Counter(cell.state for cell in table)
+    return ", ".join(f"{count} {state}" for state, count in counts.most_common()) + f" of {len(table)} cells"
 
 
 def _noted(run: Run, more: Sequence[str]) -> Run:

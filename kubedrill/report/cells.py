@@ -79,7 +79,8 @@ def markdown(run: Run) -> str:
     parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(notes.bare(run)), "", *_markdown(run.cells)]
     if run.with_fixes:
         parts += [f"#### {change(run).capitalize()}", "", *_markdown(run.with_fixes)]
-    return "\n".join([*parts, *(f"- {plain(note)}" for note in run.notes), "", f"<sub>{LEGEND}</sub>", ""])
+    legend = f"<sub>{LEGEND}</sub>" if run.cells else ""
+    return "\n".join([*parts, *(f"- {plain(note)}" for note in run.notes), "", legend, ""])
 
 
 def _markdown(cells: Sequence[Cell]) -> Iterator[str]:

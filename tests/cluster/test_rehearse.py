@@ -86,3 +86,11 @@ def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None
     refused = rehearse(tmp_path / "refused", *words)
     assert "the cluster has Service web already" in refused.reason
     assert kubectl(lab, "get", "service/web", "--output=jsonpath={.spec.ports[0].port}").stdout == "81"
+
+
+def test_an_application_that_crashes_fails_with_its_last_words(lab: Cluster, tmp_path: Path) -> None:
+    crashing = (SAMPLES / "weak.yaml").read_text().replace("sleep 3; exec hello", "echo no database; exit 1")
+    (file := tmp_path / "a.yaml").write_text(crashing.replace("name: web}", "name: crash}"))
+    run = rehearse(tmp_path / "out", f"--filename={file}", f"--name={lab.spec.name}", "--timeout=15s")
+    demand(run, "failed")
+    assert "logged: no database" in (tmp_path / "out" / "summary.md").read_text()

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
+from kubedrill import locks
 from kubedrill.cli.commands import drills
 from kubedrill.cli.commands.remote import STATUS
 from kubedrill.console import Console
@@ -33,10 +35,11 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
     if keep and name:
         raise InvalidSpec("--keep is for a new cluster, and the one of --name stays anyway", todo=["leave one out"])
     rehearsal = Rehearsal(settings, _drills(settings.event), console)
-    if out:
-        _require_free(Path(out))
-    result = rehearsal.run(name, keep=keep)
-    folder = _copied(result, Path(out)) if out else result.folder
+    with locks.directory(Path(out)) if out else contextlib.nullcontext():
+        if out:
+            _require_free(Path(out))
+        result = rehearsal.run(name, keep=keep)
+        folder = _copied(result, Path(out)) if out else result.folder
     _print(console, result.run.cells)
     if result.run.with_fixes:
         console.line(f"{cells.change(result.run)}:")
@@ -69,7 +72,7 @@ def _require_free(out: Path) -> None:
     """Create the directory now, so that a rehearsal is not lost at its end. Nothing in it is ever replaced."""
     try:
         out.mkdir(parents=True, exist_ok=True)
-        taken = [name for name in (*_SHOWN, "fixes", "with-fixes") if (out / name).exists()]
+        taken = [name for name in (*_SHOWN, "fixes", "with-fixes", "drill-*.html") if any(out.glob(name))]
     except OSError as error:
         raise KubedrillError(f"--out: {out} cannot be created: {error.strerror}") from error
     if taken:
@@ -80,7 +83,7 @@ def _copied(result: Result, out: Path) -> Path:
     for source, target in ((result.folder, out), (result.fixed_folder, out / "with-fixes")):
         if source:
             target.mkdir(exist_ok=True)
-            for name in _SHOWN:
+            for name in (*_SHOWN, *(one.name for one in source.glob("drill-*.html"))):
                 shutil.copyfile(source / name, target / name)
     if (result.folder / "fixes").exists():
         shutil.copytree(result.folder / "fixes", out / "fixes", dirs_exist_ok=True)

@@ -10,7 +10,7 @@ import pytest
 import yaml
 from shop_objects import SERVER, SERVICE, deployment, marked
 
-from kubedrill import manifest_objects
+from kubedrill import locks, manifest_objects
 from kubedrill.cli.main import program
 from kubedrill.manifest_files import Manifest
 from kubedrill.probes import own_service
@@ -87,6 +87,8 @@ def test_flags_go_before_the_file_whose_paths_are_its_own(tmp_path: Path) -> Non
         (("--workers", "1"), "from 2 to"),
         (("--config", "typo.yaml"), "line 1: there is no key 'events'; did you mean 'event'"),
         (("--out", "old"), "has report.json already"),
+        (("--out", "busy"), "another kubedrill process is going to write to busy"),
+        (("a.yaml",), "--filename a.yaml"),
         (("--filename", "drill.yaml"), "delete the namespace drill"),
         (("--name", "lab", "--keep"), "--keep is for a new cluster"),
         (("--context", "prod"), "--context"),
@@ -106,6 +108,6 @@ def test_a_mistake_costs_no_cluster(
     Path("typo.yaml").write_text("events: [drain]")
     Path("old").mkdir()
     Path("old/report.json").write_text("{}")
-    with pytest.raises(SystemExit, match="2"):
+    with locks.directory(tmp_path / "busy"), pytest.raises(SystemExit, match="2"):
         program().run(["kubedrill", "rehearse", "--filename", "a.yaml", *words])
     assert reason in capsys.readouterr().err

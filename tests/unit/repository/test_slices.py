@@ -46,6 +46,7 @@ OTHERS = {
     "another network plugin",
     "check-ups",
     "ha-failover from another machine",
+    "manifests at creation",
     "minikube",
     "official packages",
     "the lines of guides",
