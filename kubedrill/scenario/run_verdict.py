@@ -86,7 +86,7 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
     if ending.untrustworthy:
         return Judged("inconclusive", "; ".join([*lacks, ending.error]), "other" if lacks else ending.cause)
     if doubts:
-        return Judged("inconclusive", "; ".join(filter(None, [*lacks, *doubts, ending.error])), "other")
+        return Judged("inconclusive", "; ".join([*lacks, *doubts]), "other")
     unmet = [one for one in requirements if one.state == "not met"]
     if facts := [one for one in unmet if proven(one)]:
         return Judged("failed", "; ".join([*lacks, _not_met(facts)]))

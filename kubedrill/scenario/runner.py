@@ -151,6 +151,8 @@ def _run(
     monitor.complete()
     sampled = bool(monitor.names()) or not ending.untrustworthy
     doubts = [*(monitor.doubts() if sampled else []), *lab.doubts, *left]
+    if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
+        doubts.append(ending.error)
     # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only have
     # been late.
     if ending.late and not left and (excuse := busy(lab.monitor.cores.excuse())):

@@ -95,10 +95,11 @@ def test_much_at_once_in_both_directions_and_an_answer_after_the_end(certificate
                 client.sendall(text)
                 client.shutdown(socket.SHUT_WR)
 
-            threading.Thread(target=send, daemon=True).start()
+            (sender := threading.Thread(target=send, daemon=True)).start()
             client.settimeout(20)
             with client.makefile("rb") as stream:
                 assert stream.read() == text + b"end"
+            sender.join()
 
 
 def test_an_engine_that_is_gone_ends_the_connection() -> None:

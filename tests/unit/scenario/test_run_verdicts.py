@@ -24,7 +24,7 @@ from kubedrill.results import history, run
 from kubedrill.results.run import Requirement
 from kubedrill.scenario import rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Ending, verdict
+from kubedrill.scenario.run_verdict import Ending, Unmet, verdict
 from kubedrill.shell import Result
 
 world = run_world.world  # a fixture
@@ -146,6 +146,12 @@ class TestVerdicts:
         world.doubts = ["the probe of watch broke: KeyError"]
         done, _ = world.run(body)
         assert (done.verdict, done.reason, done.cause) == ("inconclusive", world.doubts[0], "other")
+
+    def test_an_end_before_the_first_sample_has_its_reason(self, world: World) -> None:
+        def body(_: Lab) -> None:
+            raise Unmet("the pod cannot start")
+
+        assert world.run(body)[0].reason == "nothing was sampled; the pod cannot start"
 
     def test_a_limit_that_is_missed_on_full_cores(self, world: World) -> None:
         world.taken = f"cores were full: {TOO_BUSY}"
