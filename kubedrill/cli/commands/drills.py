@@ -84,7 +84,7 @@ def _heal(console: Console, name: str) -> None:
         for line in injection.heal(lab, notes, whole=whole_cluster.cluster_undo(name, console)):
             console.say(line)
         fault_journals.lab_file(name).unlink(missing_ok=True)
-        caretaker.tell_of_probes(lab, console)
+        caretaker.tell_of_probes(cluster.attach(place.provider, name), console)  # a restore replaces the nodes
 
 
 def _require_control_plane(there: cluster.Cluster, notes: Journal) -> None:
