@@ -82,7 +82,7 @@ _SLICES = (
         Turn("the newest version, compiled", "test_newest_version.py", 22),
         # Compiles kwok, the registry and MetalLB, to serve them as official ones.
         Turn("official packages", "test_official_packages.py", 15),
-        Turn("check-ups", "test_checkup.py", 10),
+        Turn("check-ups", "test_checkup.py", 20),
         *_ETCD,
         _ENGINE,
     ),
