@@ -60,7 +60,7 @@ ETCD_MEMBERS = 3
 _THERE = "a cluster that is there"
 # Such a cluster can be opened even if kubedrill no longer builds its version.
 _ANY = "1.0"
-COMPONENTS = ("apiserver", "controllerManager", "scheduler", "etcd", "kubelet", "kubeProxy")
+COMPONENTS = ("apiserver", "controllerManager", "scheduler", "etcd", "kubelet", "kubeProxy", "kubeletConfig")
 
 ROLES = ("control-plane", "worker")
 

@@ -331,7 +331,14 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
         "featureGates": {**slow_nodes.kubelet_gates(machine.slow, spec.version()), **spec.feature_gates},
         **_oom(machine),
         **slow_nodes.kubelet(machine.slow),
+        **_fields(spec, "kubeletConfig"),
     }
+
+
+def _fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
+    """Return the extra arguments of a component that are fields of its configuration file, not flags."""
+    given = spec.extra_args.get(component, {}).items()
+    return {key: yaml.safe_load(value) if isinstance(value, str) else value for key, value in given}
 
 
 def _oom(machine: NodeFacts) -> dict[str, Any]:
@@ -344,9 +351,6 @@ def _oom(machine: NodeFacts) -> dict[str, Any]:
 
 
 def _kube_proxy(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
-    # kube-proxy reads a file instead of flags, so its extra arguments are fields of that file.
-    given = spec.extra_args.get("kubeProxy", {}).items()
-    extra = {key: yaml.safe_load(value) if isinstance(value, str) else value for key, value in given}
     return {
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
         "kind": "KubeProxyConfiguration",
@@ -356,7 +360,7 @@ def _kube_proxy(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
         "conntrack": {"maxPerCore": 0},
         "featureGates": dict(spec.feature_gates),
         **_oom(machine),
-        **extra,
+        **_fields(spec, "kubeProxy"),
     }
 
 

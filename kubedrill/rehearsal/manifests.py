@@ -48,6 +48,12 @@ class Manifests:
         """Whether the files define kinds, from whose objects an operator may create Services."""
         return any(one["kind"] == "CustomResourceDefinition" for one in self.objects)
 
+    @property
+    def may_use_control_planes(self) -> bool:
+        """Whether a pod could get past the taint of a control plane."""
+        text = repr([*map(dict, self.objects)])
+        return self.has_custom_kinds or "'tolerations'" in text or "'nodeName'" in text
+
     def images(self) -> list[str]:
         """Return the images of all containers."""
         return list(dict.fromkeys(container["image"] for one in self.objects for container in _containers(one)))

@@ -17,6 +17,7 @@ from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import archives
 from kubedrill.locks import only_one
+from kubedrill.providers.nodes import of_role
 from kubedrill.rehearsal import play, probes
 from kubedrill.rehearsal.deployment import Deployment
 from kubedrill.rehearsal.events import EVENTS
@@ -31,8 +32,16 @@ from kubedrill.results.run import Cell, Run
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.pool import Pool
 
-# A kubelet renews its lease every 10 s, so the grace period cannot be much shorter.
-_TUNED = {"controllerManager": {"node-monitor-grace-period": "16s", "node-monitor-period": "1s"}}
+# A kubelet renews its lease after a quarter of its duration, so three renewals in a row must fail before a node is
+# NotReady. An autoscaler would need 15 s to give a new workload its minimum of pods.
+_TUNED = {
+    "controllerManager": {
+        "node-monitor-grace-period": "8s",
+        "node-monitor-period": "500ms",
+        "horizontal-pod-autoscaler-sync-period": "2s",
+    },
+    "kubeletConfig": {"nodeLeaseDurationSeconds": "8", "nodeStatusUpdateFrequency": "3s"},
+}
 _ORDER = ("failed", "inconclusive", "passed")
 
 
@@ -124,9 +133,13 @@ class Rehearsal:
                 local = [one for one in self._manifests.images() if archives.full_name(one) not in ("", *loaded)]
                 found += [read(one) for one in local if engine.has_image(one)]
                 there = pool.cluster(needs)
+                everywhere = (
+                    name or keep or self._drills or self._settings.verify or self._manifests.may_use_control_planes
+                )
+                nodes = there.nodes if everywhere else of_role(there.nodes, "worker")
                 for archive in found:
                     with only_one(there.spec.name), self._console.step(f"loaded {', '.join(archive.names)}"):
-                        load.distribute(archive, there.nodes)
+                        load.distribute(archive, nodes)
             yield there, {full for archive in found for full in archive.names}
             if keep and not name:
                 self._console.say(f"the cluster stays; to use it: invoke kubeconfig --merge --name {there.spec.name}")

@@ -280,6 +280,12 @@ class TestInit:
         assert arguments(first["nodeRegistration"]["kubeletExtraArgs"])["node-labels"] == "a=1,b=2,c=3"
         assert proxy["nodePortAddresses"] == PROXY_ADDRESSES["nodePortAddresses"]
 
+    def test_fields_of_the_kubelets_file_keep_their_types(self) -> None:
+        fields = {"nodeLeaseDurationSeconds": 8, "imageGCHighThresholdPercent": "90"}
+        spec = load_mapping({"extraArgs": {"kubeletConfig": fields}}, source="x")
+        made = kubeadm_config.kubelet_config(spec, V1)
+        assert (made["nodeLeaseDurationSeconds"], made["imageGCHighThresholdPercent"]) == (8, 90)
+
     def test_a_flag_with_dashes_replaces_ours_too(self) -> None:
         spec = load_mapping({"extraArgs": {"controllerManager": {"--kube-api-burst": "7"}}}, source="x")
         documents = list(yaml.safe_load_all(kubeadm_config.init_config(spec, ADDRESSES, V1, KEYS)))
