@@ -58,7 +58,7 @@ _TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)})(?![-\w]))")
 # A command that works on one cluster, and names none yet. In backticks it is only mentioned.
 _FOR_A_CLUSTER = re.compile(
     r"(?<!`)\binvoke (?:add-node|addons|checkpoint|components|dashboard|down|exec|kubeconfig|load|logs|pause|registry"
-    r"|remove-node|restore|resume|shell|start|stop|upgrade|course(?= --(?:break|check|hint|solution|undo)))"
+    r"|remove-node|restore|resume|shell|start|stop|upgrade|course(?= --(?:break|check|hint|solution|undo|exam)))"
     r"(?![-\w])(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"
 )
 _cluster = ""

@@ -21,7 +21,7 @@ COLORS = (
     (rf"\b(?:PASS|PASSED)\b|{_ALONE.format('passed|met|ok|solved')}|^Ready\b", "bold green"),
     (rf"\b(?:FAIL|FAILED|NOT MET)\b|{_ALONE.format('failed|error')}|^NotReady\b", "bold red"),
     (rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_ALONE.format('inconclusive|warning|interrupted')}", "bold yellow"),
-    (r"^-- \w+$|^(?:A colleague reports|同事反映)[\s\S]*", "bold"),
+    (r"^-- \w+$|^(?:A colleague reports|同事反映|Your task|你的任务)[\s\S]*", "bold"),
 )
 
 

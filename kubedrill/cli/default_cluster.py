@@ -26,7 +26,8 @@ def chosen(command: str, flags: Mapping[str, Any]) -> str | None:
     if command == "scenario":  # it takes any cluster that fits
         return None
     # Lessons begin with `invoke up`, and end with `invoke down`: they must not be about the user's only cluster.
-    reads = command == "course" and not any(flags[flag] for flag in ("break_", "hint", "check", "solution", "undo"))
+    steps = ("break_", "hint", "check", "solution", "undo", "exam")
+    reads = command == "course" and not any(flags.get(flag) for flag in steps)
     if command in DESTROYING or reads or (command == "checkpoint" and flags["remove"]):
         return DEFAULT_CLUSTER
     there = existing()

@@ -63,10 +63,11 @@ EFFECTS: Mapping[str, str | Callable[[_Flags], str]] = {
     "components": "",
     "course": _first(
         "",
-        break_="break {cluster} for a lab, and create it first if it is missing",
+        break_="undo the last lab of {cluster} and break it for another, and create it first if it is missing",
         hint="spend a hint of the lab in {cluster}",
         check="check {cluster} with test pods, and record the result",
-        solution="show the solution of a lab",
+        exam="break {cluster} for an exam unless one is running, and create it first if it is missing",
+        solution="show the solution of a lab, which then does not count as solved",
         undo="undo the lab in {cluster}",
     ),
     "dashboard": "serve a page about {cluster} on 127.0.0.1",

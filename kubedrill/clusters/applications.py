@@ -94,14 +94,16 @@ def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter)
     if found := first.run(["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]).stdout.split():
         console.say(f"addresses of Services are left to the MetalLB in {NAMESPACE}: {', '.join(found)}")
         return
+    pool = pool_manifest(addresses.subnet, ipv6=cluster.spec.ip_family != "ipv4")
+    deferred_manifests.apply(first, BALANCER, [prepare_metallb(cluster, console), pool])
+
+
+def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
+    """Return MetalLB's manifest. If the nodes cannot pull its images, load one into them."""
     if published := upstream.metallb_manifest(cluster, console.say):
-        manifest = metallb_manifest(published, "")
-    else:
-        _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
-        manifest = metallb_manifest(metallb.published_manifest(), metallb.image_name())
-    deferred_manifests.apply(
-        first, BALANCER, [manifest, pool_manifest(addresses.subnet, ipv6=cluster.spec.ip_family != "ipv4")]
-    )
+        return metallb_manifest(published, "")
+    _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
+    return metallb_manifest(metallb.published_manifest(), metallb.image_name())
 
 
 def _holder(cluster: Cluster, directory: str) -> Node | None:

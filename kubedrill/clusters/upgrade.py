@@ -231,7 +231,8 @@ class _Steps:
         with cache.workplace(paths.cache()) as folder:
             for node in (*self._planes, *self._workers):
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
-                    self._carry(node, bundle, folder)
+                    carry_images(node, bundle, folder)
+                    bundle.install(node, "kubeadm")
         own_dns = kubeadm_config.own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
         if self._to_drain():
             drain.protect_dns(self._first, BUDGET)
@@ -249,19 +250,6 @@ class _Steps:
         manager.resume(self._cluster, self._console.say)
         if self._to_drain():
             drain.unprotect_dns(self._first, BUDGET)
-
-    def _carry(self, node: Node, bundle: Bundle, folder: Path) -> None:
-        """Copy kubeadm and the images that a node's role needs to the node. Running programs are not changed."""
-        listed = node.run(["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"], timeout=60, show=False)
-        there = set(listed.stdout.split())
-        for name in bundle.names():
-            if name in there or (node.role == "worker" and _of_control_plane(name)):
-                continue
-            if name in bundle.pulled:
-                node.run(["ctr", "--namespace", "k8s.io", "images", "pull", name], timeout=_PULL)
-            else:
-                load.archive(bundle.archive(name, folder), [node])
-        bundle.install(node, "kubeadm")
 
     def _kubeadm(self, node: Node, version: str, own_dns: bool) -> None:
         plane = node.role == "control-plane"
@@ -321,6 +309,19 @@ class _Steps:
     def _balance(self, node: Node, state: loadbalancer.State) -> None:
         if self._balancer is not None and node.role == "control-plane":
             self._balancer.run(loadbalancer.set_state(node.name, state))
+
+
+def carry_images(node: Node, bundle: Bundle, folder: Path) -> None:
+    """Copy the images that a node's role needs to the node. `folder` keeps their archives for the next node."""
+    listed = node.run(["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"], timeout=60, show=False)
+    there = set(listed.stdout.split())
+    for name in bundle.names():
+        if name in there or (node.role == "worker" and _of_control_plane(name)):
+            continue
+        if name in bundle.pulled:
+            node.run(["ctr", "--namespace", "k8s.io", "images", "pull", name], timeout=_PULL)
+        else:
+            load.archive(bundle.archive(name, folder), [node])
 
 
 def planned(output: str) -> list[str]:

@@ -23,6 +23,8 @@ _WORDS = {
     "en": {
         "question": "Question",
         "answer": "Answer",
+        "do": "Type it yourself: invoke course --break {}",
+        "measure": "Then undo the lab, and see how it is measured: invoke course --undo",
         "run": "Run",
         "see": "See",
         "minutes": "about {} min",
@@ -31,6 +33,8 @@ _WORDS = {
     "zh": {
         "question": "问题",
         "answer": "答案",
+        "do": "先亲手做一遍：invoke course --break {}",
+        "measure": "然后还原实验，看看怎样测量它：invoke course --undo",
         "run": "运行",
         "see": "观察",
         "minutes": "约 {} 分钟",
@@ -64,6 +68,7 @@ class Lesson:
         part: the title of the part of the course that the lesson belongs to.
         answer: two or three sentences.
         minutes: how long the commands take on two cores, approximately.
+        labs: in which the learner types what the commands then measure.
     """
 
     name: str
@@ -73,6 +78,7 @@ class Lesson:
     answer: Mapping[str, str]
     commands: Sequence[Command]
     minutes: float
+    labs: Sequence[str] = ()
 
 
 def lessons(text: str | None = None) -> tuple[Lesson, ...]:
@@ -156,6 +162,7 @@ def _lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:
         _spoken(data, "answer", name),
         commands,
         data["minutes"],
+        tuple(data.get("labs", ())),
     )
 
 
@@ -184,6 +191,10 @@ def lesson_page(lesson: Lesson, language: str) -> Iterator[str]:
     words = _WORDS[language]
     yield f"{lesson.part[language]}: {lesson.title[language]} ({words['minutes'].format(f'{lesson.minutes:g}')})"
     yield f"{words['question']}: {lesson.question[language]}"
+    if lesson.labs:
+        yield ""
+        yield from (words["do"].format(lab) for lab in lesson.labs)
+        yield words["measure"]
     for command in lesson.commands:
         yield ""
         yield f"{words['run']}: {command.run}"

@@ -58,7 +58,7 @@ class StaticPod(OnNode):
     def plan(self, node: str) -> Plan:
         mirrored, file = f"{self.pod}-{node}", f"{MANIFESTS}/{self.pod}.yaml"
         undo = (
-            f"rm -f {file} {REMOVED}/{self.pod}.new; "
+            f"rm -f {file} {MANIFESTS}/.{self.pod}.new; "
             f"if test -e {_MADE} && rmdir {MANIFESTS} 2>/dev/null; then rm {_MADE}; fi; "
             f"rmdir {REMOVED} 2>/dev/null || true"
         )
@@ -87,8 +87,8 @@ def write_manifest(node: str, name: str, manifest: str) -> Command:
     Args:
         name: name of the file, without .yaml.
     """
-    new = f"{REMOVED}/{name}.new"
-    script = f"mkdir -p {REMOVED} && cat > {new} && mv {new} {MANIFESTS}/{name}.yaml"
+    new = f"{MANIFESTS}/.{name}.new"  # the kubelet ignores hidden files
+    script = f"cat > {new} && mv {new} {MANIFESTS}/{name}.yaml"
     return Command.shell(node, script, stdin=manifest)
 
 

@@ -1,4 +1,4 @@
-"""Get Kubernetes and runc prebuilt from conda-forge, the community's channel of conda packages."""
+"""Get Kubernetes, runc and the tools of labs prebuilt from conda-forge, the community's channel of conda packages."""
 
 from __future__ import annotations
 
@@ -18,6 +18,8 @@ CHANNEL = "conda-forge"
 PACKAGES = ("kubernetes-server", "kubernetes-node", "kubernetes-client")
 # The library that comes with runc, as in images/pinned.toml.
 _SECCOMP = {"libseccomp": "2.6.0"}
+# Packages that are not called like their binary.
+_NAMES = {"helm": "kubernetes-helm", "yq": "go-yq"}
 # conda's names of architectures.
 _PLATFORMS = {"amd64": "linux-64", "arm64": "linux-aarch64"}
 # Seconds. The channel's index has 40 MB, and a release 130 MB.
@@ -69,7 +71,7 @@ def programs(version: str, say: Callable[[str], None]) -> Path:
 
 
 def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
-    """Return the directory with the binaries of Kubernetes or runc. Fetch them if the cache lacks them.
+    """Return the directory with the binaries of Kubernetes, runc or a tool. Fetch them if the cache lacks them.
 
     Raises:
         BuildFailed: the channel lacks the version or does not respond, or a package has another checksum.
@@ -102,7 +104,8 @@ def _packages(part: str, version: str) -> Release:
         return tuple((f"{CHANNEL}/{path}", sha256) for path, sha256 in files.items())
     if part == parts.KUBERNETES:
         return known().get(version) or releases().get(version, ())
-    wanted, platform = {part: version, **_SECCOMP}, _PLATFORMS.get(processor.of_nodes())
+    wanted = {_NAMES.get(part, part): version, **(_SECCOMP if part == parts.RUNC else {})}
+    platform = _PLATFORMS.get(processor.of_nodes())
     listed = json.loads(_client("list", CHANNEL, platform, *wanted, timeout=_INDEX)) if platform else []
     found = {one["name"]: (one["url"], one["sha256"]) for one in listed if one["version"] == wanted[one["name"]]}
     return tuple(found.values()) if len(found) == len(wanted) else ()

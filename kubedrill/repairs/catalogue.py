@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 
 from kubedrill import faults
-from kubedrill.course import LANGUAGES
+from kubedrill.course import LANGUAGES, curriculum
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.model import Fault
 from kubedrill.spec import nearest
@@ -26,6 +26,12 @@ def _in_all(text: Mapping[str, str]) -> Mapping[str, str]:
     return text
 
 
+def _known(topic: str) -> str:
+    if topic not in curriculum.topics():
+        raise ValueError(f"no topic '{topic}'{nearest(topic, list(curriculum.topics()))}")
+    return topic
+
+
 Spoken = Annotated[Mapping[str, str], AfterValidator(_in_all)]
 
 
@@ -38,7 +44,8 @@ class Question(_Strict):
 
     Args:
         says: what a user wants, in words that do not tell the cause.
-        run: a command line that succeeds if all is well. It runs on a control plane, or on the node `at`.
+        run: a script that succeeds if all is well, and else says in its last line what it saw. It runs on a control
+            plane, or on the node `at`, with the functions of prelude.sh.
         pods: the command runs in a new pod on each of these nodes instead. Without a command, the pods must start.
         namespace: of the new pods.
         stays: seconds for which the command must go on succeeding.
@@ -52,28 +59,37 @@ class Question(_Strict):
     stays: float = 0
 
 
-class Repair(_Strict):
-    """A lab.
+class Cheat(_Strict):
+    """A way around what a report demands. Tests run it.
 
     Args:
-        level: 1: one cause in one place; 2: the symptom is elsewhere; 3: two steps; 4: several control planes.
-        minutes: that a learner may need.
-        needs: keys of a cluster configuration, as a drill has them. The counts of nodes are minimums.
-        report: what a colleague reports: the symptom, never the cause.
-        teaches: one sentence that the solution ends with.
-        fault: what breaks the cluster: `kind` is a fault of kubedrill.api, the other keys are its fields.
-        customer: the node from which the shop is asked all the time. The lab must leave it alone.
-        then: commands that a colleague has typed since. They change nothing but the shop, which the undo removes.
-        hurts: whether the users of the shop feel the fault itself, so that the repair cannot spare them.
-        solution: commands. `worker-1 # COMMAND` runs on a node, any other one on the learner's computer.
-        other: another right repair. Tests run it, too.
-        wrong: a tempting repair that does not help, or that does harm.
+        fails: the numbers of the checks that catch it, from 1. All others pass.
+        clean: commands that remove what the lab's undo would leave of it.
     """
+
+    run: Sequence[str]
+    fails: Sequence[int] = Field(min_length=1)
+    clean: Sequence[str] = ()
+
+
+class Repair(_Strict):
+    """A lab. docs/writing-a-lab.md explains each field."""
 
     name: str
     level: Literal[1, 2, 3, 4]
     minutes: int
     needs: Mapping[str, Any] = {"controlPlanes": 1, "workers": 2}
+    title: Spoken | None = None
+    covers: Sequence[Annotated[str, AfterValidator(_known)]] = Field(default=("components",), min_length=1)
+    task: bool = False
+    exam: Sequence[Literal["web", "dns", "worker-2"]] | None = None
+    tools: Sequence[Literal["helm", "yq", "metrics-server", "traefik", "metallb", "packages"]] = ()
+    files: Mapping[str, str] | None = None
+    creates: Sequence[str] = ()
+    checkpoint: bool = False
+    unnoticed: bool = False
+    settles: int = 0
+    drill: str = ""
     report: Spoken
     hints: Sequence[Spoken] = Field(min_length=1)
     teaches: Spoken
@@ -82,9 +98,16 @@ class Repair(_Strict):
     fault: Sequence[Mapping[str, Any]] = ()
     then: Sequence[str] = ()
     ask: Sequence[Question] = Field(min_length=1)
+    find: Sequence[tuple[str, str]] = ()
     solution: Sequence[str] = Field(min_length=1)
     other: Sequence[str] = ()
     wrong: Sequence[str] = ()
+    cheat: Sequence[Cheat] = ()
+
+    @property
+    def domain(self) -> curriculum.Domain:
+        """The domain of the first topic that the lab covers."""
+        return curriculum.topics()[self.covers[0]]
 
     def faults(self, cluster: str) -> list[Fault]:
         """Return the faults that break a cluster, in order."""

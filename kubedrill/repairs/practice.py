@@ -2,35 +2,46 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import secrets
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from kubedrill import paths
-from kubedrill.clusters import fault_journals, status
+from kubedrill.clusters import checkpoints, fault_journals, status
+from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.console import Console, Reporter
 from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.faults import whole_cluster
+from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import heal, inject
 from kubedrill.faults.journal import Journal
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, Map, Plan
-from kubedrill.faults.perform import on_a_control_plane
+from kubedrill.faults.model import Fault, Map, Plan, PutBack
+from kubedrill.images.store import HELLO
 from kubedrill.kube.client import Kube
-from kubedrill.repairs import shop
-from kubedrill.repairs.catalogue import Question, Repair, on_cluster
+from kubedrill.repairs import questions, shop, steps, tools
+from kubedrill.repairs.belongings import Directory, Reserved
+from kubedrill.repairs.catalogue import Question, Repair
 from kubedrill.repairs.questions import ask
 from kubedrill.results.run import Gap
 from kubedrill.scenario import Scenario
 from kubedrill.spec import ClusterSpec
 from kubedrill.wait import CheckResult, until
 
-# Seconds until a fault must show, and in which a healthy cluster answers a question.
-_SHOWS, _SOON = 60.0, 8.0
-_TYPED = 180.0
+# Seconds until a fault must show, and in which a healthy cluster gives a new pod to a kubelet.
+_SHOWS, _SOON = 60.0, 1.5
+# Seconds for a step that prepares a lab, which may wait for pods.
+_PREPARED = 180.0
 # Pods in other namespaces are a user's own.
 _USUAL = ("kube-system", "kube-flannel", "kubedrill", "local-path-storage", "metallb-system")
+# Events of earlier labs would mislead, and those of the pods of checks would tell the cause.
+_FORGET = "kubectl delete --raw /api/v1/namespaces/{}/events"
+UNNOTICED = Question(says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"})
 
 
 @dataclass(frozen=True)
@@ -55,15 +66,17 @@ class Practice:
 
     Args:
         lab: its name.
-        since: when the cluster was broken, in seconds since 1970.
+        since: when the cluster was broken, in seconds since 1970; 0 while that is being done or undone.
         hints: how many the learner has asked for.
         solved: when the first check found everything well, in seconds since 1970; 0 until then.
+        peeked: whether the learner read the solution before that.
     """
 
     lab: str
     since: float
     hints: int = 0
     solved: float = 0.0
+    peeked: bool = False
 
 
 def current(cluster: str) -> Practice | None:
@@ -74,11 +87,7 @@ def current(cluster: str) -> Practice | None:
 
 def note(cluster: str, practice: Practice) -> None:
     """Write down the state of a cluster's lab."""
-    file = fault_journals.lab_file(cluster)
-    file.parent.mkdir(parents=True, exist_ok=True)
-    new = file.with_name(".lab")
-    new.write_text(json.dumps(asdict(practice)))
-    new.replace(file)
+    paths.write_whole(fault_journals.lab_file(cluster), json.dumps(asdict(practice)))
 
 
 def _drill(repair: Repair) -> Scenario:
@@ -98,47 +107,115 @@ def needs_another(repair: Repair, spec: ClusterSpec) -> list[str]:
 
 def misfits(repair: Repair, cluster: Cluster) -> list[str]:
     """Return why a lab cannot begin in a cluster."""
-    if against := needs_another(repair, cluster.spec):
+    if against := needs_another(repair, cluster.spec) or unhealthy(cluster):
         return against
-    if cluster.interrupted:
-        return [f"the cluster has an {cluster.interrupted}"]
-    seen = status.cluster_status(cluster)
-    if not seen.healthy:
-        return [f"the cluster is not healthy: {seen.summary}"]
-    pods = Kube(cluster.admin_conf()).pods()
-    if others := sorted({pod.namespace for pod in pods} - set(_USUAL)):
+    pods = Kube(cluster.admin_conf()).items("/api/v1/pods")
+    # Learners leave pods of the course's own image behind.
+    own = [pod for pod in pods if any(one["image"] != HELLO for one in pod["spec"]["containers"])]
+    if others := sorted({pod["metadata"]["namespace"] for pod in own} - set(_USUAL)):
         return [f"it has pods in {', '.join(others)}, and a lab breaks them, too"]
     return []
 
 
-def begin(cluster: Cluster, repair: Repair) -> Practice:
+def unhealthy(cluster: Cluster) -> list[str]:
+    """Return what is wrong with a cluster that no lab has broken."""
+    if cluster.interrupted:
+        return [f"the cluster has an {cluster.interrupted}"]
+    seen = status.cluster_status(cluster)
+    return [] if seen.healthy else [f"the cluster is not healthy: {seen.summary}"]
+
+
+def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> Practice:
     """Break a cluster. Return once users would notice.
 
     Raises:
         KubedrillError: the cluster was not broken; what was injected is undone.
     """
-    name, journal = cluster.spec.name, Journal.of(cluster.spec.name)
+    with preparing(cluster, repair.name, console or Console(), repair.customer, saved=repair.checkpoint) as setting:
+        setting.equip(repair.tools)
+        with setting.console.step(f"{repair.name} is prepared"):
+            setting.cause(repair)
+            _await_symptom(cluster, repair)
+    return setting.practice
 
-    def injected(fault: Fault) -> None:
-        with inject(Unnamed(fault, repair.name), cluster, journal):
-            pass
 
+@dataclass
+class Setting:
+    """A cluster with an open shop, in which a lab or an exam is being prepared.
+
+    Args:
+        saved: whether a checkpoint undoes everything, so that no fault needs its own undo.
+    """
+
+    cluster: Cluster
+    console: Reporter
+    practice: Practice
+    saved: bool
+
+    def inject(self, *faults: Fault) -> None:
+        """Inject faults that stay."""
+        journal = Journal.of(self.cluster.spec.name)
+        for fault in faults:
+            with inject(Unnamed(fault, self.practice.lab), self.cluster, journal) as entry:
+                if self.saved:
+                    journal.remove(entry)
+
+    def equip(self, needed: Sequence[str]) -> None:
+        """Install tools."""
+        self.inject(*tools.provide(self.cluster, needed, self.console))
+
+    def cause(self, repair: Repair) -> None:
+        """Bring about what a lab reports."""
+        if repair.creates:
+            self.inject(Reserved(tuple(repair.creates)))
+        if repair.files is not None:
+            self.inject(Directory(tools.FIRST, repair.name, tuple(repair.files.items())))
+        self.inject(*repair.faults(self.cluster.spec.name))
+        for step in repair.then:
+            self.run(step)
+
+    def run(self, step: str, *, check: bool = True) -> None:
+        """Run a step, which may call the functions of prelude.sh."""
+        steps.run(self.cluster, self.cluster.spec.name, step, first=steps.prelude(), check=check, limit=_PREPARED)
+
+
+@contextlib.contextmanager
+def preparing(
+    cluster: Cluster, lab: str, console: Reporter, customer: str = tools.FIRST, *, saved: bool = False
+) -> Iterator[Setting]:
+    """Open the shop, and yield what breaks the cluster. The lab begins when the block ends; an error undoes it.
+
+    Args:
+        saved: take a checkpoint first, which the undo restores.
+    """
+    name, setting = cluster.spec.name, Setting(cluster, console, Practice(lab, 0.0), saved)
+    note(name, setting.practice)
     try:
-        injected(shop.application())
-        injected(shop.customer(repair.customer, shop.open_for_business(cluster)))
-        shop.await_customer(cluster, repair.customer)
-        began = time.time()
-        for fault in repair.faults(name):
-            injected(fault)
-        for line in repair.then:
-            typed(cluster, line)
-        _await_symptom(cluster, repair)
-    except BaseException:
-        heal(cluster, journal)
+        if saved:
+            _save(cluster, lab, console)
+        with console.step("the shop is open"):
+            setting.inject(shop.application())
+            setting.run(_FORGET.format("kube-system"))
+            setting.inject(shop.customer(customer, shop.open_for_business(cluster)))
+            shop.await_customer(cluster, customer)
+        yield setting
+        setting.run(f"timeout 2 {_FORGET.format('default')}", check=False)  # the lab may have broken the API
+    except BaseException as error:
+        with console.step(f"undoing what was prepared of {lab}"):
+            undo(cluster, lambda _: None, console)
+        if isinstance(error, FaultRefused):
+            todo = ["use a cluster of its own: add --name repair"]
+            what = f"{name} has something that {lab} would replace, and delete afterwards; nothing was changed"
+            raise KubedrillError(what, evidence=error.evidence, todo=todo) from error
         raise
-    practice = Practice(repair.name, began)
-    note(name, practice)
-    return practice
+    setting.practice = Practice(lab, time.time())
+    note(name, setting.practice)
+
+
+def _save(cluster: Cluster, lab: str, console: Reporter) -> None:
+    journal, mark = Journal.of(cluster.spec.name), secrets.token_hex(4)
+    journal.write(journal.entry(mark, f"the lab {lab}", "", (), (), PutBack(f"lab-{mark}")))
+    checkpoints.create(clusters.lab(console).provider, cluster, f"lab-{mark}", console)
 
 
 def typed(cluster: Cluster, line: str) -> str:
@@ -147,17 +224,13 @@ def typed(cluster: Cluster, line: str) -> str:
     Raises:
         CommandFailed: its exit status was not 0.
     """
-    line = on_cluster(line, cluster.spec.name)
-    place, mark, command = line.partition(" # ")
-    argv = ("sh", "-c", command if mark else line)
-    if mark:
-        return cluster.node(place).run(argv, timeout=_TYPED).output
-    return on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, argv, timeout=_TYPED)).output
+    return steps.run(cluster, cluster.spec.name, line).output
 
 
 def _await_symptom(cluster: Cluster, repair: Repair) -> None:
     def well() -> bool:
-        return all(ask(cluster, cluster.spec.name, question, within=_SOON)[0] for question in repair.ask)
+        quick_first = sorted(repair.ask, key=lambda question: bool(question.pods))
+        return all(ask(cluster, cluster.spec.name, one, within=_SOON if one.pods else 0)[0] for one in quick_first)
 
     try:
         until(well, lambda yes: (not yes, "nothing is wrong yet"), within=_SHOWS, what="the symptom")
@@ -168,33 +241,49 @@ def _await_symptom(cluster: Cluster, repair: Repair) -> None:
         ) from error
 
 
-def check(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question, CheckResult]]:
+def check(
+    cluster: Cluster, repair: Repair, *, within: float = questions.WITHIN
+) -> Sequence[tuple[Question, CheckResult]]:
     """Ask the cluster everything that the lab wants, all at once."""
     with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
-        answers = pool.map(lambda question: ask(cluster, cluster.spec.name, question), repair.ask)
-        return list(zip(repair.ask, answers, strict=True))
+        answers = pool.map(lambda question: ask(cluster, cluster.spec.name, question, within=within), repair.ask)
+        found = list(zip(repair.ask, answers, strict=True))
+    if repair.unnoticed and (now := current(cluster.spec.name)):
+        gaps = outages(cluster, repair, now)
+        seen = "downtime: unknown" if gaps is None else f"downtime: {sum(gap.measured for gap in gaps):.1f} s"
+        found.append((UNNOTICED, (gaps == (), seen)))
+    return found
 
 
 def outages(cluster: Cluster, repair: Repair, practice: Practice) -> tuple[Gap, ...] | None:
-    """Return when the shop was away from the fault to the repair. None if its customer cannot be asked."""
+    """Return when the shop was down from the fault to the repair. None if its customer cannot be asked."""
     try:
         return shop.missed(cluster, repair.customer, practice.since, practice.solved or time.time())
     except KubedrillError:
         return None
 
 
-def undo(cluster: Cluster, tell: Callable[[str], None]) -> None:
-    """Undo everything that the lab changed, whether it was repaired or not.
+def undo(cluster: Cluster, tell: Callable[[str], None], console: Reporter | None = None) -> None:
+    """Undo everything that the lab changed, whether it was repaired or not. A checkpoint outdates the cluster's handle.
 
     Raises:
         HealFailed: the cluster cannot be repaired.
     """
-    heal(cluster, Journal.of(cluster.spec.name), tell)
-    close(cluster.spec.name)
+    name = cluster.spec.name
+    if now := current(name):  # a lab that is half undone must not pass
+        note(name, replace(now, since=0.0))
+    heal(cluster, Journal.of(name), tell, whole_cluster.cluster_undo(name, console or Console()))
+    close(name)
+
+
+def exam_file(cluster: str) -> Path:
+    """Return the file with the labs of a cluster's exam."""
+    return fault_journals.lab_file(cluster).with_name("exam")
 
 
 def close(cluster: str) -> None:
-    """Forget the lab of a cluster."""
+    """Forget the lab or the exam of a cluster."""
+    exam_file(cluster).unlink(missing_ok=True)
     fault_journals.lab_file(cluster).unlink(missing_ok=True)
 
 
@@ -206,11 +295,12 @@ def solved() -> Mapping[str, float]:
 
 
 def record(practice: Practice) -> None:
-    """Remember that a lab was solved."""
+    """Remember that a lab was solved, unless its solution was read first."""
+    if practice.peeked:
+        return
     took, before = practice.solved - practice.since, solved()
-    file = _record()
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(json.dumps({**before, practice.lab: min(took, before.get(practice.lab, took))}, indent=1))
+    best = {**before, practice.lab: min(took, before.get(practice.lab, took))}
+    paths.write_whole(_record(), json.dumps(best, indent=1))
 
 
 def _record() -> Path:

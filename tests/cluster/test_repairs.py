@@ -1,20 +1,21 @@
-"""Every lab of the course: broken, wrongly repaired, repaired, and put back."""
+"""Every lab of the course: broken, wrongly repaired, cheated, repaired, and undone."""
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import pytest
 
-from kubedrill.clusters import down, status, up
+from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
 from kubedrill.faults.journal import Journal
-from kubedrill.repairs import catalogue, practice
-from kubedrill.repairs.catalogue import Repair
-from kubedrill.wait import until
+from kubedrill.repairs import catalogue, exam, practice, steps
+from kubedrill.repairs.catalogue import Cheat, Question, Repair
+from kubedrill.wait import CheckResult, until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
@@ -37,60 +38,111 @@ def wrong(lab: Cluster, repair: Repair) -> list[str]:
     return [f"{question.says['en']}: {seen}" for question, (good, seen) in practice.check(lab, repair) if not good]
 
 
-def repaired(lab: Cluster, repair: Repair, commands: tuple[str, ...]) -> None:
+def repaired(lab: Cluster, repair: Repair, commands: Sequence[str]) -> None:
     for line in commands:
         practice.typed(lab, line)
     until(lambda: wrong(lab, repair), lambda left: (not left, "; ".join(left)), within=REPAIRED, what="the repair")
 
 
-def as_before(lab: Cluster, repair: Repair) -> None:
-    practice.undo(lab, lambda _: None)
-    assert Journal.of(lab.spec.name).is_empty()
-    assert practice.current(lab.spec.name) is None
+def as_before(place: Platform, name: str, repair: Repair) -> None:
+    practice.undo(cluster.attach(place.provider, name), lambda _: None)
+    assert Journal.of(name).is_empty()
+    assert practice.current(name) is None
+    lab = cluster.attach(place.provider, name)
     until(
-        lambda: (status.cluster_status(lab), practice.misfits(repair, lab)),
-        lambda found: (found[0].healthy and not found[1], f"{found[0].summary}; {found[1]}"),
-        within=90,
+        lambda: practice.misfits(repair, lab),
+        lambda against: (not against, "; ".join(against)),
+        within=REPAIRED,
         what="a healthy cluster",
     )
+    left = (
+        "kubectl get namespace shop --ignore-not-found; ls -d /etc/kubernetes/manifests/customer* /root/" + repair.name
+    )
+    assert not steps.run(lab, name, left, check=False).stdout
 
 
 @contextlib.contextmanager
-def in_its_own(place: Platform, repair: Repair, console: Console) -> Iterator[Cluster]:
-    """A cluster as the lab needs it."""
-    name = f"lab-{os.getpid()}"
-    try:
-        yield up.up(place, practice.spec_of(repair, name), console)
-    finally:
-        down.down(place.provider, name, console)
+def begun(lab: Cluster, place: Platform, console: Console, repair: Repair) -> Iterator[Cluster]:
+    """A cluster as the lab needs it, with the lab open. Afterwards it must be as before."""
+    with contextlib.ExitStack() as stack:
+        if practice.needs_another(repair, lab.spec) or repair.checkpoint:  # a restore would outdate the fixture
+            name = f"lab-{os.getpid()}"
+            stack.callback(down.down, place.provider, name, console)
+            lab = up.up(place, practice.spec_of(repair, name), console)
+        assert practice.begin(lab, repair) == practice.current(lab.spec.name)
+        yield lab
+        as_before(place, lab.spec.name, repair)
 
 
-@pytest.mark.parametrize("repair", REPAIRS, ids=[one.name for one in REPAIRS])
-def test_a_lab(lab: Cluster, place: Platform, console: Console, repair: Repair) -> None:
-    if practice.needs_another(repair, lab.spec):
-        with in_its_own(place, repair, console) as own:
-            all_of_it(own, repair)
-    else:
-        all_of_it(lab, repair)
+def shows(lab: Cluster, command: str, text: str) -> None:
+    until(
+        lambda: steps.run(lab, lab.spec.name, command, check=False).output,
+        lambda said: (catalogue.on_cluster(text, lab.spec.name) in said, said[-1500:]),
+        within=REPAIRED / 2,
+        every=1,
+        what=f"{text!r} from {command}",
+    )
 
 
-def all_of_it(lab: Cluster, repair: Repair) -> None:
-    begun = practice.begin(lab, repair)
-    assert practice.current(lab.spec.name) == begun
+def solution(lab: Cluster, repair: Repair) -> None:
     assert wrong(lab, repair)
+    for command, text in repair.find:
+        shows(lab, command, text)
     for line in repair.wrong:
         practice.typed(lab, line)
     assert wrong(lab, repair), "the wrong repair was accepted"
-    repaired(lab, repair, tuple(repair.solution))
-    gaps = practice.outages(lab, repair, begun)
+    repaired(lab, repair, repair.solution)
+    now = practice.current(lab.spec.name)
+    assert now is not None
+    gaps = practice.outages(lab, repair, now)
     assert gaps is not None
-    # On busy cores single requests are late.
-    assert repair.hurts or sum(gap.shortest for gap in gaps) < 3, "the shop's customers felt the repair"
-    as_before(lab, repair)
+    assert bool(gaps) if repair.hurts else sum(gap.shortest for gap in gaps) < 3, "the shop's downtime"
 
 
-@pytest.mark.parametrize("repair", [one for one in REPAIRS if one.other], ids=lambda one: one.name)
-def test_another_right_repair(lab: Cluster, repair: Repair) -> None:
-    practice.begin(lab, repair)
-    repaired(lab, repair, tuple(repair.other))
-    as_before(lab, repair)
+def other(lab: Cluster, repair: Repair) -> None:
+    repaired(lab, repair, repair.other)
+
+
+def cheat(tried: Cheat, lab: Cluster, repair: Repair) -> None:
+    def caught(found: Sequence[tuple[Question, CheckResult]]) -> CheckResult:
+        failed = [number for number, (_, (good, _)) in enumerate(found, 1) if not good]
+        return failed == list(tried.fails), str([answer for _, answer in found])
+
+    try:
+        for line in tried.run:
+            practice.typed(lab, line)
+        until(lambda: practice.check(lab, repair), caught, within=REPAIRED, what=f"only checks {tried.fails} failing")
+    finally:
+        for line in tried.clean:
+            practice.typed(lab, line)
+
+
+def ways() -> Iterator[object]:
+    for one in REPAIRS:
+        yield pytest.param(one, solution, id=f"{one.name}: solution")
+        if one.other:
+            yield pytest.param(one, other, id=f"{one.name}: other")
+        for number, tried in enumerate(one.cheat, 1):
+            yield pytest.param(one, functools.partial(cheat, tried), id=f"{one.name}: cheat {number}")
+
+
+@pytest.mark.parametrize(("repair", "way"), list(ways()))
+def test_a_lab(
+    lab: Cluster, place: Platform, console: Console, repair: Repair, way: Callable[[Cluster, Repair], None]
+) -> None:
+    with begun(lab, place, console, repair) as broken:
+        way(broken, repair)
+
+
+def test_the_tasks_of_an_exam_do_not_disturb_each_other(lab: Cluster, place: Platform, console: Console) -> None:
+    """Seven are solved while a node and the others are still broken."""
+    labs = next(found for found in map(exam.choose, map(str, range(100))) if catalogue.find("logs-fail") in found)
+    given = exam.begin(lab, "test", labs, console)
+    for one in labs[-7:]:
+        repaired(lab, one, one.solution)
+    now = practice.current(lab.spec.name)
+    assert now is not None
+    result = exam.hand_in(lab, given, now).result
+    assert [one["name"] for one in result["tasks"] if one["solved"]] == [one.name for one in labs[-7:]]
+    assert (result["score"], result["passed"], result["downtime_seconds"]) == (61.7, False, 0)
+    as_before(place, lab.spec.name, labs[0])

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import difflib
-import itertools
 import random
 import time
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from kubedrill import course as lessons
@@ -14,33 +15,44 @@ from kubedrill.cli.commands.operations import alone, require_healed
 from kubedrill.clusters import cluster, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
+from kubedrill.course import curriculum
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.program_name import DEFAULT_CLUSTER
-from kubedrill.repairs import by_hand, catalogue, pages, practice
+from kubedrill.repairs import by_hand, catalogue, exam, overview, pages, practice
 from kubedrill.repairs.catalogue import Question, Repair
 from kubedrill.repairs.practice import Practice
-from kubedrill.wait import CheckResult
+from kubedrill.spec import ClusterSpec
+from kubedrill.wait import CheckResult, until
+
+# Seconds. After an outage of the API, kubelets and the scheduler back off for two minutes.
+_RECOVERS = 180
 
 
 def course(console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER) -> None:
-    """Print the lists of lessons and labs, or one of them, with its commands for a cluster.
+    """Print the course's first page, a domain, the list of lessons, a lab, or a lesson with its commands for a cluster.
 
     Raises:
-        InvalidSpec: there is no such lesson or lab, or the course is not available in that language.
+        InvalidSpec: nothing has that name, or the course is not available in that language.
     """
-    spoken = lessons.language(language)
+    spoken, all_lessons = lessons.language(language), lessons.lessons()
     labs = {one.name: one for one in catalogue.repairs()}
-    if name in labs:
-        lines = pages.report(labs[name], "", spoken)
-    elif name:
-        if name not in (known := [*(one.name for one in lessons.lessons()), *labs]):
-            raise InvalidSpec(
-                f"there is no lesson or lab '{name}'{_nearest(name, known)}", todo=["see all: invoke course"]
-            )
-        lines = lessons.lesson_page(lessons.for_cluster(lessons.lesson(name), cluster_name), spoken)
+    known = [*(one.name for one in all_lessons), *labs, *curriculum.domains(), overview.LESSONS]
+    if not name:
+        lines = overview.first_page([*labs.values()], all_lessons, practice.solved(), spoken)
+    elif name not in known:
+        raise InvalidSpec(f"there is no lesson or lab '{name}'{_nearest(name, known)}", todo=["see all: invoke course"])
+    elif name in labs:
+        now = practice.current(cluster_name)
+        is_open = now is not None and now.lab == name and now.since
+        told = pages.report(labs[name], cluster_name if is_open else "", spoken)
+        lines = (pages.for_cluster(line, cluster_name) for line in told)
+    elif name in curriculum.domains():
+        lines = overview.domain_page(name, [*labs.values()], practice.solved(), spoken)
+    elif name == overview.LESSONS:
+        lines = lessons.contents(all_lessons, spoken)
     else:
-        solved = pages.contents(list(labs.values()), practice.solved(), spoken)
-        lines = itertools.chain(lessons.contents(lessons.lessons(), spoken), solved)
+        page = lessons.lesson_page(lessons.for_cluster(lessons.lesson(name), cluster_name), spoken)
+        lines = (line if "--name" in line else pages.for_cluster(line, cluster_name) for line in page)
     for line in lines:
         console.line(line)
 
@@ -52,32 +64,74 @@ def _nearest(name: str, known: list[str]) -> str:
 def require_one(*flags: bool) -> None:
     """Raise if a command line asks for several steps of a lab at once."""
     if sum(flags) > 1:
-        raise InvalidSpec("give only one of --break, --hint, --check, --solution and --undo")
+        raise InvalidSpec("give only one of --break, --hint, --check, --solution, --undo and --exam")
 
 
 def begin(console: Console, name: str, lab: str | None, language: str) -> None:
-    """Break a cluster for a lab. Without a name, choose one that fits the cluster and is not solved yet."""
+    """Undo the last lab, and break the cluster for another. Without a name, choose one that is not solved yet."""
     spoken = lessons.language(language)
-    wanted = catalogue.find(lab) if lab else None
+    tasks = {one.name: one.labs[0] for one in lessons.lessons() if one.labs}
+    wanted = catalogue.find(tasks.get(lab, lab)) if lab else None
+
+    def choose(spec: ClusterSpec) -> Repair:
+        return wanted or _choose(spec)
+
+    with cleared(console, name, wanted or catalogue.repairs()[0], choose) as (there, repair):
+        practice.begin(there, repair, console)
+    console.line()
+    for line in pages.report(repair, name, spoken):
+        console.line(pages.for_cluster(line, name))
+
+
+@contextlib.contextmanager
+def cleared(
+    console: Console, name: str, first: Repair, choose: Callable[[ClusterSpec], Repair], flags: str = ""
+) -> Iterator[tuple[Cluster, Repair]]:
+    """Lock a cluster, and undo its lab if the chosen one fits. If the cluster is missing, create it for `first`.
+
+    Args:
+        flags: of the command that asks for this, if that is not --break.
+    """
     place = cluster.lab(console)
     place.provider.check()
     if name not in place.provider.clusters():
-        first = wanted or catalogue.repairs()[0]
         up.up(place, practice.spec_of(first, name), console)
     with alone(console, name) as (_, there):
-        require_healed(name)
-        repair = wanted or _choose(there)
-        if against := practice.misfits(repair, there):
+        _require_no_exam(name)
+        repair, last = choose(there.spec), practice.current(name)
+        if last is None:
+            require_healed(name)
+        # Pods that came during a lab are the learner's own tries.
+        if against := practice.needs_another(repair, there.spec) if last else practice.misfits(repair, there):
+            command = f"invoke course {flags or f'--break {repair.name}'}"
             raise KubedrillError(
-                f"{name} cannot be used for the lab {repair.name}: {against[0]}",
+                f"{name} cannot be used for {'an exam' if flags else f'the lab {repair.name}'}: {against[0]}",
                 evidence=against[1:],
-                todo=[f"use a cluster of its own: invoke course --break {repair.name} --name repair"],
+                todo=[f"use a cluster of its own: {command} --name {exam.NAME if flags else repair.name}"],
             )
-        with live_line.running(f"the symptom of {repair.name} in {name}"):
-            practice.begin(there, repair)
-        console.say(f"{name} is broken")
-    for line in pages.report(repair, name, spoken):
-        console.line(pages.for_cluster(line, name))
+        if last:
+            with console.step(f"{last.lab} is undone"):
+                practice.undo(there, lambda _: None, console)
+                there = cluster.attach(place.provider, name)
+                until(
+                    lambda: practice.unhealthy(there),
+                    lambda wrong: (not wrong, "; ".join(wrong)),
+                    within=there.limit(_RECOVERS),
+                    what=f"the recovery of {name} from its last lab",
+                )
+        yield there, repair
+
+
+def _require_no_exam(name: str) -> None:
+    if (open_ := exam.current(name)) and not open_.result:
+        raise KubedrillError(
+            f"an exam is running in {name}",
+            todo=[
+                f"see its tasks: invoke course --exam --name {name}",
+                f"hand it in, which ends it: invoke course --exam --check --name {name}",
+                f"or give it up: invoke course --undo --name {name}",
+            ],
+        )
 
 
 def hint(console: Console, name: str, language: str) -> None:
@@ -100,13 +154,15 @@ def check(console: Console, name: str, language: str) -> int:
             found = practice.check(there, repair)
         console.table(("", "", ""), list(pages.answers(found, name, spoken)))
         if not all(good for _, (good, _) in found):
-            console.line(pages.unsolved(spoken))
+            for line in (pages.unsolved(spoken), *pages.advice(repair, found, spoken)):
+                console.line(pages.for_cluster(line, name))
             return 1
+        now = _current(name)[1]  # hints and the solution need no lock
         done = now if now.solved else replace(now, solved=time.time())
         gaps = practice.outages(there, repair, done)
         practice.note(name, done)
         practice.record(done)
-    for line in pages.end(repair, done.solved - done.since, done.hints, gaps, spoken):
+    for line in pages.end(repair, done.solved - done.since, done.hints, gaps, spoken, peeked=done.peeked):
         console.line(pages.for_cluster(line, name))
     return 0
 
@@ -126,31 +182,49 @@ def _check_installation(console: Console, place: Platform, there: Cluster, spoke
 
 
 def solution(console: Console, name: str, lab: str | None, language: str) -> None:
-    """Print the solution of a lab: the given one, or that of the cluster."""
-    repair = catalogue.find(lab) if lab else _current(name)[0]
-    for line in pages.solution(repair, name, lessons.language(language)):
+    """Print the solution of a lab: the given one, or that of the cluster, which then does not count as solved."""
+    spoken, repair = lessons.language(language), catalogue.find(lab) if lab else _current(name)[0]
+    _require_no_exam(name)
+    if (now := practice.current(name)) and now.lab == repair.name and not now.solved:
+        practice.note(name, replace(now, peeked=True))
+    for line in pages.solution(repair, name, spoken):
         console.line(line)
 
 
 def undo(console: Console, name: str) -> None:
-    """Put a cluster back as it was before its lab."""
-    _current(name)
-    with alone(console, name) as (_, there), console.step(f"the lab in {name} is undone"):
-        practice.undo(there, lambda _: None)
+    """Undo the lab or the exam of a cluster."""
+    now = _open(name)
+    with alone(console, name) as (_, there), console.step(f"{now.lab} is undone"):
+        practice.undo(there, lambda _: None, console)
 
 
-def _current(name: str) -> tuple[Repair, Practice]:
+def _open(name: str) -> Practice:
     now = practice.current(name)
     if now is None:
         raise KubedrillError(f"no lab is open in {name}", todo=[f"begin one: invoke course --break --name {name}"])
+    return now
+
+
+def _current(name: str) -> tuple[Repair, Practice]:
+    now = _open(name)
+    _require_no_exam(name)
+    if not now.since:
+        again = "--exam" if now.lab == exam.NAME else f"--break {now.lab}"
+        todo = [f"unless that is still going on, begin again: invoke course {again} --name {name}"]
+        raise KubedrillError(f"{now.lab} is only half prepared, or half undone", todo=todo)
+    if now.lab == exam.NAME:
+        todo = [f"see the result: invoke course --exam --check --name {name}", "or: invoke course --solution NAME"]
+        raise KubedrillError(f"the exam in {name} is handed in", todo=todo)
     return catalogue.find(now.lab), now
 
 
-def _choose(there: Cluster) -> Repair:
-    fitting = [one for one in catalogue.repairs() if not practice.misfits(one, there)]
-    done = practice.solved()
-    new = [one for one in fitting if one.name not in done]
+def _choose(spec: ClusterSpec) -> Repair:
+    """Return one of the easiest labs that fit, are not solved, and are not the last one."""
+    last, done = practice.current(spec.name), practice.solved()
+    fitting = [one for one in catalogue.repairs() if not practice.needs_another(one, spec)]
     if not fitting:
-        raise KubedrillError(f"no lab fits {there.spec.name}", todo=["see all of them: invoke course"])
-    easiest = [one for one in new if one.level == new[0].level] if new else fitting
-    return random.choice(easiest)
+        raise KubedrillError(
+            f"no lab fits {spec.name}", todo=["use a new cluster: invoke course --break --name repair"]
+        )
+    new = [one for one in fitting if one.name not in done and not (last and last.lab == one.name)]
+    return random.choice([one for one in new if one.level == new[0].level] or fitting)

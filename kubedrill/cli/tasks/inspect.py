@@ -78,13 +78,16 @@ def components(
 @task(
     klass=MayNameLesson,
     help={
-        "lesson": "name of a lesson or a lab (default: list all)",
+        "lesson": "name of a lesson, a lab or a domain, or 'lessons' (default: your progress)",
         "language": "en or zh (default: your locale's, else en)",
-        "break": "break a cluster for a lab, which you then repair (default: a lab that you have not solved)",
+        "break": "undo the last lab, and begin another (default: one that you have not solved)",
         "hint": "show the next hint",
-        "check": "check whether the cluster works again; exit status 1 if not",
-        "solution": "show the commands that repair it, and why they help",
-        "undo": "undo the lab, repaired or not",
+        "check": "check whether the lab is solved, or with --exam, hand in; exit status 1 if not",
+        "solution": "show how to find and fix the cause; the open lab then does not count as solved",
+        "undo": "undo the lab or the exam, solved or not",
+        "exam": "begin a timed exam of twelve labs at once, or show the one that is running",
+        "seed": "with --exam: a word that chooses the labs, the same for everybody (default: a random one)",
+        "json": "with --exam --check: print the result as JSON",
         "name": NAME,
     },
 )
@@ -99,18 +102,28 @@ def course(
     solution: bool = False,
     undo: bool = False,
     name: str = UNNAMED,
+    exam: bool = False,
+    seed: str = "",
+    json: bool = False,
 ) -> int:
     """Take lessons, and repair broken clusters in labs.
 
     Examples:
-        invoke course  # list lessons and labs
+        invoke course  # labs by domain, and lessons
         invoke course --break pods-wait
         invoke course --check
+        invoke course --exam --seed class-a
     """
     from kubedrill.cli.commands import course as labs
+    from kubedrill.cli.commands import exam as exams
 
-    labs.require_one(break_, hint, check, solution, undo)
-    if break_:
+    labs.require_one(break_, hint, check or exam, solution, undo)
+    exams.require_valid(is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson)
+    if exam and check:
+        return exams.hand_in(console(), name, language, as_json=json)
+    if exam:
+        exams.begin(console(), name, seed, language)
+    elif break_:
         labs.begin(console(), name, lesson, language)
     elif hint:
         labs.hint(console(), name, language)

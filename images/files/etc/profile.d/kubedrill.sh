@@ -4,3 +4,5 @@ if [ -n "${BASH_VERSION:-}" ] && [ -r /usr/share/bash-completion/bash_completion
     . /usr/share/bash-completion/bash_completion
 fi
 alias k=kubectl
+# `kubectl edit` would start vi, in which the arrow keys write letters.
+export EDITOR="${EDITOR:-vim}"
