@@ -124,8 +124,17 @@ _RARE = (
     # Its commands depend on one another, and run most drills: `invoke test --all` runs them all.
     Turn("the first lessons", "test_course_commands.py::test_the_command_does_what_the_lesson_says[up: *", 3),
 )
-# A lab takes two to five minutes, and has one turn in eight, before the time may run out.
-_LABS = tuple(Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}]", 5) for one in catalogue.repairs())
+
+
+def _lab(one: catalogue.Repair) -> Turn:
+    """Most take a minute. Some need a cluster of their own, and some compile a tool."""
+    long = one.checkpoint or one.level == 4 or {"metrics-server", "metallb"} & {*one.tools}
+    return Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}: *", 10 if long else 3)
+
+
+# Each lab has one turn in eight, before the time may run out.
+_EXAM = Turn("an exam", "test_repairs.py::test_the_tasks_of_an_exam_do_not_disturb_each_other", 12)
+_LABS = (*map(_lab, catalogue.repairs()), _EXAM)
 SLICES = tuple(
     (rare, part[0], *_LABS[number::8], *part[1:])
     for number, (rare, part) in enumerate(zip(_RARE, 2 * _SLICES, strict=True))

@@ -40,7 +40,7 @@ _PREPARED = 180.0
 # Pods in other namespaces are a user's own.
 _USUAL = ("kube-system", "kube-flannel", "kubedrill", "local-path-storage", "metallb-system")
 # Events of earlier labs would mislead, and those of the pods of checks would tell the cause.
-_FORGET = "kubectl delete --raw /api/v1/namespaces/{}/events"
+_FORGET = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
 UNNOTICED = Question(says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"})
 
 
@@ -176,7 +176,14 @@ class Setting:
 
     def run(self, step: str, *, check: bool = True) -> None:
         """Run a step, which may call the functions of prelude.sh."""
-        steps.run(self.cluster, self.cluster.spec.name, step, first=steps.prelude(), check=check, limit=_PREPARED)
+        steps.run(
+            self.cluster,
+            self.cluster.spec.name,
+            step,
+            first=f"patience=20\n{steps.prelude()}",
+            check=check,
+            limit=_PREPARED,
+        )
 
 
 @contextlib.contextmanager
@@ -195,11 +202,11 @@ def preparing(
             _save(cluster, lab, console)
         with console.step("the shop is open"):
             setting.inject(shop.application())
-            setting.run(_FORGET.format("kube-system"))
+            setting.run(_FORGET.format("kube-system"), check=False)
             setting.inject(shop.customer(customer, shop.open_for_business(cluster)))
             shop.await_customer(cluster, customer)
         yield setting
-        setting.run(f"timeout 2 {_FORGET.format('default')}", check=False)  # the lab may have broken the API
+        setting.run(_FORGET.format("default"), check=False)  # the lab may have broken the API
     except BaseException as error:
         with console.step(f"undoing what was prepared of {lab}"):
             undo(cluster, lambda _: None, console)

@@ -1,6 +1,6 @@
 # Functions for the checks of labs, and for their `then`. A failed check shows its last line.
 set -e
-kubectl() { command kubectl --request-timeout=3s "$@"; }
+kubectl() { command kubectl --request-timeout="${patience:-3}s" "$@"; }
 fail() { echo "$*" >&2; exit 1; }
 # is LABEL SEEN WANTED
 is() { [ "$2" = "$3" ] || { echo "$1: ${2:-none}"; exit 1; }; }
@@ -29,6 +29,8 @@ responds() {
 }
 # deploy NAME...: Deployments of one web server on port 8080.
 deploy() { for one; do kubectl --namespace shop create deployment "$one" --image=kubedrill.local/hello:1 --port=8080; done; }
+# expose DEPLOYMENT...: Services on port 80.
+expose() { for one; do kubectl --namespace shop expose deployment "$one" --port=80 --target-port=8080; done; }
 # started DEPLOYMENT...
 started() { for one; do command kubectl --namespace shop rollout status "deployment/$one" --timeout=150s; done; }
 # unready NODE: what the control plane would write 50 s after the node's kubelet has ended.

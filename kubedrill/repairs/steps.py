@@ -49,17 +49,17 @@ def run(
 
     Args:
         name: of the cluster.
-        first: shell code that precedes the step.
+        first: shell code that precedes the step. It is the standard input, so that errors do not quote it.
 
     Raises:
         CommandFailed: with `check`, the exit status was not 0.
     """
     step = on_cluster(step.strip(), name)
     place = _PLACE.match(step)
-    script = first + step[place.end() if place else 0 :]
+    script = ('eval "$(cat)"; ' if first else "") + step[place.end() if place else 0 :]
     argv: tuple[str, ...] = ("sh", "-c", script)
     if texts := [text for pair in changes(step) for text in pair]:
         argv = ("env", f"EDIT={_EDIT}", "CHANGES=" + "\x1f".join(texts), "sh", "-c", _EDITOR + script)
     if place:
-        return cluster.node(place[1]).run(argv, timeout=limit, check=check)
-    return on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, argv, timeout=limit), check=check)
+        return cluster.node(place[1]).run(argv, stdin=first or None, timeout=limit, check=check)
+    return on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, argv, first, timeout=limit), check=check)

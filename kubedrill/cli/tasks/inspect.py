@@ -106,7 +106,7 @@ def course(
     seed: str = "",
     json: bool = False,
 ) -> int:
-    """Take lessons, and repair broken clusters in labs.
+    """Take lessons, repair broken clusters in labs, and sit an exam.
 
     Examples:
         invoke course  # labs by domain, and lessons

@@ -7,9 +7,10 @@ import re
 import pytest
 from documented import DOCS
 
-from kubedrill.course import LANGUAGES, lessons
+from kubedrill import paths, terminal_text
+from kubedrill.course import LANGUAGES, curriculum, lesson_page, lessons
 from kubedrill.errors import InvalidSpec
-from kubedrill.repairs import catalogue, pages
+from kubedrill.repairs import catalogue, exam, overview, pages
 from kubedrill.repairs.catalogue import Repair
 
 REPAIRS = catalogue.repairs()
@@ -18,9 +19,14 @@ LAB = (catalogue.FOLDER / "pods-wait.toml").read_text("utf-8")
 
 @pytest.mark.parametrize("repair", REPAIRS, ids=lambda one: one.name)
 def test_a_lab(repair: Repair) -> None:
-    assert [str(fault) for fault in repair.faults("lab")] or repair.then
-    told = [repair.report, repair.teaches, *repair.hints, *(question.says for question in repair.ask)]
+    assert [str(fault) for fault in repair.faults("lab")] or repair.then or repair.task
+    assert repair.title
+    assert repair.find, "its solution must show how the cause is found"
+    assert repair.checkpoint or "packages" not in repair.tools
+    assert not repair.drill or (paths.repository() / "scenarios" / f"{repair.drill.replace('-', '_')}.py").exists()
+    told = [repair.title, repair.report, repair.teaches, *repair.hints, *(question.says for question in repair.ask)]
     assert all(text.keys() == set(LANGUAGES) for text in told)
+    assert all(re.search(r"[\u4e00-\u9fff]", text["zh"]) for text in told)
     assert repair.wrong, "its test needs a tempting wrong repair"
     for question in repair.ask:
         assert question.run or question.pods
@@ -29,7 +35,8 @@ def test_a_lab(repair: Repair) -> None:
 
 
 def test_names_are_those_of_no_lesson() -> None:
-    assert not {one.name for one in REPAIRS} & {one.name for one in lessons()}
+    names = [*(one.name for one in (*REPAIRS, *lessons())), *curriculum.domains(), overview.LESSONS, exam.NAME]
+    assert len(names) == len(set(names))
 
 
 def test_the_list_has_symptoms_and_what_is_solved() -> None:
@@ -37,7 +44,7 @@ def test_the_list_has_symptoms_and_what_is_solved() -> None:
     (line,) = [one for one in shown if "pods-wait" in one]
     assert line.split(maxsplit=1) == [
         "pods-wait",
-        "No new pod starts, in any namespace. (level 1, about 5 min, solved in 1 min 35 s)",
+        "No new pod starts (level 1, about 5 min, solved in 1 min 35 s)",
     ]
     assert [one.level for one in REPAIRS] == sorted(one.level for one in REPAIRS)
 
@@ -46,6 +53,7 @@ def test_the_list_has_symptoms_and_what_is_solved() -> None:
     ("old", "new", "says"),
     [
         ('zh = "任何', 'xx = "任何', "missing in zh"),
+        ('covers = ["components"]', 'covers = ["component"]', "did you mean 'components'"),
         ("level = 1", "level = 9", "level"),
         ("minutes = 5", "minuts = 5", "minuts"),
     ],
@@ -73,3 +81,32 @@ def test_the_lab_of_the_manual() -> None:
 def test_an_unknown_lab() -> None:
     with pytest.raises(InvalidSpec, match="did you mean 'pods-wait'"):
         catalogue.find("pods-wit")
+
+
+def test_the_manual_maps_each_of_the_27_topics_to_its_labs() -> None:
+    rows = re.findall(r"^\|[^|]*\| ([^|]+) \| (`.*`) \|$", (DOCS / "course.md").read_text("utf-8"), flags=re.MULTILINE)
+    wanted = [
+        (domain.topics[topic]["en"], ", ".join(f"`{one.name}`" for one in REPAIRS if topic in one.covers))
+        for topic, domain in curriculum.topics().items()
+    ]
+    assert rows == wanted
+    assert len(rows) == 27
+    assert sum(domain.weight for domain in curriculum.domains().values()) == 100
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_first_page_has_every_name_and_fits_a_screen(language: str) -> None:
+    page = "\n".join(overview.first_page(REPAIRS, lessons(), {"old-data": 9.0, "of-another-version": 1.0}, language))
+    assert len(terminal_text.wrapped(page, 80).splitlines()) <= 24
+    assert {one.name for one in (*REPAIRS, *lessons())} - set(page.split()) == {"old-data"}
+    assert re.search(r"\[###\.{7}\] .*1( of |/)3.*\n.*old-data\*", page)
+
+
+def test_what_the_exam_makes_you_type_begins_with_a_task() -> None:
+    typed = {one.name: one for one in lessons() if one.labs}
+    assert typed.keys() == {"drain", "upgrade", "static-pods", "dns", "etcd"}
+    for lesson in typed.values():
+        page = "\n".join(lesson_page(lesson, "en"))
+        for lab in map(catalogue.find, lesson.labs):
+            assert lab.task
+            assert page.index(f"--break {lab.name}") < page.index(f"scenario {lab.drill}")

@@ -12,7 +12,7 @@ from faulty_world import NO, World
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, inject
-from kubedrill.repairs import catalogue, pages, practice
+from kubedrill.repairs import catalogue, pages, practice, steps
 from kubedrill.repairs.catalogue import Question
 from kubedrill.repairs.practice import Practice, Unnamed
 from kubedrill.repairs.questions import ask
@@ -32,31 +32,47 @@ class TestAsk:
     def test_a_command(self, world: World) -> None:
         question = Question(says=SAYS, run="kubectl get node {worker-1}")
         assert told(world, question)[0]
-        assert "control-plane-1: sh -c kubectl get node lab-worker-1" in world.lines()
-        world.before = lambda _node, _call: Result(1, "", "the scheduler is missing")
-        assert told(world, question) == (False, "not within 0.1 s"), "the cause is not told"
+        assert world.lines()[-1].endswith("kubectl get node lab-worker-1")
+
+    @pytest.mark.parametrize(
+        ("result", "seen"),
+        [
+            (Result(1, "first\nreplicas: 2\n", ""), "replicas: 2"),
+            (Result(1, "replicas: none\n", "Error: not found\n"), "Error: not found"),
+            (Result(7, "", "curl: refused\ncommand terminated with exit code 7\n"), "curl: refused"),
+            (Result(1, "a\x1b[2Jb", ""), "a [2Jb"),
+            (Result(3, "", ""), "exit status 3"),
+        ],
+    )
+    def test_a_failure_says_what_was_seen(self, world: World, result: Result, seen: str) -> None:
+        world.before = lambda _node, _call: result
+        assert told(world, Question(says=SAYS, run="true")) == (False, seen)
 
     def test_a_command_on_a_node(self, world: World) -> None:
         assert told(world, Question(says=SAYS, run="true", at="worker-2"))[0]
-        assert world.lines() == ["worker-2: sh -c true"]
+        assert [line.partition(":")[0] for line in world.lines()] == ["worker-2"]
 
     def test_a_success_that_does_not_last(self, world: World) -> None:
         world.before = lambda _node, _call: NO if len(world.lines()) > 2 else None
         good, seen = told(world, Question(says=SAYS, run="true", stays=30))
-        assert (good, seen) == (False, "it did not last for 30 s")
+        assert not good
+        assert re.search(r" \(\+\d+ s\)$", seen)
 
     def test_new_pods(self, world: World) -> None:
-        done = ["lab-worker-1=Succeeded\nlab-worker-2=Pending\n"]
+        second = ["Pending"]
 
         def answer(_node: FakeNode, call: Call) -> Result | None:
-            return Result(0, done[0], "") if " get pods" in call.line else None
+            if asked := re.search(r"get .* pods --selector asked-by=(\w+)", call.line):
+                state = second.pop() if len(second) > 1 else second[0]
+                return Result(0, f"ask-{asked[1]}-1 Running \nask-{asked[1]}-2 {state}\n", "")
+            return Result(0, "", "")
 
         world.before = answer
         question = Question(says=SAYS, pods=["worker-1", "worker-2"])
-        assert told(world, question) == (False, "not on lab-worker-2 within 0.1 s")
-        done[0] = "lab-worker-1=Succeeded\nlab-worker-2=Succeeded\n"
-        assert told(world, question)[0]
-        assert " delete pods " in world.lines()[-1]
+        assert told(world, question) == (False, "lab-worker-2: Pending")
+        second[:] = ["Running", *3 * ["Pending ContainerCreating"]]
+        assert told(world, question)[0], "a kubelet that works on a pod gets more time"
+        assert "kubectl delete " in world.lines()[-1]
 
 
 def test_the_cause_stays_unnamed(world: World) -> None:
@@ -90,6 +106,7 @@ def test_what_the_repair_cost() -> None:
     assert "no customer of the shop noticed anything" in list(pages.end(REPAIR, 60, 0, [], "en"))
     assert list(pages.end(REPAIR, 60, 0, None, "en")) == [
         "solved after 1 min 0 s; hints used: 0",
+        "the next lab undoes this one: invoke course --break",
         "to undo the lab: invoke course --undo",
     ]
 
@@ -105,3 +122,33 @@ def test_hints_come_one_after_another() -> None:
     shown = [pages.hint(REPAIR, number, "lab", "en") for number in (1, 2, 3)]
     assert shown[0].startswith("hint 1 of 2: ")
     assert "--solution" in shown[2]
+
+
+def test_a_lab_that_was_done_with_its_solution_is_not_solved() -> None:
+    practice.record(Practice("no-room", 100.0, solved=160.0, peeked=True))
+    assert practice.solved() == {}
+    assert "with the solution" in next(pages.end(REPAIR, 60, 0, None, "en", peeked=True))
+
+
+def test_the_lab_of_an_older_version_opens() -> None:
+    file = fault_journals.lab_file("lab")
+    file.parent.mkdir(parents=True)
+    file.write_text('{"lab": "no-room", "since": 100.0, "hints": 1, "solved": 0.0}')
+    assert practice.current("lab") == Practice("no-room", 100.0, hints=1)
+
+
+@pytest.mark.parametrize(
+    ("lab", "downtime", "advice"),
+    [("shop-closed", False, ""), ("api-refuses", False, "up to 2 min"), ("drain-waits", True, "--break drain-waits")],
+)
+def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
+    repair = catalogue.find(lab)
+    said = "".join(pages.advice(repair, [(practice.UNNOTICED if downtime else repair.ask[0], (False, ""))], "en"))
+    assert advice in said
+    assert bool(said) == bool(advice)
+
+
+def test_the_changes_of_an_edit() -> None:
+    step = "vim a.yaml\n#   spec:\n# +   paused: true\n# ...\n# - port: 80\n# + port: 8080\n# ...\n# - gone"
+    assert steps.changes(step) == [("spec:", "spec:\n  paused: true"), ("port: 80", "port: 8080"), ("gone", "")]
+    assert steps.changes("kubectl get pods # - all") == []

@@ -52,7 +52,7 @@ OTHERS = {
     "the lines of guides",
     "the newest version, compiled",
 }
-LABS = {f"lab {one.name}" for one in catalogue.repairs()}
+LABS = {f"lab {one.name}" for one in catalogue.repairs()} | {"an exam"}
 
 
 class Collected:
