@@ -64,7 +64,7 @@ def begin(cluster: Cluster, seed: str, labs: Sequence[Repair], console: Reporter
         KubedrillError: a lab could not be prepared; all are undone.
     """
     exam, spare = Exam(seed, [one.name for one in labs], {}), [one for one in labs if _SPARE in (one.exam or ())]
-    with practice.preparing(cluster, NAME, console) as setting:
+    with practice.preparing(cluster, NAME, labs, console) as setting:
         _note(cluster.spec.name, exam)
         for number, one in enumerate([*spare, *(one for one in labs if one not in spare)], 1):
             with console.step(f"{number} of {len(labs)} tasks are prepared"):

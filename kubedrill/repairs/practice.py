@@ -131,7 +131,7 @@ def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> 
     Raises:
         KubedrillError: the cluster was not broken; what was injected is undone.
     """
-    with preparing(cluster, repair.name, console or Console(), repair.customer, saved=repair.checkpoint) as setting:
+    with preparing(cluster, repair.name, [repair], console or Console()) as setting:
         setting.equip(repair.tools)
         with setting.console.step(f"{repair.name} is prepared"):
             setting.cause(repair)
@@ -166,8 +166,6 @@ class Setting:
 
     def cause(self, repair: Repair) -> None:
         """Bring about what a lab reports."""
-        if repair.creates:
-            self.inject(Reserved(tuple(repair.creates)))
         if repair.files is not None:
             self.inject(Directory(tools.FIRST, repair.name, tuple(repair.files.items())))
         self.inject(*repair.faults(self.cluster.spec.name))
@@ -187,21 +185,21 @@ class Setting:
 
 
 @contextlib.contextmanager
-def preparing(
-    cluster: Cluster, lab: str, console: Reporter, customer: str = tools.FIRST, *, saved: bool = False
-) -> Iterator[Setting]:
+def preparing(cluster: Cluster, lab: str, labs: Sequence[Repair], console: Reporter) -> Iterator[Setting]:
     """Open the shop, and yield what breaks the cluster. The lab begins when the block ends; an error undoes it.
 
     Args:
-        saved: take a checkpoint first, which the undo restores.
+        lab: the name of the only one of the `labs`, or that of an exam.
     """
+    customer, saved = labs[0].customer, any(one.checkpoint for one in labs)
     name, setting = cluster.spec.name, Setting(cluster, console, Practice(lab, 0.0), saved)
     note(name, setting.practice)
     try:
         if saved:
             _save(cluster, lab, console)
         with console.step("the shop is open"):
-            setting.inject(shop.application())
+            # These are undone after the shop, whose claims keep volumes alive.
+            setting.inject(*(Reserved(tuple(one.creates)) for one in labs if one.creates), shop.application())
             setting.run(_FORGET.format("kube-system"), check=False)
             setting.inject(shop.customer(customer, shop.open_for_business(cluster)))
             shop.await_customer(cluster, customer)

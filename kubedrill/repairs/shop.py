@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -24,8 +25,8 @@ _INTERVAL = 0.2
 _LANE = Lane("web", "the shop", _INTERVAL, "service", "new")
 # Seconds in which a request may still be open, whose line is not in the log yet.
 _OPEN = 1.0
-# Seconds. Fewer late responses, without a refused request, say more about the host than about a repair.
-_STALL = 2.0
+# Fewer late responses within some seconds, without a refused request, say more about the host than about a repair.
+_MANY, _NEAR = 10, 5.0
 _UNIT, _LOG = "kubedrill-customer", "/var/log/kubedrill-customer.log"
 # The namespace controller waits 5 s before it begins, and then for each pod. If it has not begun, this script does its
 # work. Volumes that were created for the shop go with it; of those made by hand, only the object.
@@ -116,12 +117,14 @@ def missed(cluster: Computers, node: str, since: float, end: float) -> tuple[Gap
     """
     last = end - since - _OPEN
     asked = [one for one in _samples(cluster, node, since) if 0 <= one.start <= last]
-    refused = [one.start for one in asked if one.outcome == "failed"]
-    return tuple(
-        gap
-        for gap in availability.gaps(asked, _INTERVAL, last, 0.0)
-        if gap.bad and (gap.shortest >= _STALL or any(gap.since <= start <= gap.end for start in refused))
-    )
+    bad = [one for one in asked if one.outcome != "ok"]
+    starts = [one.start for one in bad]
+
+    def counts(gap: Gap) -> bool:
+        near = bad[bisect.bisect_left(starts, gap.since - _NEAR) : bisect.bisect_right(starts, gap.end + _NEAR)]
+        return len(near) >= _MANY or any(one.outcome == "failed" for one in near)
+
+    return tuple(gap for gap in availability.gaps(asked, _INTERVAL, last, 0.0) if gap.bad and counts(gap))
 
 
 def _samples(cluster: Computers, node: str, since: float) -> Sequence[Sample]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 
 import faulty_world
@@ -12,7 +13,7 @@ from faulty_world import NO, World
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, inject
-from kubedrill.repairs import catalogue, pages, practice, steps
+from kubedrill.repairs import catalogue, pages, practice, shop, steps
 from kubedrill.repairs.catalogue import Question
 from kubedrill.repairs.practice import Practice, Unnamed
 from kubedrill.repairs.questions import ask
@@ -152,3 +153,16 @@ def test_the_changes_of_an_edit() -> None:
     step = "vim a.yaml\n#   spec:\n# +   paused: true\n# ...\n# - port: 80\n# + port: 8080\n# ...\n# - gone"
     assert steps.changes(step) == [("spec:", "spec:\n  paused: true"), ("port: 80", "port: 8080"), ("gone", "")]
     assert steps.changes("kubectl get pods # - all") == []
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "noticed"),
+    [("ok unknown unknown ok", False), ("ok failed ok", True), (12 * "ok unknown ", True), ("ok", False)],
+)
+def test_what_customers_notice(world: World, outcomes: str, noticed: bool) -> None:
+    samples = [
+        {"lane": "web", "start": 100 + number / 5, "end": 100.1 + number / 5, "outcome": outcome, "detail": ""}
+        for number, outcome in enumerate([*outcomes.split(), *20 * ["ok"]])
+    ]
+    world.before = lambda _node, _call: Result(0, "".join(f"- stdout F {json.dumps(one)}\n" for one in samples), "")
+    assert bool(shop.missed(world.cluster, "control-plane-1", 100, samples[-1]["end"])) == noticed
