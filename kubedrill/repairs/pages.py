@@ -47,7 +47,8 @@ _WORDS = {
         "after": "to undo the lab: invoke course --undo",
         "solution": "The solution:",
         "teaches": "Why: {}",
-        "installed": "you have installed {0}, and every command works with it now: invoke scenario hello --name {0}",
+        "installed": "you have installed {0}. kubedrill has added volumes and network policies, as `up` does, and "
+        "every command works with it now: invoke scenario hello --name {0}",
         "unfinished": "this comes next; the steps: invoke course by-hand",
     },
     "zh": {
@@ -82,7 +83,8 @@ _WORDS = {
         "after": "把集群恢复原样：invoke course --undo",
         "solution": "答案：",
         "teaches": "原因：{}",
-        "installed": "{0} 已经由你安装完成，现在所有命令都可以使用它：invoke scenario hello --name {0}",
+        "installed": "{0} 已经由你安装完成。kubedrill 像 `up` 一样为它加上了卷和网络策略，"
+        "现在所有命令都可以使用它：invoke scenario hello --name {0}",
         "unfinished": "下一步就是它；全部步骤：invoke course by-hand",
     },
 }

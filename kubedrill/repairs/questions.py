@@ -47,12 +47,13 @@ def ask(cluster: Computers, name: str, question: Question, *, within: float = WI
         within: seconds to wait for a good answer.
     """
     began, within = time.monotonic(), speed.limit(within, cluster.slow)
-    script = ("sh", "-c", steps.prelude() + on_cluster(question.run, name))
+    script = ("sh", "-c", steps.READ_FIRST + on_cluster(question.run, name))
 
     def run() -> Result:
         if question.at:
-            return cluster.node(question.at).run(script, check=False, show=False, timeout=_BUSY)
-        return perform.on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, script, timeout=_BUSY), check=False)
+            return cluster.node(question.at).run(script, stdin=steps.prelude(), check=False, show=False, timeout=_BUSY)
+        command = Command(ANY_CONTROL_PLANE, script, steps.prelude(), timeout=_BUSY)
+        return perform.on_a_control_plane(cluster, command, check=False)
 
     if question.pods:
         wrong = _NewPods(cluster, name, question).failure(script, within)
@@ -113,13 +114,14 @@ class _NewPods:
         began = time.monotonic()
         pods = to_yaml([self._pod(pod, within) for pod in self._nodes])
         try:
-            if refused := _failure(lambda: self._kubectl("apply", "--filename=-", stdin=pods), within):
+            if refused := _failure(lambda: self._kubectl("apply", "-f", "-", stdin=pods), within):
                 return refused
             wrong = self._not_running(began + within)
             if not wrong and self._question.run:
 
                 def one(pod: str) -> str:
-                    return _failure(lambda: self._kubectl("exec", pod, "--", *script), within / 2)
+                    inside = ("-i", pod, "--", *script)
+                    return _failure(lambda: self._kubectl("exec", *inside, stdin=steps.prelude()), within / 2)
 
                 with ThreadPoolExecutor(max_workers=len(self._nodes)) as pool:
                     wrong = dict(zip(self._nodes, pool.map(one, self._nodes), strict=True))

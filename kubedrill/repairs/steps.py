@@ -14,6 +14,8 @@ from kubedrill.shell import Result
 
 # Seconds. `kubeadm upgrade` restarts each static pod.
 _LONGEST = 600.0
+# Runs the standard input, so that errors and logs do not quote a long prelude.
+READ_FIRST = 'eval "$(cat)"; '
 _PLACE = re.compile(r"((?:control-plane|worker)-\d+) # ")
 _CHANGES = re.compile(r"(?:\n# (?:[-+ ] .*|\.\.\.))+$")
 # Stands in for a person's editor. $CHANGES has old and new texts in turn.
@@ -49,14 +51,14 @@ def run(
 
     Args:
         name: of the cluster.
-        first: shell code that precedes the step. It is the standard input, so that errors do not quote it.
+        first: shell code that precedes the step.
 
     Raises:
         CommandFailed: with `check`, the exit status was not 0.
     """
     step = on_cluster(step.strip(), name)
     place = _PLACE.match(step)
-    script = ('eval "$(cat)"; ' if first else "") + step[place.end() if place else 0 :]
+    script = (READ_FIRST if first else "") + step[place.end() if place else 0 :]
     argv: tuple[str, ...] = ("sh", "-c", script)
     if texts := [text for pair in changes(step) for text in pair]:
         argv = ("env", f"EDIT={_EDIT}", "CHANGES=" + "\x1f".join(texts), "sh", "-c", _EDITOR + script)

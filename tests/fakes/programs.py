@@ -57,9 +57,9 @@ kubectl auth whoami -o=
 kubectl create --dry-run= --validate= -f= -o=
 kubectl create poddisruptionbudget --max-unavailable= --selector=
 kubectl delete --wait= --all --all-namespaces --cascade= --field-selector= --force --grace-period= --ignore-not-found\
- --selector= --timeout= -f=
+ --raw= --selector= --timeout= -f=
 kubectl drain --delete-emptydir-data --dry-run= --force --ignore-daemonsets --pod-selector= --timeout=
-kubectl exec
+kubectl exec -i
 kubectl get --all-namespaces --field-selector= --ignore-not-found --output= --raw= --selector= -A -l= -o= -f=
 kubectl label --all --overwrite
 kubectl patch --patch= --type=
@@ -76,7 +76,7 @@ kubectl wait --for= --selector= --timeout=
 """
 # Programs of the node image, and words of the shell, that need no table: each is called in a few simple ways.
 _OTHERS = """
-containerd dpkg dpkg-deb mktemp trap
+containerd dpkg dpkg-deb eval mktemp trap
 [ awk base64 break cat cd chmod cmp command continue cp curl cut date df du echo exit fallocate false find grep hostname
 ip iptables journalctl jq kill ln logger ls mkdir mount mv nft openssl paste pgrep pidof pkill printf ps read readlink
 return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync systemctl systemd-run tail tar tc test time

@@ -207,7 +207,9 @@ def test_its_versions(environment: Path) -> None:
     assert said == list(versions.kubernetes_minors())
 
 
-@pytest.mark.parametrize("name", ["py.typed", "report/assets/style.css", "course/lessons.toml", "inspect/lib.sh"])
+@pytest.mark.parametrize(
+    "name", ["py.typed", "report/assets/style.css", "course/lessons.toml", "repairs/prelude.sh", "inspect/lib.sh"]
+)
 def test_its_data(shipped: Path, name: str) -> None:
     assert (shipped.parent / name).exists()
 

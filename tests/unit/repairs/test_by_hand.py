@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import cluster_world
@@ -36,8 +37,8 @@ def told(planes: int, *broken: str) -> list[tuple[str, bool]]:
     def script(_node: FakeNode, call: Call) -> Result:
         if "jsonpath={.items[*].status.podIP}" in call.line:
             return Result(0, "10.244.1.2 10.244.2.2", "")
-        if "status.phase" in call.line:
-            return Result(0, "lab-worker-1=Succeeded\nlab-worker-2=Succeeded\n", "")
+        if asked := re.search(r"asked-by=(\w+) .*status.phase", call.line):
+            return Result(0, f"ask-{asked[1]}-1 Running\nask-{asked[1]}-2 Running\n", "")
         return Result(1 if any(words in call.line for words in broken) else 0, "", "")
 
     seen: list[tuple[str, bool]] = []
@@ -46,11 +47,6 @@ def told(planes: int, *broken: str) -> list[tuple[str, bool]]:
     assert works is all(good for _, good in seen)
     assert Journal.of("lab").is_empty(), "nothing is left of the check"
     return seen
-
-
-@pytest.fixture(autouse=True)
-def own_state(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> None:
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
 
 
 @pytest.mark.parametrize(
