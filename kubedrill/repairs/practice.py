@@ -105,11 +105,12 @@ def needs_another(repair: Repair, spec: ClusterSpec) -> list[str]:
     return _drill(repair).misfits(spec)
 
 
-def misfits(repair: Repair, cluster: Cluster) -> list[str]:
-    """Return why a lab cannot begin in a cluster."""
+def misfits(repair: Repair, cluster: Cluster, *, after_lab: bool = False) -> list[str]:
+    """Return why a lab cannot begin in a cluster. Right after another lab, single pods are the learner's tries."""
     if against := needs_another(repair, cluster.spec) or unhealthy(cluster):
         return against
-    pods = Kube(cluster.admin_conf()).items("/api/v1/pods")
+    found = Kube(cluster.admin_conf()).items("/api/v1/pods")
+    pods = [pod for pod in found if not after_lab or pod["metadata"].get("ownerReferences")]
     # Learners leave pods of the course's own image behind.
     own = [pod for pod in pods if any(one["image"] != HELLO for one in pod["spec"]["containers"])]
     if others := sorted({pod["metadata"]["namespace"] for pod in own} - set(_USUAL)):

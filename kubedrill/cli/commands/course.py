@@ -99,17 +99,10 @@ def cleared(
     with alone(console, name) as (_, there):
         _require_no_exam(name)
         repair, last = choose(there.spec), practice.current(name)
+        against = practice.needs_another(repair, there.spec)
         if last is None:
             require_healed(name)
-        # Pods that came during a lab are the learner's own tries.
-        if against := practice.needs_another(repair, there.spec) if last else practice.misfits(repair, there):
-            command = f"invoke course {flags or f'--break {repair.name}'}"
-            raise KubedrillError(
-                f"{name} cannot be used for {'an exam' if flags else f'the lab {repair.name}'}: {against[0]}",
-                evidence=against[1:],
-                todo=[f"use a cluster of its own: {command} --name {exam.NAME if flags else repair.name}"],
-            )
-        if last:
+        elif not against:
             with console.step(f"{last.lab} is undone"):
                 practice.undo(there, lambda _: None, console)
                 there = cluster.attach(place.provider, name)
@@ -119,6 +112,13 @@ def cleared(
                     within=there.limit(_RECOVERS),
                     what=f"the recovery of {name} from its last lab",
                 )
+        if against := against or practice.misfits(repair, there, after_lab=bool(last)):
+            command = f"invoke course {flags or f'--break {repair.name}'}"
+            raise KubedrillError(
+                f"{name} cannot be used for {'an exam' if flags else f'the lab {repair.name}'}: {against[0]}",
+                evidence=against[1:],
+                todo=[f"use a cluster of its own: {command} --name {exam.NAME if flags else repair.name}"],
+            )
         yield there, repair
 
 
