@@ -67,7 +67,7 @@ def begin(cluster: Cluster, seed: str, labs: Sequence[Repair], console: Reporter
     with practice.preparing(cluster, NAME, labs, console) as setting:
         _note(cluster.spec.name, exam)
         for number, one in enumerate([*spare, *(one for one in labs if one not in spare)], 1):
-            with console.step(f"{number} of {len(labs)} tasks are prepared"):
+            with console.step(f"preparation {number} of {len(labs)}"):
                 if number == len(spare) + 1:
                     setting.equip(["helm", "yq", *(tool for lab in labs for tool in lab.tools)])
                 setting.cause(one)
@@ -87,15 +87,15 @@ def hand_in(cluster: Cluster, exam: Exam, now: Practice) -> Exam:
     ended, labs = replace(now, solved=time.time()), [catalogue.find(name) for name in exam.labs]
     with ThreadPoolExecutor(max_workers=3) as pool:  # twice as patient as usual, since there is no second try
         found = list(pool.map(lambda one: practice.check(cluster, one, within=2 * questions.WITHIN), labs))
-    gaps = practice.outages(cluster, labs[0], ended)
-    done = replace(exam, result=result(exam.seed, ended, list(zip(labs, found, strict=True)), gaps))
+    answers, gaps = list(zip(labs, found, strict=True)), practice.outages(cluster, labs[0], ended)
+    done = replace(exam, result=result(cluster.spec.name, exam.seed, ended, answers, gaps))
     paths.write_whole(saved_in(done), json.dumps(done.result, indent=1) + "\n")
     _note(cluster.spec.name, done)
     return done
 
 
 def result(
-    seed: str, ended: Practice, found: Sequence[tuple[Repair, Answers]], gaps: Sequence[Gap] | None
+    cluster: str, seed: str, ended: Practice, found: Sequence[tuple[Repair, Answers]], gaps: Sequence[Gap] | None
 ) -> dict[str, Any]:
     """Return the result as JSON. A task counts only if all its checks pass: some hold before anything is done."""
     tasks: list[dict[str, Any]] = [
@@ -104,7 +104,7 @@ def result(
             "domain": lab.domain.name,
             "solved": all(good for _, (good, _) in answers),
             "checks": [
-                {"says": on_cluster(question.says["en"], ""), "passed": good, "seen": seen}
+                {"says": on_cluster(question.says["en"], cluster), "passed": good, "seen": seen}
                 for question, (good, seen) in answers
             ],
         }

@@ -16,7 +16,7 @@ _WORDS = {
     "en": {
         "head": "Exam with the seed {}: {} tasks in any order; {} of 100 points pass.",
         "where": "Objects are in the namespace shop. Work where all tools are: invoke shell control-plane-1",
-        "task": "{}. {} ({}, {:.1f} points)",
+        "task": "{}. {}, {:.1f} points",
         "left": "{} left. To see this again: invoke course --exam",
         "over": "The time has been up for {}.",
         "end": "To hand in, once: invoke course --exam --check",
@@ -34,7 +34,7 @@ _WORDS = {
     "zh": {
         "head": "考试（种子 {}）：共 {} 题，顺序不限；满分 100，{} 分及格。",
         "where": "各对象都在命名空间 shop 里。工具最全的地方是：invoke shell control-plane-1",
-        "task": "{}. {}（{}，{:.1f} 分）",
+        "task": "{}. {}，{:.1f} 分",
         "left": "还剩 {}。再看一遍题目：invoke course --exam",
         "over": "已经超时 {}。",
         "end": "交卷（只能一次）：invoke course --exam --check",
@@ -61,7 +61,7 @@ def tasks(given: Exam, cluster: str, passed: float, language: str) -> Iterator[s
     for number, lab in enumerate(labs, 1):
         points = lab.domain.weight / counts[lab.domain.name]
         yield ""
-        yield words["task"].format(number, lab.name, lab.domain.title[language], points)
+        yield words["task"].format(number, lab.domain.title[language], points)  # a name would be a hint
         yield f"   {on_cluster(lab.report[language], cluster)}"
     left = 60 * exam.MINUTES - passed
     yield ""
@@ -70,11 +70,11 @@ def tasks(given: Exam, cluster: str, passed: float, language: str) -> Iterator[s
 
 
 def verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator[tuple[str, str, str]]:
-    """Yield a row for each task: the verdict, its name, and the first check that failed, with what it saw."""
-    for task in result["tasks"]:
+    """Yield a row for each task: the verdict, its number and name, and its first failed check."""
+    for number, task in enumerate(result["tasks"], 1):
         asked = zip([*catalogue.find(task["name"]).ask, practice.UNNOTICED], task["checks"], strict=False)
         missed = [f"{on_cluster(one.says[language], cluster)} ({it['seen']})" for one, it in asked if not it["passed"]]
-        yield "PASS" if task["solved"] else "FAIL", task["name"], "".join(missed[:1])
+        yield "PASS" if task["solved"] else "FAIL", f"{number}. {task['name']}", "".join(missed[:1])
 
 
 def domains(result: Mapping[str, Any], language: str) -> Iterator[tuple[str, str, str]]:

@@ -134,7 +134,7 @@ def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> 
     """
     with preparing(cluster, repair.name, [repair], console or Console()) as setting:
         setting.equip(repair.tools)
-        with setting.console.step(f"{repair.name} is prepared"):
+        with setting.console.step(f"preparation of {repair.name}"):
             setting.cause(repair)
             _await_symptom(cluster, repair)
     return setting.practice
@@ -198,7 +198,7 @@ def preparing(cluster: Cluster, lab: str, labs: Sequence[Repair], console: Repor
     try:
         if saved:
             _save(cluster, lab, console)
-        with console.step("the shop is open"):
+        with console.step("start of the shop"):
             # These are undone after the shop, whose claims keep volumes alive.
             setting.inject(*(Reserved(tuple(one.creates)) for one in labs if one.creates), shop.application())
             setting.run(_FORGET.format("kube-system"), check=False)
@@ -207,7 +207,7 @@ def preparing(cluster: Cluster, lab: str, labs: Sequence[Repair], console: Repor
         yield setting
         setting.run(_FORGET.format("default"), check=False)  # the lab may have broken the API
     except BaseException as error:
-        with console.step(f"undoing what was prepared of {lab}"):
+        with console.step(f"undo of what was prepared of {lab}"):
             undo(cluster, lambda _: None, console)
         if isinstance(error, FaultRefused):
             todo = ["use a cluster of its own: add --name repair"]
@@ -253,7 +253,8 @@ def check(
     """Ask the cluster everything that the lab wants, all at once."""
     with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
         answers = pool.map(lambda question: ask(cluster, cluster.spec.name, question, within=within), repair.ask)
-        found = list(zip(repair.ask, answers, strict=True))
+        # The time that a good answer took would read like a measurement.
+        found = [(one, (good, "" if good else seen)) for one, (good, seen) in zip(repair.ask, answers, strict=True)]
     if repair.unnoticed and (now := current(cluster.spec.name)):
         gaps = outages(cluster, repair, now)
         seen = "downtime: unknown" if gaps is None else f"downtime: {sum(gap.measured for gap in gaps):.1f} s"

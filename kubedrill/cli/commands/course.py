@@ -71,6 +71,8 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
     """Undo the last lab, and break the cluster for another. Without a name, choose one that is not solved yet."""
     spoken = lessons.language(language)
     tasks = {one.name: one.labs[0] for one in lessons.lessons() if one.labs}
+    if lab in curriculum.domains():
+        raise InvalidSpec(f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"])
     wanted = catalogue.find(tasks.get(lab, lab)) if lab else None
 
     def choose(spec: ClusterSpec) -> Repair:
@@ -103,7 +105,7 @@ def cleared(
         if last is None:
             require_healed(name)
         elif not against:
-            with console.step(f"{last.lab} is undone"):
+            with console.step(f"undo of {last.lab}"):
                 practice.undo(there, lambda _: None, console)
                 there = cluster.attach(place.provider, name)
                 until(
@@ -125,7 +127,7 @@ def cleared(
 def _require_no_exam(name: str) -> None:
     if (open_ := exam.current(name)) and not open_.result:
         raise KubedrillError(
-            f"an exam is running in {name}",
+            f"an exam is running in {name}: until it ends there are no hints, solutions, single checks or other labs",
             todo=[
                 f"see its tasks: invoke course --exam --name {name}",
                 f"hand it in, which ends it: invoke course --exam --check --name {name}",
@@ -194,7 +196,7 @@ def solution(console: Console, name: str, lab: str | None, language: str) -> Non
 def undo(console: Console, name: str) -> None:
     """Undo the lab or the exam of a cluster."""
     now = _open(name)
-    with alone(console, name) as (_, there), console.step(f"{now.lab} is undone"):
+    with alone(console, name) as (_, there), console.step(f"undo of {now.lab}"):
         practice.undo(there, lambda _: None, console)
 
 
@@ -209,9 +211,8 @@ def _current(name: str) -> tuple[Repair, Practice]:
     now = _open(name)
     _require_no_exam(name)
     if not now.since:
-        again = "--exam" if now.lab == exam.NAME else f"--break {now.lab}"
-        todo = [f"unless that is still going on, begin again: invoke course {again} --name {name}"]
-        raise KubedrillError(f"{now.lab} is only half prepared, or half undone", todo=todo)
+        todo = ["if it was interrupted, run it again", f"or clean up: invoke course --undo --name {name}"]
+        raise KubedrillError(f"the last --break, --exam or --undo in {name} has not finished", todo=todo)
     if now.lab == exam.NAME:
         todo = [f"see the result: invoke course --exam --check --name {name}", "or: invoke course --solution NAME"]
         raise KubedrillError(f"the exam in {name} is handed in", todo=todo)

@@ -55,7 +55,7 @@ def result(solved: range, seconds: float = 600, gaps: list[Gap] | None = None) -
         (lab, [(lab.ask[0], (True, "")), (lab.ask[-1], (number in solved, "replicas: 1"))])
         for number, lab in enumerate(LABS)
     ]
-    return exam.result("class-a", Practice("exam", 1000, solved=1000 + seconds), found, gaps)
+    return exam.result("lab", "class-a", Practice("exam", 1000, solved=1000 + seconds), found, gaps)
 
 
 @pytest.mark.parametrize(
