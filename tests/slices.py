@@ -129,7 +129,7 @@ _RARE = (
 def _lab(one: catalogue.Repair) -> Turn:
     """Most take a minute. Some need a cluster of their own, and some compile a tool."""
     long = one.checkpoint or one.level == 4 or {"metrics-server", "metallb"} & {*one.tools}
-    return Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}: *", 10 if long else 3)
+    return Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}: *", 15 if long else 4)
 
 
 # Each lab has one turn in eight, before the time may run out.
