@@ -195,7 +195,8 @@ def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
         yield f"    #   ... {on_cluster(shows, cluster)}"
     yield words["solution"]
     for command in repair.solution:
-        yield from (f"    {line}" for line in on_cluster(command, cluster).strip().splitlines())
+        indent = "" if "<<" in command else "    "  # a shell would not find the end of an indented here-document
+        yield from (f"{indent}{line}" for line in on_cluster(command, cluster).strip().splitlines())
     yield words["teaches"].format(repair.teaches[language])
 
 

@@ -105,10 +105,13 @@ def needs_another(repair: Repair, spec: ClusterSpec) -> list[str]:
     return _drill(repair).misfits(spec)
 
 
-def misfits(repair: Repair, cluster: Cluster, *, after_lab: bool = False) -> list[str]:
-    """Return why a lab cannot begin in a cluster. Right after another lab, single pods are the learner's tries."""
-    if against := needs_another(repair, cluster.spec) or unhealthy(cluster):
-        return against
+def misfits(repair: Repair, cluster: Cluster) -> list[str]:
+    """Return why a lab cannot begin in a cluster."""
+    return needs_another(repair, cluster.spec) or unhealthy(cluster) or in_use(cluster)
+
+
+def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
+    """Return where a cluster has pods of the user. Right after a lab, single pods are the learner's tries."""
     found = Kube(cluster.admin_conf()).items("/api/v1/pods")
     pods = [pod for pod in found if not after_lab or pod["metadata"].get("ownerReferences")]
     # Learners leave pods of the course's own image behind.

@@ -101,10 +101,10 @@ def cleared(
     with alone(console, name) as (_, there):
         _require_no_exam(name)
         repair, last = choose(there.spec), practice.current(name)
-        against = practice.needs_another(repair, there.spec)
         if last is None:
             require_healed(name)
-        elif not against:
+            against = practice.misfits(repair, there)
+        elif not (against := practice.needs_another(repair, there.spec)):
             with console.step(f"undo of {last.lab}"):
                 practice.undo(there, lambda _: None, console)
                 there = cluster.attach(place.provider, name)
@@ -114,7 +114,8 @@ def cleared(
                     within=there.limit(_RECOVERS),
                     what=f"the recovery of {name} from its last lab",
                 )
-        if against := against or practice.misfits(repair, there, after_lab=bool(last)):
+            against = practice.in_use(there, after_lab=True)
+        if against:
             command = f"invoke course {flags or f'--break {repair.name}'}"
             raise KubedrillError(
                 f"{name} cannot be used for {'an exam' if flags else f'the lab {repair.name}'}: {against[0]}",

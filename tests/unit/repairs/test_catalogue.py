@@ -110,3 +110,7 @@ def test_what_the_exam_makes_you_type_begins_with_a_task() -> None:
         for lab in map(catalogue.find, lesson.labs):
             assert lab.task
             assert page.index(f"--break {lab.name}") < page.index(f"scenario {lab.drill}")
+
+
+def test_a_manifest_in_a_solution_can_be_pasted() -> None:
+    assert "END" in list(pages.solution(catalogue.find("new-kind"), "lab", "en"))
