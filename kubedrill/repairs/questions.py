@@ -1,7 +1,6 @@
 """Ask a cluster whether a lab is solved, as its users would notice.
 
-A failed check says what a user would see: the last line of its command, or the state of its pod. It never reads logs or
-events for a cause.
+A failed check says what a user would see: the last line of its command, or the state of its pod.
 """
 
 from __future__ import annotations
@@ -153,6 +152,7 @@ class _NewPods:
         return waiting
 
     def _read(self, *arguments: str) -> str:
+        """Return what kubectl prints; '' without an API, so that pods keep the state that was seen last."""
         try:
             return self._kubectl(*arguments).stdout.strip()
         except KubedrillError:

@@ -94,7 +94,7 @@ def customer(node: str, address: str) -> Script:
 
 
 def await_customer(cluster: Computers, node: str) -> None:
-    """Wait until the customer gets responses, and no earlier request is open that could fail."""
+    """Wait until the customer's last three requests have succeeded."""
     until(
         lambda: _samples(cluster, node, 0.0)[-3:],
         lambda last: (len(last) == 3 and all(one.outcome == "ok" for one in last), "no response yet"),
