@@ -127,14 +127,15 @@ _RARE = (
 
 
 def _lab(one: catalogue.Repair) -> Turn:
-    """Most take a minute. Some need a cluster of their own, and some compile a tool."""
+    """Most take a minute. Some wait for a control plane, need a cluster of their own, or compile a tool."""
     long = one.checkpoint or one.level == 4 or {"metrics-server", "metallb"} & {*one.tools}
-    return Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}: *", 15 if long else 4)
+    return Turn(f"lab {one.name}", f"test_repairs.py::test_a_lab[{one.name}: *", 15 if long else 4 + one.settles / 30)
 
 
 # Each lab has one turn in eight, before the time may run out.
 _EXAM = Turn("an exam", "test_repairs.py::test_the_tasks_of_an_exam_do_not_disturb_each_other", 12)
-_LABS = (*map(_lab, catalogue.repairs()), _EXAM)
+_IN_THE_WAY = Turn("files in a lab's way", "test_repairs.py::test_a_lab_keeps_what_is_in_its_way*", 3)
+_LABS = (*map(_lab, catalogue.repairs()), _EXAM, _IN_THE_WAY)
 SLICES = tuple(
     (rare, part[0], *_LABS[number::8], *part[1:])
     for number, (rare, part) in enumerate(zip(_RARE, 2 * _SLICES, strict=True))

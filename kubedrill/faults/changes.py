@@ -177,6 +177,7 @@ class Script(OnNode):
         run: the change.
         undo: must be safe to run twice, and after only a part of `run`.
         healed: succeeds once everything is as before.
+        creates: paths that `undo` removes. If one exists already, the fault is refused.
     """
 
     name = "run a script"
@@ -184,10 +185,11 @@ class Script(OnNode):
     run: str
     undo: str
     healed: str = "true"
+    creates: tuple[str, ...] = ()
 
     def plan(self, node: str) -> Plan:
         return Plan(
-            before=(StateIs(node, "running"),),
+            before=(StateIs(node, "running"), *(Command(node, ("test", "!", "-e", path)) for path in self.creates)),
             inject=(Command.shell(node, f"set -e\n{self.run}", timeout=120),),
             undo=(Command.shell(node, f"set -e\n{self.undo}", timeout=120),),
             healed=(Command.shell(node, self.healed),),

@@ -6,12 +6,15 @@ import contextlib
 import functools
 import os
 from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
 
 import pytest
 
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.console import Console
+from kubedrill.errors import KubedrillError
+from kubedrill.faults.changes import Script
 from kubedrill.faults.journal import Journal
 from kubedrill.repairs import catalogue, exam, practice, steps
 from kubedrill.repairs.catalogue import Cheat, Question, Repair
@@ -132,6 +135,25 @@ def test_a_lab(
 ) -> None:
     with begun(lab, place, console, repair) as broken:
         way(broken, repair)
+
+
+def created() -> Iterator[object]:
+    for one in REPAIRS:
+        for fault in one.faults(""):
+            if isinstance(fault, Script) and fault.creates:
+                yield pytest.param(one, fault.node, fault.creates[0], id=f"{one.name}: {Path(fault.creates[0]).name}")
+
+
+@pytest.mark.parametrize(("repair", "node", "path"), list(created()))
+def test_a_lab_keeps_what_is_in_its_way(lab: Cluster, place: Platform, repair: Repair, node: str, path: str) -> None:
+    practice.typed(lab, f"{node} # echo '# mine' >{path}")
+    try:
+        with pytest.raises(KubedrillError, match="would replace"):
+            practice.begin(lab, repair)
+        assert practice.typed(lab, f"{node} # cat {path}") == "# mine\n"
+    finally:
+        practice.typed(lab, f"{node} # rm {path}")
+    as_before(place, lab.spec.name, repair)
 
 
 def test_the_tasks_of_an_exam_do_not_disturb_each_other(lab: Cluster, place: Platform, console: Console) -> None:

@@ -52,7 +52,7 @@ OTHERS = {
     "the lines of guides",
     "the newest version, compiled",
 }
-LABS = {f"lab {one.name}" for one in catalogue.repairs()} | {"an exam"}
+LABS = {f"lab {one.name}" for one in catalogue.repairs()} | {"an exam", "files in a lab's way"}
 
 
 class Collected:
