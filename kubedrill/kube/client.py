@@ -37,6 +37,8 @@ _NO_ANSWER = (
     "context deadline exceeded",
     "unable to return a response in the time allotted",
     "Timeout: request did not complete",
+    # kubeadm's administrator may do everything, but an API server that is starting has not yet read the binding for it.
+    'User "kubernetes-admin" cannot ',
 )
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces"
 _LED = ("kube-controller-manager", "kube-scheduler")

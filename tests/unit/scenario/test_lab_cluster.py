@@ -61,7 +61,12 @@ class TestCluster:
         assert world.lines("exec")[-1].endswith(f"exec --namespace {workload.NAMESPACE} hello-1 -- sh -c true")
 
     @pytest.mark.parametrize(
-        "said", ["Unable to connect to the server: unexpected EOF", "etcdserver: request timed out"]
+        "said",
+        [
+            "Unable to connect to the server: unexpected EOF",
+            "etcdserver: request timed out",
+            'Error from server (Forbidden): nodes is forbidden: User "kubernetes-admin" cannot list resource "nodes"',
+        ],
     )
     def test_an_order_is_given_again_where_the_api_did_not_answer(self, world: World, said: str) -> None:
         answers = [Result(1, "", said), Result(1, "", said), Result(0, "labeled", "")]
@@ -69,8 +74,9 @@ class TestCluster:
         assert world.lab.kubectl_retrying("label", "node", "x", "a=", "--overwrite").stdout == "labeled"
         assert not answers
 
-    def test_an_order_that_is_refused_is_not_given_again(self, world: World) -> None:
-        answers = [Result(1, "", "Error from server (Forbidden): no")]
+    @pytest.mark.parametrize("why", ["exceeded quota: few", 'User "robot" cannot patch resource "nodes"'])
+    def test_an_order_that_is_refused_is_not_given_again(self, world: World, why: str) -> None:
+        answers = [Result(1, "", f"Error from server (Forbidden): {why}")]
         world.broken = lambda call: answers.pop(0) if "label" in call.line else None
         with pytest.raises(CommandFailed, match="Forbidden"):
             world.lab.kubectl_retrying("label", "node", "x", "a=")
