@@ -30,8 +30,10 @@ echo "$origin" >/etc/kubedrill-base-image
 rm -rf /var/lib/apt/lists/* /var/log/apt/* /var/cache/debconf/*-old /var/lib/dpkg/*-old
 
 # Docker adds the files of the first line to each container. apt.conf has the settings of this build's host.
+# /proc and /sys are left out whole, and Docker creates both mount points. Stock kernels give /sys a new time when its
+# attributes are first listed after a boot, and tar then fails with "file changed as we read it".
 cd /
 tar --create --file /build/rootfs.tar --numeric-owner --xattrs --xattrs-include=security.capability --anchored \
     --exclude=./.dockerenv --exclude=./etc/hostname --exclude=./etc/hosts --exclude=./etc/resolv.conf \
-    --exclude=./etc/apt/apt.conf --exclude=./build \
-    --exclude='./dev/*' --exclude='./proc/*' --exclude='./sys/*' --exclude='./run/*' --exclude='./tmp/*' .
+    --exclude=./etc/apt/apt.conf --exclude=./build --exclude=./proc --exclude=./sys \
+    --exclude='./dev/*' --exclude='./run/*' --exclude='./tmp/*' .

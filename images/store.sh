@@ -20,17 +20,21 @@ done
 for image in $(ctr images list -q); do
     ctr images label "$image" io.cri-containerd.image=managed io.cri-containerd.pinned=pinned >/dev/null
 done
+# Nodes need manifests and configurations; the layers are unpacked already. containerd itself must delete the large blobs:
+# it never downloads one that its database lists, so no image that has such a layer above another one could be pulled.
+blobs=io.containerd.content.v1.content/blobs/sha256
+for blob in $(find "$root/$blobs" -type f -size +255k -printf 'sha256:%f\n'); do
+    ctr content delete "$blob" >/dev/null
+done
 kill "$daemon"
 wait "$daemon" || true
 
 metadata=/store/containerd/metadata
 snapshotter=io.containerd.snapshotter.v1.overlayfs
-mkdir -p "$metadata/io.containerd.metadata.v1.bolt" "$metadata/$snapshotter" "$metadata/io.containerd.content.v1.content/blobs/sha256"
+mkdir -p "$metadata/io.containerd.metadata.v1.bolt" "$metadata/$snapshotter" "$metadata/$blobs"
 cp "$root/io.containerd.metadata.v1.bolt/meta.db" "$metadata/io.containerd.metadata.v1.bolt/"
 cp "$root/$snapshotter/metadata.db" "$metadata/$snapshotter/"
-# Manifests and configurations; the layers are unpacked already.
-find "$root/io.containerd.content.v1.content/blobs/sha256" -type f -size -256k \
-    -exec cp {} "$metadata/io.containerd.content.v1.content/blobs/sha256/" \;
+find "$root/$blobs" -type f -size -256k -exec cp {} "$metadata/$blobs/" \;
 mv "$root/$snapshotter/snapshots" /store/containerd/snapshots
 rm -rf "$root"
 mkdir -p /store/bin

@@ -33,6 +33,7 @@ TAR = (
 _LOGIN_IN_URL = r'://[^/@" ]+@'
 # The node's files are taken from a container, so that the image's history and environment stay behind: they may name
 # a proxy with its password. Docker mounts the three files in /etc, with this machine's names in them.
+# images/base.sh says why /proc and /sys are left out whole.
 _PACK_NODE = f"""
 set -euo pipefail
 rm -rf /etc/apt/auth.conf /etc/apt/auth.conf.d/* /root/.netrc
@@ -42,7 +43,7 @@ find /etc/apt /etc/environment -type f ! -name '*.gpg' ! -name '*.asc' \\
 mkdir /packed
 {TAR} --create --directory / --one-file-system --anchored --exclude ./packed --exclude ./.dockerenv \\
     --exclude ./etc/hosts --exclude ./etc/hostname --exclude ./etc/resolv.conf --exclude './*sbin/docker-init' \\
-    --exclude './dev/*' --exclude './proc/*' --exclude './sys/*' . | gzip -3 >/packed/tar
+    --exclude './dev/*' --exclude ./proc --exclude ./sys . | gzip -3 >/packed/tar
 """
 _PACK_STORE = f"""
 set -euo pipefail

@@ -135,13 +135,13 @@ def _compiled(name: str, kubernetes: str) -> Part:
 
 
 def _official(name: str, kubernetes: str) -> Part:
-    """Return an official part, in the version that the other sources pin."""
+    """Return an official part, in the version that images/components or images/pinned.toml has."""
     if name in (parts.ETCD, parts.COREDNS):  # kubeadm chooses them: the builder adds their versions
         return Part(name, "", OFFICIAL)
     if name == parts.KUBERNETES:
         version = kubernetes
     elif name == parts.RUNC:
-        version = pinned.of(_CONDA)[name].version
+        version = pinned.of(OFFICIAL)[name].version
     else:
         version = components.load(name).version.removeprefix("v")
     inputs = f"{version} {essentials.HELPER}" if name == parts.VOLUMES else version
