@@ -14,7 +14,7 @@ from typing import Any
 
 from kubedrill import shell, system_errors
 from kubedrill.errors import CommandFailed, EngineUnavailable
-from kubedrill.host import base_images, docker_socket, engine_check, go_toolchain, prerequisites, setup_vms
+from kubedrill.host import apparmor, base_images, docker_socket, engine_check, go_toolchain, prerequisites, setup_vms
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
@@ -68,6 +68,8 @@ class Facts:
         apt: whether apt's archive offers systemd. None if that was not tried.
         base_image: the image that nodes can be made from. Empty if none is usable. None if that was not tried.
         official: sites of official packages that do not answer. None if that was not tried.
+        confined: AppArmor profiles of servers that this host enforces. Empty if Docker runs
+            on another host.
     """
 
     engine: Mapping[str, Any] | None
@@ -89,6 +91,7 @@ class Facts:
     root: bool
     unwritable: tuple[str, ...] = ()
     base_image: str | None = None
+    confined: tuple[str, ...] = ()
 
 
 def exit_code(findings: Sequence[Finding]) -> int:
@@ -158,6 +161,7 @@ def look(
         root=host.is_root(),
         unwritable=system_errors.unwritable(),
         base_image=(base.image if base else "") if network and info else None,
+        confined=apparmor.confined_servers() if nodes.is_this_one else (),
     )
 
 
@@ -166,6 +170,8 @@ def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Findi
     findings = [*_engine_rows(facts), _inotify_row(spec, facts), *_room_rows(spec, facts, built)]
     findings += [_folders_row(facts.unwritable)]
     findings += [*_kernel_rows(spec, facts.features), _kvm_row(facts.kvm), _vms_row(facts.no_vms)]
+    if spec.kind.shares_kernel:
+        findings += apparmor.findings(facts.confined)
     return findings + _build_rows(facts) + _source_rows(facts)
 
 

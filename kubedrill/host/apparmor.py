@@ -1,0 +1,60 @@
+"""Find AppArmor profiles of the host that also confine servers in pods.
+
+Nodes and their pods are unconfined, so the kernel attaches the host's profiles to their processes
+by the path of the binary (https://github.com/moby/moby/issues/5490). Such a profile allows the
+files of the host's package, and seldom those of an image.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from pathlib import Path, PurePosixPath
+
+from kubedrill.host.finding import Finding
+
+# One directory for each loaded profile. Every user can read these, unlike the list in
+# apparmor/profiles. The files in /etc/apparmor.d would mislead: they may be empty or disabled.
+LOADED = Path("/sys/kernel/security/apparmor/policy/profiles")
+# Takes the name of a profile. `apparmor_parser --remove` needs its file, which may be gone.
+REMOVE = "/sys/kernel/security/apparmor/.remove"
+# Servers that run in pods and have a profile in a distribution. Profiles that a stock host
+# enforces, such as those of rsyslogd and chronyd, are left out: everybody would get the warning.
+SERVERS = ("clamd", "mariadbd", "mysqld", "named", "php-fpm", "slapd", "squid", "unbound")
+
+
+def confined_servers() -> tuple[str, ...]:
+    """Return the names of the profiles that this host enforces on one of SERVERS."""
+    names = []
+    try:
+        profiles = list(LOADED.iterdir())
+    except OSError:  # the kernel has no AppArmor, or hides it
+        return ()
+    for profile in profiles:
+        try:
+            name = (profile / "name").read_text(errors="replace").strip()
+            mode = (profile / "mode").read_text().strip()
+        except OSError:  # the profile was unloaded meanwhile
+            continue
+        # A profile is named after its binary, with or without the directory.
+        if mode in ("enforce", "kill") and _server(name) in SERVERS:
+            names.append(name)
+    return tuple(sorted(names))
+
+
+def findings(profiles: Sequence[str]) -> list[Finding]:
+    """Return the doctor's warning about these profiles; no row if there are none."""
+    if not profiles:
+        return []
+    servers = ", ".join(_server(name) for name in profiles)
+    commands = "; ".join(f"printf {shlex.quote(name)} | sudo tee {REMOVE}" for name in profiles)
+    found = f"confines {', '.join(profiles)} in pods too"
+    follows = (
+        "such pods may fail with 'Permission denied'; to unload until the next boot, "
+        f"which leaves your machine's own {servers} unconfined: {commands}"
+    )
+    return [Finding("AppArmor", found, "warn", follows)]
+
+
+def _server(profile: str) -> str:
+    return PurePosixPath(profile).name
