@@ -81,7 +81,7 @@ class ImageCalls(Connection):
         except KubedrillError as error:
             evidence = list(error.evidence) or [error.what]
             if isinstance(error, NotFound) or ABSENT.search(" ".join(evidence)):
-                todo = ["check the name", "if the registry needs a login: docker login REGISTRY"]
+                todo = ["check the name", *engine_logins.advice(tag)]
                 absent = NotFound(f"the registry has no {tag} that you can read", evidence=evidence, todo=todo)
                 raise login.added_to(absent) from error
             todo = ["check the address, and Docker's proxy and insecure registries: docker info"]

@@ -6,6 +6,8 @@ helper of the one registry in question runs, and its failure counts as no login.
 
 from __future__ import annotations
 
+import json
+import os
 import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -44,6 +46,17 @@ def find(image: str) -> Login:
         return Login(logins.resolve_authconfig(registry) or {})
     except (docker.errors.DockerException, ValueError, KeyError) as error:  # the last two: a helper printed nonsense
         return Login(problem=f"no login was used: a credential helper in {_file()} failed: {error}")
+
+
+def advice(image: str) -> list[str]:
+    """Return the ways to log in to an image's registry. A CI job may lack the `docker` command."""
+    registry, _ = docker.auth.split_repo_name(image)
+    file = f"{os.environ.get('DOCKER_CONFIG') or '~/.docker'}/config.json"
+    entry = json.dumps({"auths": {registry: {"auth": "BASE64"}}})
+    return [
+        f"if the registry needs a login: docker login {registry}",
+        f"without the docker command, encode USER:PASSWORD as base64 and add to {file}: {entry}",
+    ]
 
 
 def withhold(api: Any) -> None:

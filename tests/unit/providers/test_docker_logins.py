@@ -18,6 +18,7 @@ import pytest
 
 from kubedrill.errors import EngineUnavailable, KubedrillError
 from kubedrill.host import docker_socket
+from kubedrill.providers.docker import engine_logins
 from kubedrill.providers.docker.engine import Engine
 
 DIGEST = "sha256:" + "ab" * 32
@@ -41,6 +42,9 @@ class FakeDocker(BaseHTTPRequestHandler):
     server: Any
 
     def do_GET(self) -> None:
+        if "/distribution/" in self.path:
+            self.wfile.write(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 6\r\n\r\ndenied")
+            return
         self._respond({"ApiVersion": "1.44"})
 
     def do_POST(self) -> None:
@@ -127,3 +131,15 @@ def test_a_malformed_login_is_not_blamed_on_docker(tmp_path: Path, entry: object
     with pytest.raises(KubedrillError, match=r"config\.json is malformed") as caught:
         Engine().ping()
     assert not isinstance(caught.value, EngineUnavailable)
+
+
+def test_a_refusal_says_how_to_log_in_without_the_docker_command(tmp_path: Path) -> None:
+    with pytest.raises(KubedrillError, match="that you can read") as caught:
+        Engine().digest_in_registry("registry.example:5050/private:1")
+    assert caught.value.todo[-2].endswith("docker login registry.example:5050")
+    advice = caught.value.todo[-1]
+    assert str(tmp_path / "config.json") in advice
+    config = advice[advice.index("{") :]
+    config = config.replace("BASE64", base64.b64encode(b"me:word").decode())
+    configure(tmp_path, json.loads(config))
+    assert engine_logins.find("registry.example:5050/private:1").credentials["password"] == "word"
