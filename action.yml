@@ -68,19 +68,36 @@ runs:
         key: ${{ steps.install.outputs.key }}
     - name: Load or build the nodes
       shell: bash
+      env:
+        KEY: ${{ steps.install.outputs.key }}
       run: |
         kubedrill setup
-        if [ -e "$RUNNER_TEMP/kubedrill-nodes.tar" ]; then
-          kubedrill build --load "$RUNNER_TEMP/kubedrill-nodes.tar"
-        else
-          kubedrill build --save "$RUNNER_TEMP/kubedrill-nodes.tar"
+        nodes="$RUNNER_TEMP/kubedrill-nodes.tar"
+        if [ -e "$nodes" ] && ! kubedrill build --load "$nodes"; then
+          # GitHub never replaces a cache entry, so each run would get this one again.
+          advice="If this repeats, delete the entry: gh cache delete $KEY"
+          echo "::warning title=kubedrill::Building the nodes: the cache did not load. $advice"
+          rm "$nodes"
         fi
+        [ -e "$nodes" ] || kubedrill build --save "$nodes"
     - name: Save the nodes
       if: steps.cache.outputs.cache-hit != 'true'
       uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
       with:
         path: ${{ runner.temp }}/kubedrill-nodes.tar
         key: ${{ steps.install.outputs.key }}
+    - name: Unload the AppArmor profile of MySQL
+      shell: bash
+      env:
+        PROFILE: /etc/apparmor.d/usr.sbin.mysqld
+      run: |
+        # GitHub's Ubuntu images have MySQL, whose profile also confines /usr/sbin/mysqld in pods.
+        # A hosted runner is discarded after the job. Any other machine must keep its profiles.
+        [ "${RUNNER_ENVIRONMENT:-}" = github-hosted ] || exit 0
+        [ -s "$PROFILE" ] || exit 0
+        if ! sudo -n apparmor_parser --remove "$PROFILE"; then
+          echo "::warning title=kubedrill::Could not unload $PROFILE; MySQL in pods may fail"
+        fi
     - name: Rehearse
       id: rehearse
       shell: bash

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import os
+import re
+import runpy
 import sys
 from pathlib import Path
 
@@ -23,10 +25,21 @@ printf '%s\\n' "$@" >arguments
 echo table >"$OUT/summary.md"
 exit 3
 """
+# Like the real `build`, it refuses a damaged file and overwrites none.
+FAKE_BUILD = """#!/bin/sh
+echo "$1 $2" >>calls
+case $2 in
+    --load) grep -q good "$3" ;;
+    --save) [ ! -e "$3" ] && echo good >"$3" ;;
+esac
+"""
+UNLOAD = "Unload the AppArmor profile of MySQL"
+# The fixture that builds actionlint. Test modules cannot import each other.
+actionlint = runpy.run_path(str(Path(__file__).with_name("test_workflow_files.py")))["actionlint"]
 
 
-def run(step: str, folder: Path, **env: str) -> Result:
-    (folder / "kubedrill").write_text(FAKE)
+def run(step: str, folder: Path, fake: str = FAKE, **env: str) -> Result:
+    (folder / "kubedrill").write_text(fake)
     (folder / "kubedrill").chmod(0o755)
     env |= {"PATH": f"{folder}:{os.environ['PATH']}", "OUT": ".", "GITHUB_OUTPUT": "out", "GITHUB_STEP_SUMMARY": "md"}
     return shell.run(["bash", "-eo", "pipefail", "-c", STEPS[step]["run"]], cwd=folder, env=env, check=False)
@@ -55,3 +68,73 @@ def test_inputs_stay_text(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("0", "3", 1)])
 def test_the_verdict(tmp_path: Path, checkup: str, rehearse: str, status: int) -> None:
     assert run("Verdict", tmp_path, CHECKUP=checkup, REHEARSE=rehearse).status == status
+
+
+@pytest.mark.parametrize(
+    ("cached", "flags"),
+    [("", ["--save"]), ("good", ["--load"]), ("damaged", ["--load", "--save"])],
+)
+def test_only_a_good_cache_spares_the_build(tmp_path: Path, cached: str, flags: list[str]) -> None:
+    file = tmp_path / "kubedrill-nodes.tar"
+    if cached:
+        file.write_text(cached)
+    step = "Load or build the nodes"
+    result = run(step, tmp_path, FAKE_BUILD, RUNNER_TEMP=str(tmp_path), KEY="kubedrill-1")
+    assert result.status == 0
+    assert re.findall(r"--\w+", (tmp_path / "calls").read_text()) == flags
+    assert "good" in file.read_text()
+    assert ("gh cache delete kubedrill-1" in result.stdout) is (cached == "damaged")
+
+
+def unload(directory: Path, runner: str, *, has_profile: bool = True, status: int = 0) -> Result:
+    """Run the step with a `sudo` that only records its arguments and exits with a status."""
+    (directory / "sudo").write_text(f'#!/bin/sh\necho "$*" >calls\nexit {status}\n')
+    (directory / "sudo").chmod(0o755)
+    if has_profile:
+        (directory / "profile").write_text("/usr/sbin/mysqld {}")
+    return run(UNLOAD, directory, RUNNER_ENVIRONMENT=runner, PROFILE="profile")
+
+
+@pytest.mark.parametrize("status", [0, 254])
+def test_a_hosted_runner_unloads_the_profile_and_goes_on(tmp_path: Path, status: int) -> None:
+    result = unload(tmp_path, "github-hosted", status=status)
+    assert result.status == 0
+    assert (tmp_path / "calls").read_text() == "-n apparmor_parser --remove profile\n"
+    assert ("::warning" in result.stdout) is bool(status)
+    assert STEPS[UNLOAD]["env"] == {"PROFILE": "/etc/apparmor.d/usr.sbin.mysqld"}
+    assert list(STEPS).index(UNLOAD) < list(STEPS).index("Rehearse")
+
+
+@pytest.mark.parametrize(
+    ("runner", "has_profile"),
+    [("self-hosted", True), ("", True), ("github-hosted", False)],
+)
+def test_other_runners_stay_unchanged(tmp_path: Path, runner: str, has_profile: bool) -> None:
+    result = unload(tmp_path, runner, has_profile=has_profile)
+    assert (result.status, result.output) == (0, "")
+    assert not (tmp_path / "calls").exists()
+
+
+def recipe() -> str:
+    """Return the manual's workflow."""
+    page = (paths.repository() / "docs" / "pull-requests.md").read_text()
+    blocks = re.findall(r"```yaml\n(.*?)```", page, flags=re.DOTALL)
+    return str(next(block for block in blocks if "OWNER/kubedrill@COMMIT" in block))
+
+
+def test_the_recipe_is_a_valid_workflow(actionlint: Path, tmp_path: Path) -> None:
+    file = tmp_path / "rehearse.yml"
+    file.write_text(recipe())
+    shell.run([str(actionlint), "-no-color", str(file)])
+    for schema in ("vendor.github-workflows", "custom.github-workflows-require-timeout"):
+        shell.run([sys.executable, "-m", "check_jsonschema", "--builtin-schema", schema, str(file)])
+
+
+def test_the_recipe_fills_the_shared_cache_and_names_its_permissions() -> None:
+    workflow = yaml.safe_load(recipe())
+    triggers = workflow[True]  # YAML reads `on` as true
+    assert triggers == {"pull_request": None, "push": {"branches": ["main"]}}
+    needed = {"contents": "read", "security-events": "write", "actions": "read"}
+    assert workflow["permissions"] == needed
+    action = yaml.safe_load((paths.repository() / "action.yml").read_text())
+    assert set(workflow["jobs"]["rehearse"]["steps"][-1]["with"]) <= set(action["inputs"])

@@ -1,0 +1,109 @@
+"""The manual's GitLab job, run with fakes of apt, pip, Docker and the commands that need Docker."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kubedrill import paths, shell
+from kubedrill.providers.docker import engine_logins
+
+PAGE = (paths.repository() / "docs" / "pull-requests.md").read_text()
+BLOCKS = re.findall(r"```yaml\n(.*?)```", PAGE, flags=re.DOTALL)
+(RECIPE,) = [block for block in BLOCKS if "dind" in block]
+JOB = yaml.safe_load(RECIPE)["rehearse"]
+REGISTRY = "registry.example:5050"
+KUBEDRILL = str(Path(sys.executable).with_name("kubedrill"))
+# Each fake records its call, and whether the login was written before it.
+FAKE = """#!/bin/sh
+call="${0##*/} $*"
+echo "$call" >>calls
+[ -e "$HOME/.docker/config.json" ] || echo "$call" >>anonymous
+case $call in
+    "kubedrill checkup"*) exit "${CHECKUP:-0}" ;;
+    "kubedrill rehearse"*) exit "${REHEARSE:-0}" ;;
+esac
+"""
+
+
+def run_job(directory: Path, **variables: str) -> int:
+    """Run the job's lines as GitLab does: in one shell that ends at the first failure."""
+    for name in ("apt-get", "pip", "docker", "kubedrill"):
+        (directory / name).write_text(FAKE)
+        (directory / name).chmod(0o755)
+    env = {
+        "PATH": f"{directory}:{os.environ['PATH']}",
+        "HOME": str(directory),
+        "CI_REGISTRY": REGISTRY,
+        "CI_REGISTRY_IMAGE": f"{REGISTRY}/team/shop",
+        "CI_REGISTRY_USER": "gitlab-ci-token",
+        "CI_REGISTRY_PASSWORD": "word",
+        **variables,
+    }
+    script = "\n".join([*JOB.get("before_script", ()), *JOB["script"]])
+    command = ["bash", "-eo", "pipefail", "-c", script]
+    result = shell.run(command, cwd=directory, env=env, check=False)
+    assert env["CI_REGISTRY_PASSWORD"] not in result.output
+    return result.status
+
+
+def calls(directory: Path, prefix: str) -> list[str]:
+    lines = (directory / "calls").read_text().splitlines()
+    return [line for line in lines if line.startswith(prefix)]
+
+
+def test_the_recipe_fits_the_schema(tmp_path: Path) -> None:
+    (tmp_path / "job.yml").write_text(RECIPE)
+    check = [sys.executable, "-m", "check_jsonschema", "--builtin-schema", "vendor.gitlab-ci"]
+    shell.run([*check, str(tmp_path / "job.yml")])
+
+
+@pytest.mark.parametrize("password", ["word", "a\"b'c\\n $HOME `id` %s:*", "pä\nß ", "x" * 900])
+def test_kubedrill_finds_the_login(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    password: str,
+) -> None:
+    assert run_job(tmp_path, CI_REGISTRY_PASSWORD=password) == 0
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("DOCKER_CONFIG", raising=False)
+    (load,) = calls(tmp_path, "kubedrill build --load oci://")
+    login = engine_logins.find(load.partition("oci://")[2]).credentials
+    assert (login.get("username"), login.get("password")) == ("gitlab-ci-token", password)
+    assert not engine_logins.find("other.example/shop").credentials
+    anonymous = (tmp_path / "anonymous").read_text()
+    assert "kubedrill build" not in anonymous
+    assert "docker build" not in anonymous
+
+
+def test_docker_is_installed_and_builds_the_image_before_the_rehearsal(tmp_path: Path) -> None:
+    run_job(tmp_path)
+    order = r"apt-get install [^\n]*docker-cli.*\ndocker build .*\nkubedrill rehearse"
+    assert re.search(order, (tmp_path / "calls").read_text(), flags=re.DOTALL)
+
+
+def test_the_commit_is_pinned(tmp_path: Path) -> None:
+    run_job(tmp_path)
+    assert calls(tmp_path, "pip") == ["pip install git+ADDRESS@COMMIT"]
+
+
+@pytest.mark.parametrize(("checkup", "rehearse", "status"), [(0, 0, 0), (1, 0, 1), (0, 3, 3)])
+def test_the_rehearsal_runs_despite_findings_and_either_fails_the_job(
+    tmp_path: Path, checkup: int, rehearse: int, status: int
+) -> None:
+    assert run_job(tmp_path, CHECKUP=str(checkup), REHEARSE=str(rehearse)) == status
+    assert calls(tmp_path, "kubedrill rehearse")
+
+
+def test_kubedrill_knows_the_flags(tmp_path: Path) -> None:
+    run_job(tmp_path)
+    for call in calls(tmp_path, "kubedrill"):
+        _, command, *words = shlex.split(call)
+        known = shell.run([KUBEDRILL, command, "--help"]).stdout
+        assert [word for word in words if word.startswith("--") and word not in known] == []
