@@ -1,198 +1,188 @@
-"""A stand-in for the official sites: files with their names, built here, and a server of them.
+"""Write a fake of the official sites: files with their names and shapes, from binaries built here.
 
-Each site is a folder, as below KUBEDRILL_MIRROR. A registry that is only read is files, too: /v2/NAME/manifests/TAG and
-/v2/NAME/blobs/DIGEST. The server is also an HTTP proxy, which finds all of this at any host.
+Each site is a directory, as below KUBEDRILL_MIRROR. sites_server.py serves the directories, and
+official_images.py writes the images.
 """
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import io
-import json
-import os
-import platform
-import re
 import tarfile
-import tempfile
-import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
-from urllib.parse import urlsplit
 
-from kubedrill import shell, versions
+from official_images import distroless as distroless
+from official_images import publish as publish
+from official_images import publish_rootfs as publish_rootfs
+from sites_server import Sites as Sites
+from sites_server import served as served
+
+from kubedrill import parts, shell, versions
 from kubedrill.clusters import upstream
 from kubedrill.host import facts
 from kubedrill.images import components, essentials, metallb, oci, pinned, rootfs, sources, store
+from kubedrill.images.builder import Builder
 from kubedrill.images.push import Reference
-from kubedrill.images.ready_made import ReadyMade
 from kubedrill.providers.docker.engine import Engine
 
-_GITHUB = "github.com/{project}/releases/download/{version}"
-# Platforms whose programs a processor runs besides its own.
-_COMPATIBLE = {"amd64": {"architecture": "386"}, "arm64": {"architecture": "arm", "variant": "v7"}}
+# Images of registry.k8s.io that are built on distroless/static.
+_DISTROLESS = (*store.CONTROL_PLANE, "etcd", "coredns/coredns")
+# The first kubeadm that starts etcd with flags which etcd 3.5 lacks.
+_NEEDS_NEW_ETCD = "1.34"
+_SIGNED = """\
+-----BEGIN PGP SIGNED MESSAGE-----
+Hash: SHA256
+
+{}-----BEGIN PGP SIGNATURE-----
+
+bm90IGEgc2lnbmF0dXJl
+-----END PGP SIGNATURE-----
+"""
 
 
-class _Handler(SimpleHTTPRequestHandler):
-    def __init__(self, *arguments: Any, cut: set[str], **settings: Any) -> None:
-        self._cut = cut
-        super().__init__(*arguments, **settings)
-
-    def translate_path(self, path: str) -> str:
-        """The file at a path. A proxy is asked for whole URLs."""
-        return super().translate_path(urlsplit(path).path)
-
-    def guess_type(self, path: object) -> str:
-        """The type by which containerd tells a manifest."""
-        if not re.search("/v2/.+/manifests/", str(path)) or not Path(str(path)).exists():
-            return "application/octet-stream"
-        return str(json.loads(Path(str(path)).read_text())["mediaType"])
-
-    def copyfile(self, source: Any, outputfile: Any) -> None:
-        """Send a file, or half of it."""
-        for part in [part for part in self._cut if part in self.path]:
-            self._cut.discard(part)
-            outputfile.write(source.read(os.fstat(source.fileno()).st_size // 2))
-            return
-        super().copyfile(source, outputfile)
-
-    def log_message(self, *_: object) -> None:
-        """Nothing: pytest shows what went wrong."""
-
-
-@contextlib.contextmanager
-def served(folder: Path, address: str, cut: set[str] | None = None) -> Iterator[str]:
-    """Serve a folder on an address of this machine.
+def make(root: Path, engine: Engine, kubernetes: str, source: str = sources.CONDA_FORGE) -> None:
+    """Write all files that nodes of one Kubernetes version are made of.
 
     Args:
-        cut: parts of paths. For each of them, one connection breaks in the middle of a file; then it leaves the set.
-
-    Returns:
-        Its URL.
+        root: gets a directory for each site.
+        engine: holds the rootfs, from which some images take their base.
+        kubernetes: a version that the source has, such as '1.34.3' or '1.37'.
+        source: the source whose binaries are served.
     """
-    handler = partial(_Handler, directory=str(folder), cut=set() if cut is None else cut)
-    with ThreadingHTTPServer((address, 0), handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"http://{address}:{server.server_port}"
-        finally:
-            server.shutdown()
-
-
-def make(root: Path, engine: Engine, kubernetes: str) -> None:
-    """Write all files that nodes of one Kubernetes version are made of, from the parts of the source 'conda-forge'.
-
-    Args:
-        root: the folder that gets a folder for each site.
-        engine: Docker's engine; holds the rootfs, from which some images take their base.
-        kubernetes: '1.33.4'. Its kubeadm must expect the minor version of etcd that this source has.
-    """
-    other = ReadyMade(engine, kubernetes, rootfs.choose(), None, frozenset(), print)
+    suite = rootfs.choose()
+    listed = _parts(source, kubernetes, suite)
+    other = Builder(engine, kubernetes, suite, listed, frozenset(), print)
     recorded, images, binaries = other.contents()
     base, folders = other._gather()
-    architecture = facts.architecture()
-    listed = [str(binaries["kubeadm"]), "config", "images", "list", "--kubernetes-version", recorded.kubernetes]
-    official = [Reference.of(name) for name in shell.run(listed).stdout.split()]
+    version = recorded.kubernetes
+    kubeadm = str(binaries["kubeadm"])
+    command = [kubeadm, "config", "images", "list", "--kubernetes-version", version]
+    official = [Reference.of(name) for name in shell.run(command).stdout.split()]
+    (etcd_tag,) = [image.tag for image in official if image.path == "etcd"]
 
-    for name, program in binaries.items():
-        target = root / "dl.k8s.io/release" / recorded.kubernetes / "bin/linux" / architecture / name
-        target.parent.mkdir(parents=True, exist_ok=True)
-        target.symlink_to(program)
-        Path(f"{target}.sha256").write_text(_sha256(target))
-    (root / "dl.k8s.io/release" / f"stable-{versions.minor_of(kubernetes)}.txt").write_text(recorded.kubernetes)
+    _write_kubernetes(root, version, binaries)
+    _write_containerd(root, _files(folders[parts.CONTAINERD]))
+    _write_crictl(root, _files(folders[parts.CRI_TOOLS]))
+    _write_cni_plugins(root, _files(folders[parts.CNI]))
+    _write_etcd(root, f"v{etcd_tag.rpartition('-')[0]}", _files(folders[parts.ETCD]))
+    # The official runc needs no newer library than nodes have. Neither does that of the base.
+    _write_runc(root, store.collect(engine, base, ["runc"]))
+    _write_images(root, [*official, Reference.of(recorded.flannel_image)], images)
 
-    def release(project: str, version: str, name: str, files: Mapping[str, Path], checksums: str) -> None:
-        folder = root / _GITHUB.format(project=project, version=version)
-        folder.mkdir(parents=True)
-        with tarfile.open(folder / name, "w:gz", compresslevel=1) as tar:
-            for path, file in files.items():
-                tar.add(file, path)
-        # cri-tools publishes the checksum alone, the others what sha256sum prints.
-        line = _sha256(folder / name) + ("" if project == "kubernetes-sigs/cri-tools" else f"  {name}\n")
-        (folder / checksums).write_text(line)
-
-    def built(component: str) -> dict[str, Path]:
-        return {file.name: file for file in folders[component].iterdir()}
-
-    version = versions.component_version("containerd", "github.com/containerd/containerd/v2")
-    name = f"containerd-{version.removeprefix('v')}-linux-{architecture}.tar.gz"
-    programs = {f"bin/{program}": file for program, file in built("containerd").items()}
-    release("containerd/containerd", version, name, programs, f"{name}.sha256sum")
-
-    version = versions.component_version("cri-tools", "sigs.k8s.io/cri-tools")
-    name = f"crictl-{version}-linux-{architecture}.tar.gz"
-    release("kubernetes-sigs/cri-tools", version, name, built("cri-tools"), f"{name}.sha256")
-
-    version = versions.component_version("cni-plugins", "github.com/containernetworking/plugins")
-    name = f"cni-plugins-linux-{architecture}-{version}.tgz"
-    plugins = {f"./{plugin}": file for plugin, file in built("cni-plugins").items()}
-    release("containernetworking/plugins", version, name, plugins, f"{name}.sha256")
-
-    (tag,) = [image.tag for image in official if image.path == "etcd"]
-    name = f"etcd-v{tag.rpartition('-')[0]}-linux-{architecture}"
-    files = {f"{name}/{program}": file for program, file in built("etcd").items()}
-    release("etcd-io/etcd", f"v{tag.rpartition('-')[0]}", f"{name}.tar.gz", files, "SHA256SUMS")
-
-    # The official runc needs no newer library than nodes have. So it is with that of the base.
-    runc = root / _GITHUB.format(project="opencontainers/runc", version=f"v{pinned.of('conda-forge')['runc'].version}")
-    with tarfile.open(fileobj=io.BytesIO(store.collect(engine, base, ["runc"]))) as tar:
-        (member,) = [one for one in tar if one.isfile() and one.name.endswith("/runc")]
-        member.name = f"runc.{architecture}"
-        tar.extract(member, runc, filter="data")
-    (runc / "runc.sha256sum").write_text(f"{_sha256(runc / member.name)}  {member.name}\n")
-
-    by_path = {Reference.of(image.name).path: image for image in images}
-    for image in (*official, Reference.of(recorded.flannel_image)):
-        publish(root, replace(by_path[image.path], name=str(image)))
-    provisioner, helper = essentials.volumes_images(sources.usual(sources.PACKAGES, kubernetes, other.suite))
+    of_packages = sources.usual(sources.PACKAGES, kubernetes, suite)
+    provisioner, helper = essentials.volumes_images(of_packages)
     name = essentials.VOLUMES
     publish(root, oci.Image(provisioner, {f"/usr/bin/{name}": folders[name] / name}))
-    publish(root, oci.Image(helper, {}, base=store.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])))
+    tools = store.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])
+    publish(root, oci.Image(helper, {}, base=tools))
 
 
 def make_optional(root: Path) -> None:
-    """Write what nodes pull only if somebody asks for it: kwok, the registry, and MetalLB with its manifest."""
+    """Write what nodes pull only on request: kwok, the registry, and MetalLB with its manifest."""
     compiler = components.go_version()
     for component in ("kwok", "registry"):
         name, path = upstream.image_of(component)
-        publish(root, oci.Image(name, {f"/{path}": components.build(component, compiler, print) / component}))
+        binary = components.build(component, compiler, print) / component
+        publish(root, oci.Image(name, {f"/{path}": binary}))
     (path,) = pinned.of("official")["metallb"].files
     (root / path).parent.mkdir(parents=True)
     (root / path).write_text(metallb.published_manifest())
-    for program in components.build("metallb", compiler, print).iterdir():
-        name = f"quay.io/metallb/{program.name}:{components.load('metallb').version}"
-        publish(root, oci.Image(name, {f"/{program.name}": program}))
+    for binary in components.build("metallb", compiler, print).iterdir():
+        name = f"quay.io/metallb/{binary.name}:{components.load('metallb').version}"
+        publish(root, oci.Image(name, {f"/{binary.name}": binary}))
 
 
-def publish(root: Path, image: oci.Image) -> None:
-    """Write an image as its registry serves it: with an index, which also lists a platform that is missing here."""
-    name = Reference.of(image.name)
-    folder = root / name.host / "v2" / name.path
-    for kind in ("blobs", "manifests"):
-        (folder / kind).mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=root) as layout:
-        oci.archive(image, platform.machine(), Path(layout, "image.tar"))
-        with tarfile.open(Path(layout, "image.tar")) as tar:
-            tar.extractall(layout, filter="data")
-        (manifest,) = json.loads(Path(layout, "index.json").read_text())["manifests"]
-        for blob in Path(layout, "blobs/sha256").iterdir():
-            blob.rename(folder / "blobs" / f"sha256:{blob.name}")
-    del manifest["annotations"]
-    architecture = facts.architecture()
-    listed = [
-        {**manifest, "platform": {"os": "linux", "architecture": architecture}},
-        {**manifest, "digest": oci.digest(b"missing"), "platform": {"os": "linux", **_COMPATIBLE[architecture]}},
-    ]
-    index = {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": listed}
-    text = json.dumps(index).encode()
-    whole, one = oci.digest(text), manifest["digest"]
-    (folder / "blobs" / whole).write_bytes(text)
-    for reference, digest in {name.tag: whole, whole: whole, one: one}.items():
-        (folder / "manifests" / reference).symlink_to(folder / "blobs" / digest)
+def _parts(source: str, kubernetes: str, suite: rootfs.Suite) -> parts.Parts:
+    """Return the best list of a source whose etcd accepts the flags for the official etcd."""
+    is_old = versions.number(kubernetes) < versions.number(_NEEDS_NEW_ETCD)
+    for listed in sources.lists(source, kubernetes, suite):
+        etcd = parts.find(listed, parts.ETCD)
+        if etcd and etcd.version.startswith("3.5.") == is_old:
+            return listed
+    raise AssertionError(f"{source} has no etcd for the kubeadm of {kubernetes}")
+
+
+def _write_kubernetes(root: Path, version: str, binaries: Mapping[str, Path]) -> None:
+    releases = root / "dl.k8s.io/release"
+    folder = releases / version / "bin/linux" / facts.architecture()
+    folder.mkdir(parents=True)
+    for name, binary in binaries.items():
+        (folder / name).symlink_to(binary)
+        (folder / f"{name}.sha256").write_text(_sha256(binary))
+    (releases / f"stable-{versions.minor_of(version)}.txt").write_text(version)
+
+
+def _write_containerd(root: Path, binaries: Mapping[str, Path]) -> None:
+    version = versions.component_version("containerd", "github.com/containerd/containerd/v2")
+    name = f"containerd-{version.removeprefix('v')}-linux-{facts.architecture()}.tar.gz"
+    archive = _release(root, "containerd/containerd", version) / name
+    _pack(archive, "bin/", binaries)
+    Path(f"{archive}.sha256sum").write_text(_checksum_line(archive))
+
+
+def _write_crictl(root: Path, binaries: Mapping[str, Path]) -> None:
+    version = versions.component_version("cri-tools", "sigs.k8s.io/cri-tools")
+    name = f"crictl-{version}-linux-{facts.architecture()}.tar.gz"
+    archive = _release(root, "kubernetes-sigs/cri-tools", version) / name
+    _pack(archive, "", binaries)
+    Path(f"{archive}.sha256").write_text(_sha256(archive))
+
+
+def _write_cni_plugins(root: Path, binaries: Mapping[str, Path]) -> None:
+    version = versions.component_version("cni-plugins", "github.com/containernetworking/plugins")
+    name = f"cni-plugins-linux-{facts.architecture()}-{version}.tgz"
+    archive = _release(root, "containernetworking/plugins", version) / name
+    _pack(archive, "./", binaries)
+    Path(f"{archive}.sha256").write_text(_checksum_line(archive))
+
+
+def _write_etcd(root: Path, version: str, binaries: Mapping[str, Path]) -> None:
+    name = f"etcd-{version}-linux-{facts.architecture()}"
+    archive = _release(root, "etcd-io/etcd", version) / f"{name}.tar.gz"
+    _pack(archive, f"{name}/", binaries)
+    other = f"{'0' * 64}  etcd-{version}-linux-s390x.tar.gz\n"
+    (archive.parent / "SHA256SUMS").write_text(other + _checksum_line(archive))
+
+
+def _write_runc(root: Path, collected: bytes) -> None:
+    folder = _release(root, "opencontainers/runc", f"v{pinned.of('official')['runc'].version}")
+    with tarfile.open(fileobj=io.BytesIO(collected)) as tar:
+        (member,) = [entry for entry in tar if entry.isfile() and entry.name.endswith("/runc")]
+        member.name = f"runc.{facts.architecture()}"
+        tar.extract(member, folder, filter="data")
+    lines = f"{'0' * 64}  runc.s390x\n" + _checksum_line(folder / member.name)
+    (folder / "runc.sha256sum").write_text(_SIGNED.format(lines))
+
+
+def _write_images(root: Path, official: Sequence[Reference], built: Sequence[oci.Image]) -> None:
+    by_path = {Reference.of(image.name).path: image for image in built}
+    for reference in official:
+        image = replace(by_path[reference.path], name=str(reference))
+        below = distroless() if reference.path in _DISTROLESS else []
+        publish(root, image, below, as_nonroot=reference.path == "coredns/coredns")
+
+
+def _release(root: Path, project: str, version: str) -> Path:
+    """Return the directory of a release on GitHub."""
+    folder = root / "github.com" / project / "releases/download" / version
+    folder.mkdir(parents=True, exist_ok=True)
+    return folder
+
+
+def _files(folder: Path) -> dict[str, Path]:
+    return {file.name: file for file in folder.iterdir()}
+
+
+def _pack(archive: Path, prefix: str, files: Mapping[str, Path]) -> None:
+    with tarfile.open(archive, "w:gz", compresslevel=1) as tar:
+        for name, file in files.items():
+            tar.add(file, f"{prefix}{name}")
+
+
+def _checksum_line(file: Path) -> str:
+    return f"{_sha256(file)}  {file.name}\n"
 
 
 def _sha256(file: Path) -> str:

@@ -16,25 +16,20 @@ from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+import minimal_images
 import pytest
 
-from kubedrill import paths, shell, spec
+from kubedrill import shell, spec
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.console import Console
-from kubedrill.host import base_images, cache
-from kubedrill.images import build, digest, node_image, push, rootfs, workshop
+from kubedrill.host import base_images
+from kubedrill.images import build, node_image, push, rootfs, workshop
 from kubedrill.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 PASSWORD = "only-for-the-build"
 _OF_ARCHIVE = re.compile(r"http://[^/]+/debian(-security)?/(dists|pool)/")
-# What the official images have beyond a minimal system. The last three lines are Ubuntu's alone.
-_LIKE_THE_OFFICIAL = """set -e
-printf '#!/bin/sh\\nexit 101\\n' >"$1/usr/sbin/official-policy" && chmod +x "$1/usr/sbin/official-policy"
-chroot "$1" dpkg-divert --local --rename --add /sbin/initctl
-cp "$1/usr/sbin/official-policy" "$1/sbin/initctl"
-chroot "$1" useradd --create-home --uid 1000 --groups sudo ubuntu"""
 
 
 @dataclass(frozen=True)
@@ -45,22 +40,6 @@ class Made:
     tar: Path
     digest: str
     proxied: list[str]
-
-
-def _minimal() -> Path:
-    suite = rootfs.of_mmdebstrap(ubuntu_answers=lambda: False)
-    if (suite.distribution, suite.codename) != ("debian", "bookworm") or "mirror+file:" in suite.sources:
-        suite = rootfs.Suite("debian", "bookworm", "", "")
-
-    def make(target: Path) -> None:
-        rootfs.bootstrap(suite, target, ["apt"], [f"--customize-hook={_LIKE_THE_OFFICIAL}"])
-        # mmdebstrap removes a policy-rc.d at its end.
-        with tarfile.open(target, "a") as tar:
-            link = tarfile.TarInfo("./usr/sbin/policy-rc.d")
-            link.type, link.linkname = tarfile.SYMTYPE, "official-policy"
-            tar.addfile(link)
-
-    return cache.ensure(paths.cache() / "rootfs" / f"minimal-{digest.content_address(_LIKE_THE_OFFICIAL)}.tar", make)
 
 
 @contextlib.contextmanager
@@ -121,7 +100,7 @@ def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
     with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as undo:
         with _registry(folder) as address, _proxy(seen) as port, pytest.MonkeyPatch.context() as first:
             name = f"{address}/debian:bookworm"
-            engine.import_image(_minimal(), name)
+            engine.import_image(minimal_images.debian("bookworm"), name)
             try:
                 pushed = engine.push(name)
             finally:
