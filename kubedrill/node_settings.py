@@ -118,7 +118,7 @@ def _host_port(port: int) -> int:
 
 def _kubelet(version: str) -> str:
     # How old it may be depends on the cluster: see `skew_problems`.
-    return version and versions.parse(version, oldest="1.0")
+    return version and versions.parse_wanted(version, oldest="1.0")
 
 
 class Frozen(BaseModel):

@@ -121,7 +121,7 @@ def _services(text: str, info: ValidationInfo) -> str:
 
 
 def _kubernetes(text: str, info: ValidationInfo) -> str:
-    return versions.parse(text, oldest=_ANY if info.context == _THERE else "")
+    return versions.parse_wanted(text, oldest=_ANY if info.context == _THERE else "")
 
 
 class ClusterSpec(Frozen):
@@ -355,8 +355,12 @@ class ClusterSpec(Frozen):
         """Compare with the configuration of an existing cluster: 'workers: 2 now, 3 requested'."""
         mine, theirs = self.model_dump(by_alias=True), other.model_dump(by_alias=True)
         wanted = self.wanted_kubernetes()
-        if wanted in (versions.DEFAULT, versions.PREVIOUS) or versions.covers(wanted, other.kubernetes):
+        if wanted in (versions.DEFAULT, versions.PREVIOUS) or versions.covers(wanted, other.version()):
             mine["kubernetes"] = theirs["kubernetes"]
+        for key in mine["nodes"].keys() & theirs["nodes"].keys():
+            asked, there = mine["nodes"][key]["kubernetes"], theirs["nodes"][key]["kubernetes"]
+            if asked and versions.parse(asked, oldest=_ANY) == there:  # earlier releases stored 1.37.2 as 1.37
+                mine["nodes"][key]["kubernetes"] = there
         mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}
         return [f"{key}: {theirs[key]} now, {mine[key]} requested" for key in mine if mine[key] != theirs[key]]
 

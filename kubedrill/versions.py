@@ -2,14 +2,16 @@
 
 A Kubernetes version is written in one of these forms:
 
-- '1.37': a minor version. For those in images/components, its go.mod names the patch version.
+- '1.37': a minor version. A user who asks for it gets any patch version. As the version of a cluster or a build,
+  it stands for the patch version in the go.mod of images/components.
 - '1.34.3': an exact version.
 - '~1.34.3': the same, or another patch version of 1.34 if no source has it.
-- DEFAULT and PREVIOUS: the user named no version, or wants one to upgrade from. FIXED has these versions.
+- DEFAULT and PREVIOUS: the user named no version, or wants one to upgrade from.
 """
 
 from __future__ import annotations
 
+import datetime
 import re
 from pathlib import Path
 
@@ -24,9 +26,18 @@ PREFIX = "kubernetes-"
 # The oldest Kubernetes version that kubedrill can run.
 OLDEST_MINOR = "1.32"
 DEFAULT, PREVIOUS = "default", "previous"
-# The same on every machine: the newest version that is available without compiling Kubernetes even if the official
-# sites are not, and one minor version before it. images/pinned.toml has the packages of both.
+# The versions whose packages images/pinned.toml has. DEFAULT is the default only if a source has none of the minor
+# versions in images/components.
 FIXED = {DEFAULT: "1.34.3", PREVIOUS: "1.33.4"}
+# The last day on which each minor version gets patches: https://kubernetes.io/releases/
+END_OF_SUPPORT = {
+    "1.32": datetime.date(2026, 2, 28),
+    "1.33": datetime.date(2026, 6, 28),
+    "1.34": datetime.date(2026, 10, 27),
+    "1.35": datetime.date(2027, 2, 28),
+    "1.36": datetime.date(2027, 6, 28),
+    "1.37": datetime.date(2027, 10, 28),
+}
 # Words of other tools for the newest version.
 _NEWEST = ("latest", "stable", "newest")
 # Prefix of a version that another patch version may replace.
@@ -64,10 +75,19 @@ def kubernetes_version(version: str) -> str:
 
 
 def parse(written: str, *, oldest: str = "") -> str:
-    """Return a Kubernetes version that a user wrote in the form that `ClusterSpec` has.
+    """Return a version in the form that clusters and builds have. Arguments and errors as for `parse_wanted`.
 
-    'v1.34.3' gives '1.34.3', 'latest' gives the newest minor version. A minor version replaces its usual patch version:
-    'v1.37.2' gives '1.37'.
+    A minor version replaces its usual patch version: 'v1.37.2' gives '1.37'.
+    """
+    version = parse_wanted(written, oldest=oldest)
+    if version in (DEFAULT, PREVIOUS) or minor_of(version) not in kubernetes_minors():
+        return version
+    minor = minor_of(version)
+    return minor if exact(minor) == version.removeprefix(ABOUT) else version
+
+
+def parse_wanted(written: str, *, oldest: str = "") -> str:
+    """Return the Kubernetes version that a user asks for: 'v1.34.3' gives '1.34.3', 'latest' the newest minor version.
 
     Args:
         oldest: minor version that is not too old; OLDEST_MINOR by default.
@@ -86,8 +106,25 @@ def parse(written: str, *, oldest: str = "") -> str:
     about, minor, patch = found[1], found[2], found[3] or ""
     if number(minor) < number(oldest or OLDEST_MINOR):
         raise ValueError(f"Kubernetes {minor}{patch} is too old: kubedrill runs {OLDEST_MINOR} and newer")
-    usual = minor in kubernetes_minors() and kubernetes_version(minor) == f"v{minor}{patch}"
-    return minor if usual or not patch else f"{about}{minor}{patch}"
+    return f"{about}{minor}{patch}" if patch else minor
+
+
+def exact(version: str) -> str:
+    """Return the version of a cluster or a build in the form that asks for no other: '1.37' gives '1.37.2'."""
+    return kubernetes_version(version).removeprefix("v")
+
+
+def fits(wanted: str, version: str) -> bool:
+    """Return whether a build of an exact version, such as '1.34.3', serves a user who wants this one."""
+    if wanted == DEFAULT and minor_of(version) in kubernetes_minors():
+        return True
+    return covers(FIXED.get(wanted, wanted).removeprefix(ABOUT), version)
+
+
+def support_ended(version: str, today: datetime.date | None = None) -> datetime.date | None:
+    """Return the day on which upstream's support for a version ended. None if it lasts."""
+    end = END_OF_SUPPORT.get(minor_of(version))
+    return end if end and end < (today or datetime.date.today()) else None
 
 
 def is_exact(version: str) -> bool:

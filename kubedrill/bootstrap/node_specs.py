@@ -49,6 +49,8 @@ class NodeImages:
     parts: Parts = ()
     # The kubelets of workers that have their own version, by node key.
     kubelets: Mapping[str, Bundle] = field(default_factory=dict)
+    # None unless the nodes are containers.
+    built: Built | None = field(default=None, compare=False)
 
 
 def role_of(key: str) -> Role:

@@ -13,8 +13,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.status import without_address as without_address
 from kubedrill.console import Reporter
 from kubedrill.host import cache, processor
-from kubedrill.images import build, components, essentials, metallb, oci, rootfs, store
-from kubedrill.images import node_image as node_images
+from kubedrill.images import build, components, essentials, metallb, oci, store
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.metallb import NAMESPACE, metallb_manifest, pool_manifest
 from kubedrill.kube.network import Addresses
@@ -145,7 +144,7 @@ def _send_essentials(engine: Engine, nodes: Sequence[Node], images: Sequence[str
         )
         return False
     volumes, policies = (components.build(part, compiler, console.say) for part in essentials.PARTS)
-    base = node_images.ensure_rootfs(engine, rootfs.choose(), console.say)
+    base = build.ensure_base(engine, console.say)
     firewall = store.collect(engine, base, store.FIREWALL)
     with (
         console.step("images for volumes and network policies"),

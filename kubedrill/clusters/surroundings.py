@@ -12,7 +12,7 @@ from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequis
 from kubedrill.host import capacity, engine_check
 from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
-from kubedrill.images import node_image, rootfs
+from kubedrill.images import build
 from kubedrill.kube import subnets
 from kubedrill.node_kinds import VMS
 from kubedrill.providers import record, way
@@ -43,7 +43,7 @@ def require_image(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
     if spec.kind.shares_kernel and engine_host.is_away(engine) and not engine_host.has_image(engine):
         console.say(f"{engine_host.place(engine).why}: nodes are reached through a proxy in their network")
         # The build needs the same image next.
-        node_image.ensure_rootfs(engine, rootfs.choose(), console.say)
+        build.ensure_base(engine, console.say)
 
 
 def require_proxy(engine: Engine, spec: ClusterSpec, listed: parts.Parts) -> None:

@@ -10,12 +10,12 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill import paths, system_errors
+from kubedrill import paths, system_errors, versions
 from kubedrill.bootstrap import bare_nodes, losses, node_specs
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.existing import find_existing
 from kubedrill.bootstrap.node_specs import NodeImages
-from kubedrill.clusters import logs, publishing, surroundings
+from kubedrill.clusters import logs, publishing, surroundings, unproven_builds
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
 from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.console import Reporter
@@ -111,7 +111,7 @@ def finish(
     surroundings.require_usable_engine(place.engine, spec)
     guard = functools.partial(_require_no_data, place.provider, spec, console, delete_data)
     fresh, existing = find_existing(place.provider, spec, console, guard)
-    spec = _as_recorded(place, spec) if existing else _checked(place, spec, console)
+    asked = spec = _as_recorded(place, spec) if existing else _checked(place, spec, console)
     images = _node_images(place, spec, console, source, existing)
     watch = cpu.Stopwatch()
     unwritten: list[KubedrillError] = []
@@ -129,7 +129,8 @@ def finish(
             steps.bare()
             surroundings.tell_open_ports(place.provider, place.engine, spec, console)
             return attach(place.provider, spec.name)
-        steps.run(publishing.publisher(cluster, merge, unwritten))  # steps 2 to 10
+        with unproven_builds.on_trial(images.built if fresh else None, asked, keep=keep):
+            steps.run(publishing.publisher(cluster, merge, unwritten))  # steps 2 to 10
     except BaseException as error:
         _clean_up(place.provider, spec.name, console, error, keep=keep or bool(existing))
         raise
@@ -156,7 +157,7 @@ def _as_recorded(place: Platform, spec: ClusterSpec) -> ClusterSpec:
 
 def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
     """Raise if the host cannot run a new cluster. Return its spec with subnets that are free."""
-    require_supported_skew(spec, spec.wanted_kubernetes())
+    spec = _with_suitable_default(spec)
     surroundings.require_limits(place.engine, spec, console)
     surroundings.require_image(place.engine, spec, console)
     built = build.is_built(place.engine, spec.wanted_kubernetes())
@@ -166,6 +167,20 @@ def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSp
         console.say("nodes must be built first. If you have a saved build, press Ctrl-C: invoke build --load FILE")
     surroundings.require_room(place.engine, spec, built=built)
     return surroundings.with_free_subnets(spec, console, surroundings.computer(place.engine, spec))
+
+
+def _with_suitable_default(spec: ClusterSpec) -> ClusterSpec:
+    """Return a spec whose version suits the workers that have their own. Raise if none does."""
+    wanted = spec.wanted_kubernetes()
+    if wanted != versions.DEFAULT:
+        require_supported_skew(spec, wanted)
+    elif any(node.kubernetes for node in spec.nodes.values()):
+        # The default differs from source to source, and may not suit these workers.
+        for version in (versions.FIXED[wanted], *reversed(versions.kubernetes_minors())):
+            if not skew_problems(spec.nodes, version):
+                return spec.model_copy(update={"kubernetes": version})
+        require_supported_skew(spec, wanted)
+    return spec
 
 
 def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
@@ -297,12 +312,15 @@ def ensure_node_images(place: Platform, spec: ClusterSpec, console: Reporter, *,
     """Return what the nodes of a cluster are made of. Build the parts that are missing."""
     there = place.provider.network(spec.name)
     own = there.metadata.get(record.SOURCE, "") if there else ""
-    built = build.ensure(place.engine, spec.wanted_kubernetes(), place.missing, console.say, source=source, prefer=own)
+    wanted = versions.exact(spec.kubernetes) if there else spec.wanted_kubernetes()
+    settings = unproven_builds.settings(spec)
+    built = build.ensure(place.engine, wanted, place.missing, console.say, source=source, prefer=own, settings=settings)
     surroundings.require_proxy(place.engine, spec, built.store.parts)
     make: Mapping[str, Callable[[], NodeImages]] = {
         CONTAINERS: lambda: replace(
             node_specs.of_containers(built, place.missing, surroundings.computer(place.engine, spec)),
             proxy=proxy.of_engine(place.engine.info()),
+            built=built,
         ),
         VMS: lambda: node_specs.of_vms(place.engine, built, console, spec.vm.driver),
         PODS: lambda: node_specs.of_pods(built, spec.host_cluster.image),

@@ -31,7 +31,7 @@ from kubedrill.clusters.upgrade_kubelet import settled as settled
 from kubedrill.console import Reporter
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import cache
-from kubedrill.images import build
+from kubedrill.images import build, releases
 from kubedrill.images.bundle import Bundle
 from kubedrill.images.store import CONTROL_PLANE
 from kubedrill.kube import checks, etcd, loadbalancer
@@ -59,13 +59,13 @@ def target_version(there: str, to: str) -> str:
     """Return the Kubernetes version that a cluster is to be upgraded to.
 
     Returns:
-        '1.37', or '1.34.3' (see versions.parse). Its minor version may be that which the cluster has already.
+        '1.37', or '1.34.3' (see versions.parse_wanted). Its minor version may be that which the cluster has already.
 
     Raises:
         InvalidSpec: the requested version is older, more than one minor version newer, or no version.
     """
     try:
-        wanted = versions.parse(to)
+        wanted = versions.parse_wanted(to)
     except ValueError as error:
         raise InvalidSpec(f"{error}; nothing was changed", todo=["write: invoke upgrade --to 1.37"]) from None
     now = versions.minor_of(there)
@@ -117,12 +117,14 @@ def upgrade(
     there = before.spec.version()
     wanted = target_version(there, to)
     if cluster.upgrading:
-        if not versions.covers(wanted, cluster.upgrading):
+        if not versions.covers(wanted, versions.exact(cluster.upgrading)):
             cluster.require_finished()
-        wanted = cluster.upgrading
-    elif wanted == before.spec.kubernetes:
+        wanted = versions.exact(cluster.upgrading)
+    elif f"v{wanted}" == there:
         console.say(f"{name} already has Kubernetes {there}")
         return cluster
+    elif wanted == versions.minor_of(there) and cluster.source == build.PACKAGES:
+        wanted = versions.exact(releases.of_packages(wanted) or there[1:])  # not the patch version that is built
     command = f"invoke upgrade --to {wanted} --name {name}"
     steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
     steps.need_ready()
@@ -319,7 +321,7 @@ def carry_images(node: Node, bundle: Bundle, folder: Path) -> None:
         if name in there or (node.role == "worker" and _of_control_plane(name)):
             continue
         if name in bundle.pulled:
-            node.run(["ctr", "--namespace", "k8s.io", "images", "pull", name], timeout=_PULL)
+            node.run(["crictl", "pull", name], timeout=_PULL)  # ctr would ignore the node's mirror
         else:
             load.archive(bundle.archive(name, folder), [node])
 

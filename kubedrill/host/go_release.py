@@ -72,4 +72,8 @@ def _fetch(name: str, target: Path) -> None:
             evidence=str(error).splitlines()[-3:],
             todo=["run the command again", "or install Go 1.21 or newer: https://go.dev/doc/install"],
         ) from error
+    # Packages that were cross-compiled have the commands in a directory such as bin/darwin_arm64.
+    for command in list(target.parent.glob("go/bin/*_*/go*")):
+        if not (usual := command.parent.with_name(command.name)).exists():
+            command.rename(usual)
     (target.parent / "go").rename(target)

@@ -37,10 +37,10 @@ def program() -> str:
     # The cache may also hold a build for the nodes of another Docker host.
     built = [one for one in built if _architecture(one) in (None, facts.architecture())]
     if not built:
-        raise MissingPrerequisite(
-            "there is no command 'kubectl' on this machine",
-            todo=["install it: https://kubernetes.io/docs/tasks/tools/", "or build one with the nodes: invoke build"],
-        )
+        todo = ["install it: https://kubernetes.io/docs/tasks/tools/"]
+        if processor.is_the_same():
+            todo.append("or build one with the nodes: invoke build")
+        raise MissingPrerequisite("there is no command 'kubectl' on this machine", todo=todo)
     return str(max(built, key=lambda one: one.stat().st_mtime))
 
 

@@ -57,9 +57,7 @@ FOR_CONTAINERS = (
     Prerequisite(ENGINE, "runs the nodes, which are containers", programs=("dockerd",)),
     # In Debian 13, Docker's client is not in the package of the engine.
     Prerequisite(CLIENT, "the commands shown to learners use it", programs=("docker",)),
-    Prerequisite(
-        "mmdebstrap", "creates the files of a node, since Docker gets no base image", programs=("mmdebstrap",)
-    ),
+    Prerequisite("mmdebstrap", "creates the files of a node if no base image works", programs=("mmdebstrap",)),
     Prerequisite("uidmap", "lets mmdebstrap work for a user who is not root", programs=("newuidmap",)),
     Prerequisite("iptables", "Docker publishes ports with it; faults use it", programs=("iptables",)),
     Prerequisite("curl", "the commands shown to learners use it", programs=("curl",)),

@@ -1,7 +1,7 @@
 """Install and start what this computer lacks: `invoke setup`.
 
-Only a container engine is needed. Root on Debian and Ubuntu also gets the tools of drills and, in a
-closed network, mmdebstrap.
+Only a container engine is needed. Root on Debian and Ubuntu also gets the tools of drills, and
+mmdebstrap, with which a build goes on if no base image works.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Literal
 
 from kubedrill import shell
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import base_images, docker_socket, dockerd, facts, go_toolchain
+from kubedrill.host import docker_socket, dockerd, facts, go_toolchain
 from kubedrill.host.capacity import INOTIFY, lower
 from kubedrill.host.docker_socket import engine_answers
 from kubedrill.host.dockerd import ensure_engine
@@ -37,7 +37,6 @@ __all__ = [
 ]
 
 Engine = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
-_BOOTSTRAP = {"mmdebstrap", "uidmap"}
 
 
 @dataclass(frozen=True)
@@ -83,21 +82,17 @@ def lacking(
     which: Callable[[str], object] = program_path,
     exists: Callable[[str], bool] = path_exists,
     offers: Callable[[str], bool] | None = None,
-    closed: Callable[[], bool] = lambda: True,
 ) -> tuple[str, ...]:
     """Return the packages in PREREQUISITES that this computer lacks.
 
     Args:
         unprivileged: whether a user other than root will use kubedrill.
-        closed: returns whether no distribution's image is usable. Called only if mmdebstrap or uidmap is missing.
     """
     offers = offers or _offers
     needed = {ENGINE: engine == "silent", "uidmap": unprivileged}
     missing = [
         item.package for item in PREREQUISITES if needed.get(item.package, True) and not item.installed(which, exists)
     ]
-    if _BOOTSTRAP & set(missing) and not closed():
-        missing = [package for package in missing if package not in _BOOTSTRAP]
     return tuple(package for package in missing if package != CLIENT or offers(package))
 
 
@@ -105,11 +100,7 @@ def look(answers: Callable[[], bool] = engine_answers) -> Machine:
     """Find out what this computer has and lacks."""
     root, distribution, engine = facts.is_root(), facts.distribution(), _engine(answers)
     installs = root and distribution.has_apt
-    packages = lacking(
-        engine=engine,
-        unprivileged="SUDO_UID" in os.environ,
-        closed=lambda: installs and engine == "answers" and base_images.usable() is None,
-    )
+    packages = lacking(engine=engine, unprivileged="SUDO_UID" in os.environ)
     if not installs:
         packages = tuple(package for package in packages if package == ENGINE)
     required = go_toolchain.required_version()
@@ -181,14 +172,6 @@ def setup(
         steps = plan(machine)
     for step in steps:
         done.append(_perform(step, answers, run, start_engine))
-    # Only a running Docker tells whether it gets a base image.
-    if machine.engine == "silent" and (late := tuple(one for one in look(answers).packages if one in _BOOTSTRAP)):
-        fresh = replace(machine, packages=late)
-        more = [step for step in plan(fresh) if step.kind in ("update", "install")]
-        for step in more:
-            apt(step.argv, run)
-        done.append(f"installed {', '.join(late)}: Docker gets no base image")
-        steps = (*steps, *more)
     return done + _right_already(machine, steps)
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill import parts, versions
-from kubedrill.errors import BuildFailed, CommandFailed, KubedrillError, MissingPrerequisite
+from kubedrill.errors import BuildFailed
 from kubedrill.host import go_toolchain
 from kubedrill.images import (
     bootstrap_objects,
@@ -24,11 +24,10 @@ from kubedrill.images import (
 )
 from kubedrill.images import node_image as node
 from kubedrill.images.bundle import Bundle
+from kubedrill.images.failures import FAILURES
 from kubedrill.parts import COMPILED, DEBIAN, OFFICIAL, Part, Parts
 from kubedrill.providers.docker.engine import Engine
 
-# Errors with which a part turns out not to be available.
-FAILURES = (BuildFailed, CommandFailed, MissingPrerequisite)
 # Binary in a store of official parts, because official images of etcd before 3.6.5 lack it.
 _ETCDUTL = "etcdutl"
 
@@ -55,7 +54,7 @@ class Builder:
         self.engine, self.kubernetes, self.suite, self.parts = engine, kubernetes, suite, listed
         self.missing, self.say, self.compiler = missing, say, compiler
         # The parts that were not available, after a method has raised one of FAILURES.
-        self.failed: dict[Part, KubedrillError] = {}
+        self.failed: dict[Part, Exception] = {}
         self._folders: dict[str, Path] = {}
 
     @property
@@ -129,7 +128,7 @@ class Builder:
             images.append(essentials.of_policies(folders[parts.POLICIES], bases["firewall"]))
         tags = dict(image.rpartition("/")[2].split(":") for image in of_kubeadm)
         listed = tuple(replace(one, version=one.version or tags.get(one.name, "").lstrip("v")) for one in self.parts)
-        sandbox = next(image for image in of_kubeadm if "/pause:" in image)
+        sandbox = store.sandbox_among(of_kubeadm)
         names = (*of_kubeadm, flannel, *self._official_volumes(), *(image.name for image in images))
         # No tags of etcd and CoreDNS: the pulled images are those that kubeadm uses by default.
         made = store.Store(self.store_name, version, None, None, flannel, sandbox, names, listed)
@@ -139,7 +138,10 @@ class Builder:
         made, images, binaries = self.contents()
         if parts.POLICIES in self._folders:
             binaries[store.DELAY] = self._folders[parts.POLICIES] / store.DELAY
-        pull = official_downloads.pull_lines([one for one in made.images if one not in {own.name for own in images}])
+        own = {image.name for image in images}
+        pulled = [name for name in made.images if name not in own]
+        needed = set(pulled) - set(self._official_volumes())
+        pull = official_downloads.pull_lines(pulled)
         compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
         objects = bootstrap_objects.print_objects(self._folders[parts.KUBERNETES]) if compiled else ""
         try:
@@ -147,8 +149,13 @@ class Builder:
         except BuildFailed as error:
             # Only these images come from Docker Hub, which limits pulls, and which a mirror may lack.
             if any(f"could not pull {image}" in error.evidence for image in self._official_volumes()):
-                self.failed = {part: error for part in self.parts if part.name == parts.VOLUMES}
+                self._blame(parts.VOLUMES, error)
+            if any(f"could not pull {image}" in error.evidence for image in needed):
+                self._blame(parts.KUBERNETES, error)
             raise
+
+    def _blame(self, name: str, error: Exception) -> None:
+        self.failed |= {part: error for part in self.parts if part.name == name}
 
     def _official_volumes(self) -> tuple[str, ...]:
         return essentials.volumes_images(self.parts) if parts.origin(self.parts, parts.VOLUMES) == OFFICIAL else ()
@@ -161,7 +168,7 @@ class Builder:
         try:
             base = node.ensure_rootfs(self.engine, self.suite, self.say)
         except FAILURES as error:
-            self.failed = dict.fromkeys(self.parts, error)
+            self._blame(parts.BASE, error)
             raise
         todo = [part for part in self.parts if part.name not in self._folders]
         with ThreadPoolExecutor(max_workers=len(self.parts)) as pool:

@@ -16,6 +16,14 @@ from kubedrill.images import compiling, digest, kubernetes_modules
 from kubedrill.versions import PREFIX
 
 Say = Callable[[str], None]
+# Components that take most of a cluster's processor time. The others mostly wait.
+_BUSY = (PREFIX, "etcd", "containerd")
+# Without inlining, Go compiles a quarter faster. The runtime keeps it, for the garbage collector.
+_WITHOUT_INLINING = (
+    "-gcflags=all=-dwarf=false -l",
+    "-gcflags=runtime=-dwarf=false",
+    "-gcflags=internal/...=-dwarf=false",
+)
 
 
 @dataclass(frozen=True)
@@ -48,7 +56,8 @@ class Component:
     def _compiled(self) -> list[str]:
         tags = ["-tags", ",".join(self.tags)] if self.tags else []
         # Do not create debugging tables: the linker would drop them.
-        return ["-trimpath", "-buildvcs=false", "-mod=readonly", "-gcflags=all=-dwarf=false", *tags]
+        flags = ["-gcflags=all=-dwarf=false"] if self.name.startswith(_BUSY) else _WITHOUT_INLINING
+        return ["-trimpath", "-buildvcs=false", "-mod=readonly", *flags, *tags]
 
 
 def load(name: str) -> Component:

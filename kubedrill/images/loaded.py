@@ -88,10 +88,7 @@ def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
 
 def is_wanted(wanted: str, version: str) -> bool:
     """Return whether an exact version, such as 'v1.34.3', is the one that a user wants."""
-    wanted = versions.FIXED.get(wanted, wanted)
-    if wanted in versions.kubernetes_minors():
-        return version == versions.kubernetes_version(wanted)
-    return versions.covers(wanted.removeprefix(versions.ABOUT), version)
+    return versions.fits(wanted, version.removeprefix("v"))
 
 
 def programs_of(component: str) -> Path | None:

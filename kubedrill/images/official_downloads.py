@@ -83,6 +83,7 @@ def binaries(engine: Engine, base: str, part: Part, say: Callable[[str], None]) 
                 todo=[
                     f"check that containers reach {', '.join(sites())}; for a proxy, set HTTPS_PROXY; "
                     f"for a mirror, {MIRROR}",
+                    "if curl refuses a certificate: containers do not trust a CA that only your machine has",
                     "or use another source: invoke build --source conda-forge",
                 ],
             )

@@ -18,6 +18,8 @@ from kubedrill.versions import OFFICIAL
 SITES = OFFICIAL
 # Seconds until a site counts as unreachable.
 _PATIENCE = 3
+# Seconds for a file of a site that has responded. dl.k8s.io has taken 30 (kubernetes/k8s.io issue 9052).
+_SLOW_FILE = 35
 # Answers of a proxy or a mirror that does not reach the site behind it.
 _GATEWAY_ERRORS = (502, 503, 504)
 
@@ -46,14 +48,14 @@ def newest_patch(minor: str) -> str | None:
     """Return the newest release of a Kubernetes minor version: '1.34' gives 'v1.34.9'.
 
     Returns:
-        The version. None if dl.k8s.io does not answer within seconds, or has no such minor version.
+        The version. None if dl.k8s.io does not respond, or has no such minor version.
 
     Raises:
         InvalidSpec: KUBEDRILL_MIRROR is not a URL.
     """
     url = f"{mirror() or 'https:/'}/dl.k8s.io/release/stable-{minor}.txt"
     try:
-        answer = tls.session().get(url, timeout=_PATIENCE)
+        answer = tls.session().get(url, timeout=(_PATIENCE, _SLOW_FILE))
     except requests.RequestException:
         return None
     version = answer.text.strip()

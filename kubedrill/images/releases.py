@@ -1,4 +1,4 @@
-"""Find out which Kubernetes versions a source has. build.py decides which source is asked.
+"""Find out which Kubernetes versions a source has. choices.py decides which source is asked.
 
 `wanted` is a version in any form that versions.py names. Functions return '1.34.3', or '1.37' if images/components
 names its patch version. They return None if the source lacks the version.
@@ -15,16 +15,40 @@ from kubedrill.versions import DEFAULT, PREVIOUS, number
 
 def of_packages(wanted: str) -> str | None:
     """Return the version that the official sites have. They have every exact version."""
-    if known := versions.in_components(wanted):
-        return known
+    if wanted == DEFAULT:
+        return default_of_packages() or versions.FIXED[DEFAULT]
+    wanted = versions.FIXED.get(wanted, wanted)
+    if versions.is_exact(wanted):
+        return wanted
     patch = official_packages.newest_patch(wanted)
-    return None if patch is None else versions.parse(patch)
+    return versions.parse(patch) if patch else versions.in_components(wanted)
+
+
+def default_of_packages() -> str | None:
+    """Return the newest release that the official sites have of the minor versions in images/components.
+
+    A mirror may have only some of them, or none.
+    """
+    for minor in reversed(versions.kubernetes_minors()):
+        if patch := official_packages.newest_patch(minor):
+            return versions.parse(patch)
+    return None
 
 
 def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
     """Return the version that conda-forge has. `ask` as for `ready_made`; a pinned version needs no request."""
+    if wanted == DEFAULT:
+        return _last(version for version in ready_made(ask=ask) if versions.fits(DEFAULT, version))
     wanted = versions.FIXED.get(wanted, wanted)
     return wanted if wanted in conda_forge.pinned_releases() else newest(wanted, ready_made(ask=ask))
+
+
+def all_of_conda_forge(wanted: str) -> list[str]:
+    """Return the versions to try from conda-forge. The last default is the pinned one, which the tests run."""
+    found = [of_conda_forge(wanted)]
+    if wanted == DEFAULT and versions.FIXED[DEFAULT] in conda_forge.pinned_releases():
+        found.append(versions.FIXED[DEFAULT])
+    return [version for version in dict.fromkeys(found) if version]
 
 
 def ready_made(*, ask: bool = True) -> list[str]:
@@ -38,12 +62,21 @@ def ready_made(*, ask: bool = True) -> list[str]:
 
 def of_modules(wanted: str) -> str | None:
     """Return the version that can be compiled from Go modules. An exact version may turn out to be missing."""
-    if wanted == PREVIOUS:  # older than all that can be compiled, and an upgrade from the default is available
-        wanted = DEFAULT
+    if wanted == DEFAULT:
+        return versions.newest_minor()
+    if wanted == PREVIOUS:  # its own version is older than all that can be compiled
+        wanted = versions.FIXED[DEFAULT]
     if known := versions.in_components(wanted):
         return known if number(known) >= number(kubernetes_modules.OLDEST) else None
     found = newest(wanted, kubernetes_modules.releases())
     return None if found is None else versions.parse(found)
+
+
+def can_compile(wanted: str) -> bool:
+    """Return whether a version is new enough to be compiled. Nothing is asked."""
+    if wanted in (DEFAULT, PREVIOUS):
+        return True
+    return number(versions.minor_of(wanted)) >= number(kubernetes_modules.OLDEST)
 
 
 def has_next(kubernetes: str) -> bool:

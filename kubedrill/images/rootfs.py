@@ -36,7 +36,7 @@ MERGED = {"bookworm": ["--hook-dir=/usr/share/mmdebstrap/hooks/maybe-merged-usr"
 
 
 class BaseFailed(BuildFailed):
-    """Failed build of the rootfs. Every source of nodes needs the rootfs, so no other source can help."""
+    """Failed build of the rootfs. Another source cannot help, but another base can."""
 
 
 @dataclass(frozen=True)
@@ -86,24 +86,31 @@ def choose(
     if extra is not _no_extra:
         return of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers, extra=extra)
     bases = base_images.BASES
-    if built := [base for base in bases if _is_built(_of_image(base, ""))]:
-        return _of_image(built[0], "built already")
-    releases = [_own_release(etc), ("ubuntu", UBUNTU_SUITE), ("debian", DEBIAN_SUITE)]
-    if earlier := [suite for one in releases if _is_built(suite := Suite(*one, "", "built already"))]:
-        with_sources = of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
-        return with_sources if _is_built(with_sources) else earlier[0]
+    if earlier := built(etc):
+        return earlier[0]
     base = base_images.usable()
     if base and (base.archive or not workshop.has_mmdebstrap() or workshop.reaches_archive(base.image)):
-        return _of_image(base, "the default" if base == bases[0] else _obstacle(bases[0]))
+        return of_image(base, "the default" if base == bases[0] else _obstacle(bases[0]))
     if workshop.has_mmdebstrap():
         found = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
         return replace(found, why=f"no base image is usable; {found.why}")
     # Docker may have a login or a proxy that the checks lack. If not, the build says what is missing.
     base = next((base for base in bases if base_images.is_available(base.image)), bases[-1])
-    return _of_image(base, f"{_obstacle(bases[0])}, and mmdebstrap is missing")
+    return of_image(base, f"{_obstacle(bases[0])}, and mmdebstrap is missing")
 
 
-def _of_image(base: base_images.Base, why: str) -> Suite:
+def built(etc: Path = Path("/etc")) -> list[Suite]:
+    """Return each rootfs that is built already, the best first."""
+    suites = [of_image(base, "built already") for base in base_images.BASES]
+    for release in (_own_release(etc), ("ubuntu", UBUNTU_SUITE), ("debian", DEBIAN_SUITE)):
+        suite = Suite(*release, "", "built already")
+        if suite not in suites:
+            suites.append(suite)
+    return [suite for suite in suites if _is_built(suite)]
+
+
+def of_image(base: base_images.Base, why: str) -> Suite:
+    """Return the rootfs that is made from a distribution's image."""
     return Suite(base.distribution, base.codename, "", why, base.image)
 
 
@@ -142,11 +149,11 @@ def of_mmdebstrap(
     keyring = next((path for path in UBUNTU_KEYRINGS if Path(path).exists()), None)
     answers = ubuntu_answers or _ubuntu_answers
 
-    def built(distribution: str, codename: str) -> bool:
+    def has(distribution: str, codename: str) -> bool:
         suite = Suite(distribution, codename, "", "")
         return bool(codename) and distribution in ("debian", "ubuntu") and _is_built(suite, extra(suite))
 
-    if keyring and (built("ubuntu", UBUNTU_SUITE) or (not built(own, codename) and answers())):
+    if keyring and (has("ubuntu", UBUNTU_SUITE) or (not has(own, codename) and answers())):
         host = _ubuntu_host()
         folder = "ubuntu-ports" if host == _UBUNTU_PORTS else "ubuntu"
         source = f"deb [signed-by={keyring}] http://{host}/{folder} {{}} main universe"

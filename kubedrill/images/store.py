@@ -294,6 +294,18 @@ def _record(volume: str) -> Path:
     return paths.cache() / "stores" / f"{volume}.json"
 
 
+def sandbox_among(images: Sequence[str]) -> str:
+    """Return the sandbox image among those that kubeadm lists.
+
+    Raises:
+        BuildFailed: the list has none.
+    """
+    for image in images:
+        if "/pause:" in image:
+            return image
+    raise BuildFailed("kubeadm lists no sandbox image", evidence=images)
+
+
 def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, bytes]) -> tuple[Store, list[oci.Image]]:
     """Return a store and its images, made from programs of any source.
 
@@ -303,7 +315,7 @@ def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, byte
     registry, firewall = "registry.k8s.io", bases["firewall"]
     kubeadm = programs.kubernetes / "kubeadm"
     listed = workshop.output(kubeadm, "config", "images", "list", "--kubernetes-version", version)
-    sandbox = next(line for line in listed.split() if "/pause:" in line)
+    sandbox = sandbox_among(listed.split())
     dns_tag = components.load("coredns").version
     flannel = flannel_image()
     # The base of the firewall's programs has the C library, too.

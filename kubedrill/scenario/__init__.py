@@ -140,7 +140,7 @@ def _is_version(there: str, wanted: str) -> bool:
         from kubedrill.images import releases
 
         return releases.has_next(there)
-    return wanted == there or versions.covers(wanted, there)
+    return there in (wanted, versions.parse(wanted)) or versions.covers(wanted, there)
 
 
 def _contains(there: Any, wanted: Any) -> bool:

@@ -28,7 +28,7 @@ from kubedrill.errors import InvalidSpec
         "control_planes": "1, 3 or 5 (default: 1); 3 and 5 come with a load balancer",
         "workers": "0 to 99 (default: 2)",
         "hollow": "0 to 3000 simulated (hollow) nodes, played by kwok (default: 0)",
-        "kubernetes": "version, such as 1.34, 1.34.3 or latest (default: 1.34.3)",
+        "kubernetes": "version, such as 1.36, 1.34.3 or latest (default: the newest prebuilt one)",
         "provider": "docker (nodes are containers, the default), vagrant (VMs) or kubernetes (pods of another cluster)",
         "context": "with --provider kubernetes: the context of the cluster that runs the nodes",
         "image": "with --provider kubernetes: the image of nodes, if it is in a registry of your own",

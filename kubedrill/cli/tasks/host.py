@@ -78,7 +78,7 @@ def doctor(
 
 @task(
     help={
-        "kubernetes": "version, such as 1.34, 1.34.3 or latest (default: 1.34.3)",
+        "kubernetes": "version, such as 1.36, 1.34.3 or latest (default: the newest prebuilt one)",
         "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
         "box": "also build what VMs need: a Vagrant box, and a disk with the image store",
         "pod_image": "only the image of nodes that are pods: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",

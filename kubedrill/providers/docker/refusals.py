@@ -25,6 +25,10 @@ _ADVICE = {
 }
 
 
+class Refused(KubedrillError):
+    """Container that Docker does not create or start."""
+
+
 def explained(engine: Engine, cluster: str, address: str, what: str, error: KubedrillError) -> KubedrillError:
     """Return an error with Docker's words, and the advice that fits them.
 
@@ -34,16 +38,16 @@ def explained(engine: Engine, cluster: str, address: str, what: str, error: Kube
     """
     said = list(error.evidence) or [error.what]
     if error.todo:
-        return KubedrillError(what, evidence=[error.what, *error.evidence], todo=error.todo)
+        return Refused(what, evidence=[error.what, *error.evidence], todo=error.todo)
     text = " ".join(said).lower()
     if "address already in use" in text and (name := guests.holder(engine, cluster, address)):
         network = docker_labels.network(cluster)
         free = IPv4Network(bridges.free_range(f"{address}/24"))
         spare = next((str(one) for one in free if not guests.holder(engine, cluster, str(one))), "ADDRESS")
         move = f"docker network disconnect {network} {name} && docker network connect --ip {spare} {network} {name}"
-        return KubedrillError(
+        return Refused(
             f"{what}: your container {name} has its address, {address}",
             todo=[f"give {name} an address that no node needs: {move}", _AGAIN],
         )
     advice = next((advice for words, advice in _ADVICE.items() if re.search(words, text)), "run: invoke doctor")
-    return KubedrillError(what, evidence=said, todo=[advice])
+    return Refused(what, evidence=said, todo=[advice])

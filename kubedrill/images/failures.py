@@ -1,0 +1,48 @@
+"""Decide which failures of a build lead to the next base or source, and log them."""
+
+from __future__ import annotations
+
+import contextlib
+import tarfile
+import time
+
+from kubedrill import paths, system_errors
+from kubedrill.errors import Busy, CommandFailed, EngineUnavailable, InvalidSpec, KubedrillError
+
+# Besides kubedrill's own errors: a site may send anything, and that is unpacked and parsed.
+FAILURES = (KubedrillError, OSError, ValueError, EOFError, tarfile.TarError)
+_LOG = "failed-builds.log"
+
+
+def ends_all(error: Exception) -> bool:
+    """Return whether this machine is the cause, so that no other base or source can help."""
+    if isinstance(error, (EngineUnavailable, InvalidSpec, Busy)):
+        return True
+    if isinstance(error, OSError) and system_errors.explained(error):
+        return True
+    return "no space left on device" in str(error).lower()
+
+
+def logged(error: Exception) -> str:
+    """Append a failure to the log. Return one line that says what failed, and where the log is."""
+    log = paths.state() / _LOG
+    with contextlib.suppress(OSError), log.open("a") as opened:
+        opened.write(f"== {time.strftime('%Y-%m-%d %H:%M:%S')}\n{_in_full(error)}\n\n")
+        return f"{_in_short(error)} (log: {log})"
+    return _in_short(error)
+
+
+def _in_short(error: Exception) -> str:
+    if isinstance(error, KubedrillError):
+        return ": ".join([error.what, *error.evidence[-1:]])
+    return " ".join(f"{type(error).__name__}: {error}".split())
+
+
+def _in_full(error: Exception) -> str:
+    """Return the error, and the whole output of the command that caused it."""
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, CommandFailed):
+        cause = cause.__cause__
+    if cause is None:
+        return str(error)
+    return f"{error}\n$ {cause.command}\n{cause.output}"
