@@ -30,6 +30,8 @@ from kubedrill.wait import until
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(25)]
 # Known to the stand-in alone: no store has it.
 LATER = "registry.k8s.io/asked-for-later:1"
+# Has the layers of the official images, above the first layer of a newer Debian.
+RELATIVE = "ghcr.io/somebody/operator:1"
 # A program, and the layers of an image.
 CUT = frozenset({"/kubelet", "/kube-apiserver/blobs/"})
 
@@ -54,6 +56,8 @@ def source(
     official_sites.make_optional(folder / "sites")
     hello = components.build("kubedrill", compiler, print) / "hello"
     official_sites.publish(folder / "sites", oci.Image(LATER, {"/hello": hello}, ["/hello"]))
+    relative = oci.Image(RELATIVE, {"/hello": hello}, ["/hello"])
+    official_sites.publish(folder / "sites", relative, official_sites.distroless("12.12"))
     # Containers reach this machine at the address that the engine's own bridge has here.
     (bridge,) = json.loads(shell.run(["ip", "-json", "-4", "address", "show", "docker0"]).stdout)
     address = bridge["addr_info"][0]["local"]
@@ -159,6 +163,20 @@ def test_an_image_is_pulled_when_it_is_first_asked_for(lab: Cluster, api: Kube) 
         transient=(client.ApiUnavailable,),
     )
     assert node.run(listed(LATER).split()).stdout
+
+
+def test_an_image_that_shares_a_large_layer_with_the_store_is_pulled(lab: Cluster) -> None:
+    """The store has tzdata only unpacked, above another first layer: containerd must fetch it."""
+    pulled = lab.node("worker-1").run(["crictl", "pull", RELATIVE], check=False)
+    assert pulled.status == 0, pulled.output
+
+
+def test_coredns_keeps_its_file_capability(lab: Cluster) -> None:
+    """The official CoreDNS is not root, and binds port 53 by an attribute of its binary."""
+    statuses = "grep -lx Name:.coredns /proc/[0-9]*/status | xargs -r cat"
+    text = "".join(node.run(["sh", "-c", statuses], check=False).stdout for node in lab.nodes)
+    assert "Uid:\t65532\t" in text
+    assert "CapEff:\t0000000000000400" in text
 
 
 def test_only_containerd_uses_the_proxy(lab: Cluster) -> None:
