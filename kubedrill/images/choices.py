@@ -106,9 +106,11 @@ class Sources:
 
     def finished(self, choice: Choice) -> Builder | None:
         """Return the builder of a finished build of a choice, on any base."""
-        for suite in bases.at_hand():
+        volumes = {volume["Name"] for volume in self.engine.volumes(store.LABEL)}
+        usable = volumes - self.suspects.stores
+        for suite in bases.at_hand() if usable else ():
             for builder in self.builders(choice, suite):
-                if builder.store_name not in self.suspects.stores and _is_ready(builder):
+                if builder.store_name in usable and _is_ready(builder):
                     return builder
         return None
 

@@ -21,6 +21,8 @@ FORM = "{{if .Stale}}{{.ImportPath}} {{len .Deps}}{{end}}"
 # Work that every package takes at least, in dependencies. Packages with many dependencies take longer, because the
 # compiler reads them all.
 _LEAST = 600
+# Up to this number of cores, there are enough packages to compile at any time.
+_FEW_CORES = 4
 # Seconds until the estimate of the time left is good enough to show.
 _SETTLED = 60
 
@@ -127,3 +129,12 @@ def memory_for_speed() -> dict[str, str]:
         return {}
     each = facts.memory().available // facts.cores()
     return {"GOGC": "off", "GOMEMLIMIT": f"{each * 3 // 4}MiB"} if each >= 1024 else {}
+
+
+def one_thread_each() -> dict[str, str]:
+    """Return variables that run one compiler for each core, with one thread.
+
+    With few cores, further threads only take turns, which costs an eighth more processor time.
+    """
+    cores = facts.cores()
+    return {"GOMAXPROCS": "1", "GOFLAGS": f"-p={cores}"} if cores <= _FEW_CORES else {}

@@ -157,7 +157,7 @@ def _compile(component: Component, compiler: str, target: Path, say: Say) -> Non
             # If this command fails, the build fails too, and its error gives the reason.
             listed = shell.run(component.listing(argv), cwd=folder, env=environment, check=False)
             with compiling.shown(component.title(), compiling.parts(listed.stdout), log, say):
-                shell.run(command, cwd=folder, env=environment, log=log)
+                shell.run(command, cwd=folder, env=environment | compiling.one_thread_each(), log=log)
     except CommandFailed as error:
         raise BuildFailed(
             f"{component.title()} {component.version} could not be built".replace("  ", " "),

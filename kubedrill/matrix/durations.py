@@ -31,7 +31,7 @@ def measured(records: Sequence[Record], machine: str) -> Callable[[str, Mapping[
             if record.name == drill
             and record.machine == machine
             and record.verdict == "passed"
-            and minor_of(record.kubernetes) == cluster.get("kubernetes")
+            and minor_of(record.kubernetes) == minor_of(cluster.get("kubernetes", "0.0"))
             # Some records have other figures, but not how long the drill took.
             and "took" in record.figures
             and (made := _made(record.cluster, wanted)) is not None

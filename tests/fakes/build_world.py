@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tempfile
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -13,6 +14,7 @@ from kubedrill import parts, versions
 from kubedrill.errors import BuildFailed, MissingPrerequisite
 from kubedrill.host import go_toolchain, processor
 from kubedrill.images import (
+    bases,
     build,
     components,
     conda_forge,
@@ -21,6 +23,7 @@ from kubedrill.images import (
     loaded,
     node_image,
     official_downloads,
+    official_packages,
     rootfs,
     store,
 )
@@ -29,6 +32,7 @@ from kubedrill.images.bundle import Bundle
 from kubedrill.providers.docker.engine import Engine
 
 SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")
+UBUNTU = rootfs.Suite("ubuntu", "noble", "", "a test", "ubuntu:24.04")
 GO = "go version go1.26.8 linux/amd64"
 
 
@@ -44,15 +48,26 @@ class Machine:
         self.go, self.architecture = True, "amd64"
         # Releases in conda-forge's index. None: nobody may ask.
         self.conda: list[str] | None = []
+        # The newest patch version of each minor version at the official sites.
+        self.official: dict[str, str] = {}
+        self.bases = [SUITE]
+        # Steps that fail: on all bases, or as 'STEP on DISTRIBUTION' on one.
         self.fails: set[str] = set()
+        self.error: Callable[[str], Exception] = lambda what: BuildFailed(f"{what} failed", evidence=["404"])
         self.got: list[str] = []
         self.said: list[str] = []
         self.images: set[str] = set()
         self.stores: dict[str, store.Store] = {}
+        self._suite = SUITE
+        for variable in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
+            monkeypatch.setenv(variable, tempfile.mkdtemp(dir=Path.home()))
         monkeypatch.delenv(official_downloads.MIRROR, raising=False)
         fakes: list[tuple[object, str, Callable[..., Any]]] = [
             (loaded, "_recorded", list),
-            (rootfs, "choose", lambda: SUITE),
+            (rootfs, "choose", lambda: self.bases[0]),
+            (rootfs, "built", lambda: self.bases),
+            (bases, "in_order", lambda: iter(self.bases)),
+            (official_packages, "newest_patch", lambda minor: self.official.get(minor)),
             (processor, "of_nodes", lambda: self.architecture),
             (go_toolchain, "is_at_hand", lambda: self.go),
             (go_toolchain, "go_command", self._go),
@@ -60,12 +75,12 @@ class Machine:
             (kubernetes_modules, "releases", tuple),
             (conda_forge, "releases", self._releases),
             (conda_forge, "known", dict),
-            (node_image, "ensure_rootfs", lambda *_: self._get("base")),
+            (node_image, "ensure_rootfs", lambda _, suite, __: self._get("base", suite)),
             (components, "build", lambda name, *_: self._get(f"compiled {name}")),
             (conda_forge, "binaries", lambda name, *_: self._get(f"conda-forge {name}")),
             (debian_programs, "binaries", lambda name, *_: self._get(f"debian {name}")),
             (official_downloads, "binaries", lambda _, __, part, ___: self._get(f"official {part.name}")),
-            (node_image, "assemble", lambda _, tag, *__: self.images.add(tag)),
+            (node_image, "assemble", self._assemble),
             (store, "find", lambda _, volume: self.stores.get(volume)),
             (store, "adopt", lambda *_: None),
             (Builder, "_fill", lambda builder, _: self._fill(builder)),
@@ -74,7 +89,7 @@ class Machine:
         for owner, name, fake in fakes:
             monkeypatch.setattr(owner, name, fake)
 
-    def ensure(self, wanted: str, source: str = "auto", *, sites: bool | None = None, prefer: str = "") -> build.Built:
+    def ensure(self, wanted: str, source: str = "auto", *, sites: bool | None = None, **more: str) -> build.Built:
         """Build. `sites` says whether the official sites respond; with None, nobody may ask."""
 
         def reachable() -> bool:
@@ -83,7 +98,7 @@ class Machine:
 
         self.got, self.said = [], []
         say = self.said.append
-        return build.ensure(self.engine, wanted, frozenset(), say, source, reachable=reachable, prefer=prefer)
+        return build.ensure(self.engine, wanted, frozenset(), say, source, reachable=reachable, **more)
 
     def has_image(self, tag: str) -> bool:
         return tag in self.images
@@ -100,11 +115,17 @@ class Machine:
         assert self.conda is not None, "asked conda-forge"
         return dict.fromkeys(self.conda)
 
-    def _get(self, what: str) -> Path:
+    def _get(self, what: str, suite: rootfs.Suite | None = None) -> Path:
+        self._suite = suite or self._suite
         self.got.append(what)
-        if what in self.fails:
-            raise BuildFailed(f"{what} failed", evidence=["404"])
+        if self.fails & {what, f"{what} on {self._suite.distribution}"}:
+            raise self.error(what)
         return Path(what)
+
+    def _assemble(self, _: object, tag: str, *__: object) -> None:
+        if f"node image on {self._suite.distribution}" in self.fails:
+            raise self.error("node image")
+        self.images.add(tag)
 
     def _fill(self, builder: Builder) -> store.Store:
         builder._gather()

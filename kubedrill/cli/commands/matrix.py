@@ -80,7 +80,7 @@ def as_data(
     """
     also = {one.name: _also(one, further) for one in jobs}
     needed = {str(one.cell["kubernetes"]) for one in jobs} | {minor for minor in also.values() if minor}
-    keys = {minor: build_key(minor, compiler) for minor in versions.kubernetes_minors() if minor in needed}
+    keys = {minor: build_key(minor, compiler) for minor in sorted(needed, key=versions.number)}
     newest = versions.newest_minor()
     builds = [{"kubernetes": minor, "cache": key, "newest": minor == newest} for minor, key in keys.items()]
     return {
@@ -111,7 +111,7 @@ def build_key(minor: str, compiler: str) -> str:
     recipes = sorted(path for path in images.iterdir() if path.is_file())
     parts = [digest.content_address(path.name, digest.of_tree(path)) for path in [*folders, images / "files"]]
     return digest.content_address(
-        compiler, *parts, *(part for path in recipes for part in (path.name, path.read_bytes()))
+        minor, compiler, *parts, *(part for path in recipes for part in (path.name, path.read_bytes()))
     )
 
 

@@ -398,3 +398,14 @@ class TestContext:
     def test_the_default_context_is_none(self, home: Path, settings: dict[str, str]) -> None:
         assert docker_socket.context({"HOME": str(home)}) == ("desktop-linux", self.ADDRESS)
         assert docker_socket.context({"HOME": str(home), **settings}) is None
+
+
+def test_root_gets_mmdebstrap_even_if_a_base_image_is_available(monkeypatch: pytest.MonkeyPatch) -> None:
+    """That image may fail, and mmdebstrap is the last base."""
+    from kubedrill.host import base_images
+
+    monkeypatch.setattr(base_images, "usable", lambda: base_images.UBUNTU)
+    monkeypatch.setattr(facts, "is_root", lambda: True)
+    monkeypatch.setattr(facts, "distribution", lambda: facts.Distribution("debian", (), "bookworm"))
+    monkeypatch.setattr(setup.Prerequisite, "installed", lambda self, *_: self.package != "mmdebstrap")
+    assert setup.look(lambda: True).packages == ("mmdebstrap",)

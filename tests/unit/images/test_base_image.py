@@ -17,7 +17,7 @@ from kubedrill import shell
 from kubedrill.errors import BuildFailed, KubedrillError
 from kubedrill.host import base_images, docker_socket, processor
 from kubedrill.host.base_images import DEBIAN, UBUNTU
-from kubedrill.images import node_image, rootfs, vagrant_box, workshop
+from kubedrill.images import bases, node_image, rootfs, vagrant_box, workshop
 from kubedrill.providers.docker import engine_host
 
 DIGEST = f"sha256:{'ab' * 32}"
@@ -209,3 +209,13 @@ def test_the_archive_is_asked_through_the_proxy_of_apt(monkeypatch: pytest.Monke
         server.shutdown()
     assert found == {"arm64": True, "amd64": False}
     assert not RESPONDS(base)
+
+
+def test_every_base_has_a_turn_down_to_that_of_the_tests(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    own = rootfs.Suite("ubuntu", "plucky", "deb x", "its own")
+    monkeypatch.setattr(rootfs, "of_mmdebstrap", lambda **_: own)
+    online(world)
+    titles = [bases.title(suite) for suite in bases.in_order()]
+    assert titles == [UBUNTU.image, DEBIAN.image, "ubuntu plucky by mmdebstrap", "debian bookworm by mmdebstrap"]
+    world.mmdebstrap, world.archives = False, {"ubuntu"}
+    assert [bases.title(suite) for suite in bases.in_order()] == [UBUNTU.image]

@@ -253,7 +253,7 @@ class TestLoaded:
 
     def test_an_outdated_build_is_named_before_another_is_made(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.add("a", recipes="0123")
-        monkeypatch.setattr(build._Sources, "make", lambda *_: None)
+        monkeypatch.setattr(build.Attempts, "make", lambda *_: None)
         for wanted, count in (("1.34", 1), ("1.33", 0)):
             said: list[str] = []
             build.ensure(NO_DOCKER, wanted, frozenset(), said.append)
@@ -264,8 +264,8 @@ class TestLoaded:
         self, own_is_built: bool, taken: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         self.add("a")
-        monkeypatch.setattr(build._Sources, "built", lambda *_: own_is_built)
-        monkeypatch.setattr(build._Sources, "make", lambda *_: saved_builds.built("own", "own"))
+        monkeypatch.setattr(build.Sources, "built", lambda *_: own_is_built)
+        monkeypatch.setattr(build.Attempts, "make", lambda *_: saved_builds.built("own", "own"))
         assert build.ensure(NO_DOCKER, "1.34.3", frozenset(), print, prefer="packages").node_image == taken
 
     def test_official_nodes_ask_no_site_for_what_was_loaded(self, monkeypatch: pytest.MonkeyPatch) -> None:

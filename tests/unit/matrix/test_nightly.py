@@ -43,9 +43,9 @@ class TestOurs:
         """The command does not plan anew."""
         monkeypatch.setattr(matrix.planning, "plan", lambda *_: plan)
 
-    def test_every_kubernetes_that_there_is(self) -> None:
+    def test_every_kubernetes_that_can_be_the_default(self) -> None:
         read = config.load(drills=[one.name for one in DRILLS])
-        assert read.axes["kubernetes"] == versions.kubernetes_minors()
+        assert read.axes["kubernetes"] == (versions.FIXED[versions.DEFAULT], *versions.kubernetes_minors())
 
     def test_every_drill_runs_or_it_is_said_why_not(self, plan: plan.Plan) -> None:
         ran = {name for job in plan.jobs for name in job.drills}
@@ -93,7 +93,7 @@ class TestOurs:
         assert [one["name"] for one in data["jobs"]] == [job.name for job in plan.jobs]
         assert all(re.fullmatch(r"[-.a-z0-9]+", one["name"]) for one in data["jobs"])
         caches = {one["kubernetes"]: one["cache"] for one in data["builds"]}
-        assert len(set(caches.values())) == len(versions.kubernetes_minors())
+        assert len(set(caches.values())) == len(versions.kubernetes_minors()) + 1
         assert [one["kubernetes"] for one in data["builds"] if one["newest"]] == [versions.newest_minor()]
         assert all(one["cache"] == caches[one["kubernetes"]] for one in data["jobs"])
         assert len(data["jobs"]) <= 256  # GitHub's limit of a matrix

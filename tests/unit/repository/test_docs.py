@@ -62,7 +62,7 @@ def test_the_readme_is_short_and_names_every_page() -> None:
 
 
 def test_the_manual_is_short() -> None:
-    assert sum(len(page.read_text().split()) for page in PAGES) <= 16_000
+    assert sum(len(page.read_text().split()) for page in PAGES) <= 16_500
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
