@@ -17,7 +17,7 @@ chmod +x "$1/usr/sbin/official-policy"
 chroot "$1" dpkg-divert --local --rename --add /sbin/initctl
 cp "$1/usr/sbin/official-policy" "$1/sbin/initctl"
 chroot "$1" useradd --create-home --uid 1000 --groups sudo ubuntu"""
-_UBUNTU = """\
+UBUNTU_RELEASE = """\
 PRETTY_NAME="Ubuntu 24.04 LTS"
 NAME="Ubuntu"
 VERSION_ID="24.04"
@@ -35,7 +35,8 @@ def debian(codename: str, as_ubuntu: bool = False) -> Path:
         codename: 'bookworm' or 'trixie'.
         as_ubuntu: os-release names Ubuntu 24.04. apt still has Debian's sources.
     """
-    address = digest.content_address(codename, _LIKE_THE_OFFICIAL, _UBUNTU if as_ubuntu else "")
+    release = UBUNTU_RELEASE if as_ubuntu else ""
+    address = digest.content_address(codename, _LIKE_THE_OFFICIAL, release)
     target = paths.cache() / "rootfs" / f"minimal-{address}.tar"
     if as_ubuntu:
         return cache.ensure(target, lambda new: _rename_to_ubuntu(debian(codename), new))
@@ -60,5 +61,5 @@ def _rename_to_ubuntu(original: Path, target: Path) -> None:
         for member in old:
             content = old.extractfile(member) if member.isfile() else None
             if member.name == "./usr/lib/os-release":
-                member.size, content = len(_UBUNTU), io.BytesIO(_UBUNTU.encode())
+                member.size, content = len(UBUNTU_RELEASE), io.BytesIO(UBUNTU_RELEASE.encode())
             new.addfile(member, content)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import io
 import tarfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -29,8 +29,18 @@ from kubedrill.providers.docker.engine import Engine
 
 # Images of registry.k8s.io that are built on distroless/static.
 _DISTROLESS = (*store.CONTROL_PLANE, "etcd", "coredns/coredns")
-# The first kubeadm that starts etcd with flags which etcd 3.5 lacks.
-_NEEDS_NEW_ETCD = "1.34"
+# Lets etcd 3.5 take the flags that kubeadm gives etcd 3.6, so that no etcd must be compiled.
+_AS_NEW_ETCD = """#!/bin/sh
+for flag; do
+    shift
+    case $flag in
+    --feature-gates=*) ;;
+    --watch-progress-notify-interval=*) set -- "$@" "--experimental-${flag#--}" ;;
+    *) set -- "$@" "$flag" ;;
+    esac
+done
+exec /usr/local/libexec/etcd "$@"
+"""
 _SIGNED = """\
 -----BEGIN PGP SIGNED MESSAGE-----
 Hash: SHA256
@@ -52,7 +62,7 @@ def make(root: Path, engine: Engine, kubernetes: str, source: str = sources.COND
         source: the source whose binaries are served.
     """
     suite = rootfs.choose()
-    listed = _parts(source, kubernetes, suite)
+    listed = sources.usual(source, kubernetes, suite)
     other = Builder(engine, kubernetes, suite, listed, frozenset(), print)
     recorded, images, binaries = other.contents()
     base, folders = other._gather()
@@ -63,19 +73,23 @@ def make(root: Path, engine: Engine, kubernetes: str, source: str = sources.COND
     (etcd_tag,) = [image.tag for image in official if image.path == "etcd"]
 
     _write_kubernetes(root, version, binaries)
-    _write_containerd(root, _files(folders[parts.CONTAINERD]))
+    write_containerd(root, _files(folders[parts.CONTAINERD]))
     _write_crictl(root, _files(folders[parts.CRI_TOOLS]))
     _write_cni_plugins(root, _files(folders[parts.CNI]))
     _write_etcd(root, f"v{etcd_tag.rpartition('-')[0]}", _files(folders[parts.ETCD]))
     # The official runc needs no newer library than nodes have. Neither does that of the base.
     _write_runc(root, store.collect(engine, base, ["runc"]))
-    _write_images(root, [*official, Reference.of(recorded.flannel_image)], images)
+    tools = store.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])
+    by_path = {Reference.of(image.name).path: image for image in images}
+    if str(recorded.etcd_tag).startswith("3.5.") and not etcd_tag.startswith("3.5."):
+        by_path["etcd"] = _as_new_etcd(by_path["etcd"], tools, root / "etcd.sh")
+    for reference in (*official, Reference.of(recorded.flannel_image)):
+        _write_image(root, replace(by_path[reference.path], name=str(reference)))
 
     of_packages = sources.usual(sources.PACKAGES, kubernetes, suite)
     provisioner, helper = essentials.volumes_images(of_packages)
     name = essentials.VOLUMES
     publish(root, oci.Image(provisioner, {f"/usr/bin/{name}": folders[name] / name}))
-    tools = store.collect(engine, base, ["sh", "mkdir", "chmod", "rm"])
     publish(root, oci.Image(helper, {}, base=tools))
 
 
@@ -94,16 +108,6 @@ def make_optional(root: Path) -> None:
         publish(root, oci.Image(name, {f"/{binary.name}": binary}))
 
 
-def _parts(source: str, kubernetes: str, suite: rootfs.Suite) -> parts.Parts:
-    """Return the best list of a source whose etcd accepts the flags for the official etcd."""
-    is_old = versions.number(kubernetes) < versions.number(_NEEDS_NEW_ETCD)
-    for listed in sources.lists(source, kubernetes, suite):
-        etcd = parts.find(listed, parts.ETCD)
-        if etcd and etcd.version.startswith("3.5.") == is_old:
-            return listed
-    raise AssertionError(f"{source} has no etcd for the kubeadm of {kubernetes}")
-
-
 def _write_kubernetes(root: Path, version: str, binaries: Mapping[str, Path]) -> None:
     releases = root / "dl.k8s.io/release"
     folder = releases / version / "bin/linux" / facts.architecture()
@@ -114,7 +118,8 @@ def _write_kubernetes(root: Path, version: str, binaries: Mapping[str, Path]) ->
     (releases / f"stable-{versions.minor_of(version)}.txt").write_text(version)
 
 
-def _write_containerd(root: Path, binaries: Mapping[str, Path]) -> None:
+def write_containerd(root: Path, binaries: Mapping[str, Path]) -> None:
+    """Write containerd's release, with these files in bin/."""
     version = versions.component_version("containerd", "github.com/containerd/containerd/v2")
     name = f"containerd-{version.removeprefix('v')}-linux-{facts.architecture()}.tar.gz"
     archive = _release(root, "containerd/containerd", version) / name
@@ -156,12 +161,18 @@ def _write_runc(root: Path, collected: bytes) -> None:
     (folder / "runc.sha256sum").write_text(_SIGNED.format(lines))
 
 
-def _write_images(root: Path, official: Sequence[Reference], built: Sequence[oci.Image]) -> None:
-    by_path = {Reference.of(image.name).path: image for image in built}
-    for reference in official:
-        image = replace(by_path[reference.path], name=str(reference))
-        below = distroless() if reference.path in _DISTROLESS else []
-        publish(root, image, below, as_nonroot=reference.path == "coredns/coredns")
+def _as_new_etcd(image: oci.Image, with_shell: bytes, script: Path) -> oci.Image:
+    script.write_text(_AS_NEW_ETCD)
+    files = dict(image.files)
+    files["/usr/local/libexec/etcd"] = files["/usr/local/bin/etcd"]
+    files["/usr/local/bin/etcd"] = script
+    return replace(image, files=files, base=with_shell)
+
+
+def _write_image(root: Path, image: oci.Image) -> None:
+    path = Reference.of(image.name).path
+    below = distroless() if path in _DISTROLESS else []
+    publish(root, image, below, as_nonroot=path == "coredns/coredns")
 
 
 def _release(root: Path, project: str, version: str) -> Path:

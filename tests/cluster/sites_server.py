@@ -46,7 +46,7 @@ class Sites:
         cut: one download breaks off in the middle; then the text leaves the set.
         always_cut: every download breaks off.
         statuses: {text: HTTP status that replaces the file}.
-        replaced: {end of a path: file that is sent in its place}.
+        overlay: a directory whose files are sent in place of those with the same paths.
         pulls_left: how many more manifests Docker Hub sends.
         responses: (method, path, status) of each request.
     """
@@ -54,16 +54,16 @@ class Sites:
     cut: set[str] = field(default_factory=set)
     always_cut: set[str] = field(default_factory=set)
     statuses: dict[str, int] = field(default_factory=dict)
-    replaced: dict[str, Path] = field(default_factory=dict)
+    overlay: Path | None = None
     pulls_left: int = _PULLS
     responses: list[tuple[str, str, int]] = field(default_factory=list)
     lock: threading.Lock = field(default_factory=threading.Lock, repr=False)
 
     def repair(self) -> None:
         """End all faults, and forget the responses."""
-        for faults in (self.cut, self.always_cut, self.statuses, self.replaced, self.responses):
+        for faults in (self.cut, self.always_cut, self.statuses, self.responses):
             faults.clear()
-        self.pulls_left = _PULLS
+        self.overlay, self.pulls_left = None, _PULLS
 
 
 @contextlib.contextmanager
@@ -193,10 +193,11 @@ class _Handler(BaseHTTPRequestHandler):
         self._send(status, headers={"Location": location})
 
     def _file(self, path: str) -> Path:
-        for end, file in self._sites.replaced.items():
-            if path.endswith(end):
-                return file
-        return self._folder.joinpath(*(name for name in path.split("/") if name != ".."))
+        names = [name for name in path.split("/") if name != ".."]
+        overlay = self._sites.overlay
+        if overlay and overlay.joinpath(*names).is_file():
+            return overlay.joinpath(*names)
+        return self._folder.joinpath(*names)
 
     def _send_file(self, path: str, extra: Mapping[str, str] | None = None) -> None:
         for text, status in self._sites.statuses.items():
