@@ -357,8 +357,8 @@ class ClusterSpec(Frozen):
         wanted = self.wanted_kubernetes()
         if wanted in (versions.DEFAULT, versions.PREVIOUS) or versions.covers(wanted, other.version()):
             mine["kubernetes"] = theirs["kubernetes"]
-        for key in mine["nodes"].keys() & theirs["nodes"].keys():
-            asked, there = mine["nodes"][key]["kubernetes"], theirs["nodes"][key]["kubernetes"]
+        for key in self.nodes.keys() & other.nodes.keys():
+            asked, there = self.nodes[key].kubernetes, other.nodes[key].kubernetes
             if asked and versions.parse(asked, oldest=_ANY) == there:  # earlier releases stored 1.37.2 as 1.37
                 mine["nodes"][key]["kubernetes"] = there
         mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}

@@ -31,7 +31,7 @@ from kubedrill.clusters.upgrade_kubelet import settled as settled
 from kubedrill.console import Reporter
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import cache
-from kubedrill.images import build, releases
+from kubedrill.images import build, official_packages
 from kubedrill.images.bundle import Bundle
 from kubedrill.images.store import CONTROL_PLANE
 from kubedrill.kube import checks, etcd, loadbalancer
@@ -120,11 +120,12 @@ def upgrade(
         if not versions.covers(wanted, versions.exact(cluster.upgrading)):
             cluster.require_finished()
         wanted = versions.exact(cluster.upgrading)
-    elif f"v{wanted}" == there:
-        console.say(f"{name} already has Kubernetes {there}")
-        return cluster
-    elif wanted == versions.minor_of(there) and cluster.source == build.PACKAGES:
-        wanted = versions.exact(releases.of_packages(wanted) or there[1:])  # not the patch version that is built
+    else:
+        if wanted == versions.minor_of(there) and cluster.source == build.PACKAGES:
+            wanted = _newest_official(wanted, there)
+        if versions.parse(wanted) == before.spec.kubernetes:
+            console.say(f"{name} already has Kubernetes {there}")
+            return cluster
     command = f"invoke upgrade --to {wanted} --name {name}"
     steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
     steps.need_ready()
@@ -151,6 +152,11 @@ def upgrade(
     upgraded = clusters.attach(place.provider, name)
     lifecycle.wait_until_whole(upgraded, console, [], 0)
     return upgraded
+
+
+def _newest_official(minor: str, there: str) -> str:
+    """Return the newest patch version at the official sites. A build would take the one that is built."""
+    return (official_packages.newest_patch(minor) or there).removeprefix("v")
 
 
 class _Steps:

@@ -236,7 +236,7 @@ class World:
                 return Result(0, CONFIGURATION, "")
             case ("ctr", "--namespace", "k8s.io", "images", "list", "--quiet"):
                 return Result(0, "\n".join(self.images.get(node.name, ())), "")
-            case ("ctr", "--namespace", "k8s.io", "images", "pull", name):
+            case ("crictl", "pull", name):
                 self.images.setdefault(node.name, set()).add(name)
             case ("kubeadm", "version", *_):
                 return Result(0, f"{AFTER}\n", "")

@@ -192,7 +192,7 @@ GOOD: list[tuple[dict[str, Any], str, object]] = [
     ({"serviceSubnet": "10.0.0.0/12"}, "service_subnet", "10.0.0.0/12"),
     ({"podSubnet": "11.0.0.0/8"}, "pod_subnet", "11.0.0.0/8"),
     ({"kubernetes": "v" + versions.newest_minor()}, "kubernetes", versions.newest_minor()),
-    ({"kubernetes": versions.kubernetes_version("1.36")}, "kubernetes", "1.36"),
+    ({"kubernetes": versions.kubernetes_version("1.36")}, "kubernetes", versions.exact("1.36")),
     ({"kubernetes": "1.36"}, "kubernetes", "1.36"),
     ({"controlPlanes": "3"}, "control_planes", 3),
     ({"workers": None}, "workers", 2),

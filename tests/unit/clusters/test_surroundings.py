@@ -103,7 +103,7 @@ def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: py
 def test_an_empty_engine_elsewhere_gets_the_rootfs(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[str] = []
     monkeypatch.setattr(engine_host, "place", lambda _: engine_check.Place("Docker runs in a VM", "127.0.0.1"))
-    monkeypatch.setattr(rootfs, "choose", lambda: None)
+    monkeypatch.setattr(rootfs, "choose", lambda: rootfs.Suite("debian", "bookworm", "", ""))
     monkeypatch.setattr(node_image, "ensure_rootfs", lambda *_: made.append("rootfs"))
     surroundings.require_image(machine, ClusterSpec(), Console())
     assert made == ["rootfs"]

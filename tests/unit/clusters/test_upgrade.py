@@ -24,7 +24,7 @@ make = upgrade_world.make  # a fixture
     [
         ("v1.36.5", "1.37", "1.37"),
         ("v1.36.4", "1.36", "1.36"),
-        ("v1.36.5", AFTER, "1.37"),
+        ("v1.36.5", AFTER, AFTER.removeprefix("v")),
         ("v1.36.5", "latest", "1.37"),
         ("v1.33.4", "1.34", "1.34"),
         ("v1.34.0", "1.34.3", "1.34.3"),
@@ -119,6 +119,19 @@ class TestRefused:
         world = made(make, 1, 1)
         assert world.run(OLD).spec == world.spec
         assert world.provider.events == []
+
+    def test_official_nodes_get_the_newest_patch_of_their_minor(
+        self, make: type[World], monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        world = made(make, 1, 1)
+        monkeypatch.setattr(upgrade.official_packages, "newest_patch", lambda _: f"v{OLD}.99")
+
+        def refuse(_: object, wanted: str, *__: object, **___: object) -> None:
+            raise LookupError(wanted)
+
+        monkeypatch.setattr(upgrade.build, "upgrade_bundle", refuse)
+        with pytest.raises(LookupError, match=f"{OLD}.99"):
+            upgrade.upgrade(world.place, replace(world.there, source="packages"), OLD, Console())
 
 
 class TestOrder:

@@ -95,7 +95,7 @@ class TestCutOff:
         assert caught.value.evidence == ("last seen: 412 kubeadm upgrade apply --yes",)
         assert caught.value.todo == (
             "wait until it ends, or end it: invoke exec lab-worker-1 'pkill -x kubeadm' --name lab",
-            f"then continue: invoke upgrade --to {NEW} --name lab",
+            f"then continue: invoke upgrade --to {upgrade_world.AFTER[1:]} --name lab",
         )
         assert [event for event in world.provider.events if event[0] in ("write", "send")] == []
         assert world.order("kubeadm upgrade", "kubectl") == []

@@ -83,7 +83,8 @@ def test_the_files_of_all_tools_for_one_cluster_give_that_cluster(seed: int, rea
     }
     for file in (kind, k3d | {"image": f"rancher/k3s:{exact}-k3s1", "options": {"k3s": k3s}}, minikube):
         found = read(json.dumps(file))
-        assert (found.name, found.control_planes, found.workers, found.kubernetes) == ("app", planes, workers, version)
+        assert (found.name, found.control_planes, found.workers) == ("app", planes, workers)
+        assert found.kubernetes == f"~{versions.exact(version)}"
         assert (found.pod_subnet, found.service_subnet) == (pods, services)
         assert found.extra_args == {"apiserver": dict([flag])}
         assert file is minikube or {key: found.settings(key).labels["x"] for key in labels} == labels
@@ -149,7 +150,7 @@ networking:
 
     def test_the_version_comes_from_the_image(self, read: Reader) -> None:
         nodes = "nodes:\n- image: kindest/node:{}@sha256:{}\n"
-        assert read(KIND + nodes.format(versions.kubernetes_version("1.36"), "0" * 64)).kubernetes == "1.36"
+        assert read(KIND + nodes.format(versions.kubernetes_version("1.36"), "0" * 64)).kubernetes == "~1.36.5"
         assert read(KIND + nodes.format("v1.34.3", "0" * 64)).kubernetes == "~1.34.3"
         with pytest.raises(InvalidSpec, match=r"line 4: kubernetes: Kubernetes 1\.20\.7 is too old") as caught:
             read(KIND + nodes.format("v1.20.7", "0" * 64))
@@ -278,7 +279,7 @@ options:
     - arg: --tls-san=example.org
 """
         )
-        assert (found.name, found.control_planes, found.workers, found.kubernetes) == ("edge", 1, 3, NEWEST)
+        assert (found.name, found.control_planes, found.workers, found.kubernetes) == ("edge", 1, 3, f"~{EXACT[1:]}")
         assert (found.pod_subnet, found.extra_args) == ("10.1.0.0/16", {"kubelet": {"max-pods": "50"}})
         assert [len(found.settings(key).mounts) for key in found.node_keys()] == [0, 1, 0, 1]
         assert found.settings("worker-1").mounts[0].host_path == str(tmp_path / "a")

@@ -9,7 +9,7 @@ import pytest
 
 from kubedrill import shell, versions
 from kubedrill.errors import BuildFailed, CommandFailed
-from kubedrill.host import go_toolchain
+from kubedrill.host import facts, go_toolchain
 from kubedrill.images import components
 
 GO = "go version go1.26.8 linux/amd64"
@@ -78,6 +78,11 @@ class TestCommand:
         assert command[-3:] == ["-o", "/out/", "./cmd/..."]
         assert {"-trimpath", "-mod=readonly", "-buildvcs=false"} <= set(command)
 
+    @pytest.mark.parametrize(("name", "inlined"), [("kubernetes-1.37", True), ("etcd-3.5", True), ("coredns", False)])
+    def test_only_busy_servers_are_worth_inlining(self, name: str, inlined: bool) -> None:
+        command = components.load(name).command(["go"], Path("/out"))
+        assert ("-gcflags=all=-dwarf=false -l" not in command) == inlined
+
     def test_without(self, folder: Path) -> None:
         (folder / "build.toml").write_text("")
         command = components.load("thing").command(["go"], Path("/out"))
@@ -137,7 +142,8 @@ class TestBuild:
         assert [path.name for path in built.iterdir()] == ["thingd"]
         assert built.stat().st_mode & 0o777 == 0o755
         [env] = runs
-        assert (env["CGO_ENABLED"], env["GOTOOLCHAIN"], env["GOFLAGS"], env["GOWORK"]) == ("1", "local", "", "off")
+        assert (env["CGO_ENABLED"], env["GOTOOLCHAIN"], env["GOWORK"]) == ("1", "local", "off")
+        assert env["GOFLAGS"] in ("", f"-p={facts.cores()}"), "none of the user's"
         assert "thing v1.36.5" in said[0]
 
     def test_a_failure_leaves_nothing_and_says_what_go_said(

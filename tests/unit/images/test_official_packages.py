@@ -169,7 +169,7 @@ def test_node_image() -> None:
     releases = {name: components.load(name).version for name in ("containerd", "cri-tools", "cni-plugins")}
     assert sorted(engine.runs) == sorted(
         (node_image.rootfs_image(SUITE), ["/bin/sh", "/fetch.sh", "/fetched", "", *release])
-        for release in {**releases, "runc": "v1.4.1", "kubernetes": version()}.items()
+        for release in {**releases, "runc": "v1.5.2", "kubernetes": version()}.items()
     )
     assert engine.has_image(tag)
     programs = {name for name in engine.context if name.startswith(("bin/", "cni/"))}
@@ -284,8 +284,8 @@ def test_a_failed_pull_leaves_no_store() -> None:
     assert engine.kept == {}
 
 
-@pytest.mark.parametrize(("image", "failed"), [(PAUSE, []), (VOLUMES[1], ["local-path-provisioner"])])
-def test_a_failed_pull_from_docker_hub_is_the_failure_of_one_part(image: str, failed: list[str]) -> None:
+@pytest.mark.parametrize(("image", "failed"), [(PAUSE, ["kubernetes"]), (VOLUMES[1], ["local-path-provisioner"])])
+def test_a_failed_pull_is_the_failure_of_one_part(image: str, failed: list[str]) -> None:
     engine = FakeEngine()
     engine.fill = Result(1, "", f"429 Too Many Requests\ncould not pull {image}\n")
     builder = source(engine)

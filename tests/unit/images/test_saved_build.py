@@ -253,7 +253,7 @@ class TestLoaded:
 
     def test_an_outdated_build_is_named_before_another_is_made(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.add("a", recipes="0123")
-        monkeypatch.setattr(build.Attempts, "make", lambda *_: None)
+        monkeypatch.setattr(build.Attempts, "make", lambda *_: saved_builds.built("own", "own"))
         for wanted, count in (("1.34", 1), ("1.33", 0)):
             said: list[str] = []
             build.ensure(NO_DOCKER, wanted, frozenset(), said.append)
