@@ -19,6 +19,8 @@ from host.processors import PROCESSORS
 from kubedrill import program_name
 
 GOLDEN = Path(__file__).parent / "data" / "golden"
+_BUILDER_CHANGED = pytest.StashKey[bool]()
+_REQUIRED = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -39,17 +41,23 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-def pytest_configure() -> None:
+def pytest_configure(config: pytest.Config) -> None:
     """Hints are as in a checkout, also where `kubedrill test` runs these tests."""
     os.environ.pop(program_name.VARIABLE, None)
     os.environ.pop(program_name.CLUSTER_VARIABLE, None)
+    # A pytest that a test starts must not inherit this variable.
+    history = os.environ.pop(slices.HISTORY, "")
+    changed = bool(history) and slices.changed_lately(Path(history).read_text(errors="replace"))
+    config.stash[_BUILDER_CHANGED] = changed
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:
     """Name the slow tests whose turn it is."""
     number = config.getoption("slice")
-    turns = [] if number is None else [turn.drill for turn in slices.of(number)]
-    return [f"slow tests in turn at {number}: {', '.join(turns)}"] if turns else []
+    if number is None:
+        return []
+    turns = slices.of(number, builder_changed=config.stash[_BUILDER_CHANGED])
+    return [f"slow tests in turn at {number}: {', '.join(turn.drill for turn in turns)}"]
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -62,18 +70,48 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if (number := config.getoption("slice")) is not None:
         # They come last: if CI's time runs out, all else has been heard.
         slow = [item for item in kept if item.get_closest_marker("slow")]
-        kept = [*(item for item in kept if item not in slow), *_turns(slow, number)]
+        changed = config.stash[_BUILDER_CHANGED]
+        kept = [*(item for item in kept if item not in slow), *_turns(slow, number, changed)]
+        if changed:
+            _require(kept)
     left = set(items) - set(kept)
     config.hook.pytest_deselected(items=[item for item in items if item in left])
     items[:] = kept
 
 
-def _turns(slow: list[pytest.Item], number: int) -> list[pytest.Item]:
+def _turns(slow: list[pytest.Item], number: int, builder_changed: bool) -> list[pytest.Item]:
     """The slow tests whose turn it is, in the order of their turns."""
-    found = [(item, turn) for turn in slices.of(number) for item in slow if turn.means(item.path.name, item.name)]
-    for item, turn in found:
-        item.add_marker(pytest.mark.minutes(turn.minutes), append=False)
-    return [item for item, _ in found]
+    found = []
+    for turn in slices.of(number, builder_changed=builder_changed):
+        for item in slow:
+            if turn.means(item.path.name, item.name):
+                item.add_marker(pytest.mark.minutes(turn.minutes), append=False)
+                found.append(item)
+    return found
+
+
+def _require(items: list[pytest.Item]) -> None:
+    """Mark the tests that a change of the builder requires, and move them to the front."""
+    for turn in slices.REQUIRED:
+        found = [item for item in items if turn.means(item.path.name, item.name)]
+        if not found:
+            raise pytest.UsageError(f"the builder has changed, but {turn.test} was not collected")
+        for item in found:
+            item.stash[_REQUIRED] = True
+    items.sort(key=lambda item: _REQUIRED not in item.stash)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item,
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Fail a required test that is skipped, whatever the reason."""
+    report = yield
+    if report.skipped and _REQUIRED in item.stash:
+        reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else report.longrepr
+        report.outcome = "failed"
+        report.longrepr = f"the builder has changed, but this test did not run. {reason}"
+    return report
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

@@ -1,10 +1,11 @@
 """The slow tests that CI runs in turn, since together they take hours: some with each commit count. Pure.
 
-The nightly workflow runs every slice.
+The nightly workflow runs every slice. Tests of the build also run whenever the builder has changed.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from kubedrill.repairs import catalogue
@@ -73,6 +74,9 @@ _ZONES_AND_SIZES = (
 _REHEARSE = Turn("rehearsals", "test_rehearse.py", 20)
 _APPLY = Turn("manifests at creation", "test_apply_at_creation.py", 2)
 _SLOW_NETWORK = Turn("slow-network", f"test_slow_network.py::{_PASSES}", 6)
+_STOCK_KERNEL = Turn("build scripts in a stock kernel", "test_stock_kernel.py", 5)
+_CONTAINERD_STORE = Turn("the containerd image store", "test_containerd_store.py", 6)
+_BROKEN_FIRST_RUN = Turn("a broken first run", "test_broken_first_run.py", 12)
 _ENGINE = Turn("cold-restart-engine", f"test_engine_drill.py::{_PASSES}", 5)
 # Less than half an hour each, on a machine that is not busy, so most drills have two turns in four. Drills in VMs have
 # none: emulated, one takes up to half an hour. Drills that share a cluster stand together; what compiles comes first,
@@ -86,19 +90,31 @@ _SLICES = (
         *_ETCD,
         _ENGINE,
     ),
-    (_MINIKUBE, _REHEARSE, _APPLY, _SLOW_NETWORK, _CONFIGURATION, _STATIC_PODS, _DNS, *_SIZES),
+    (
+        _MINIKUBE,
+        _STOCK_KERNEL,
+        _REHEARSE,
+        _APPLY,
+        _SLOW_NETWORK,
+        _CONFIGURATION,
+        _STATIC_PODS,
+        _DNS,
+        *_SIZES,
+    ),
     (
         Turn("selfhosting-single", f"test_selfhosting_single.py::{_PASSES}_and_leaves_static_pods", 10),
         Turn("node-failure-default", "test_slow_drills.py::test_node_failure_with_the_defaults", 9),
         *_OPERATIONS,
         # Serves its image with the registry that was built for the drill before.
         Turn("nodes from a distribution's image", "test_base_image.py", 6),
+        _BROKEN_FIRST_RUN,
         *_APPLICATIONS,
         Turn("the lines of guides", "test_by_hand.py::test_the_lines_of_guides_and_a_second_installation[1+1]", 4),
         *_ETCD,
     ),
     (
         Turn("the quick start", "test_quick_start.py", 5),
+        _CONTAINERD_STORE,
         *_ZONES_AND_SIZES,
         _CONFIGURATION,
         _DNS,
@@ -141,7 +157,48 @@ SLICES = tuple(
     for number, (rare, part) in enumerate(zip(_RARE, 2 * _SLICES, strict=True))
 )
 
+# Variable in which .ci/run names a file with the history for `changed_lately`.
+HISTORY = "KUBEDRILL_TESTS_HISTORY"
+# If the builder has changed, these run before all other tests of clusters, and must not be skipped.
+REQUIRED = (_STOCK_KERNEL, _CONTAINERD_STORE)
+# The builder, and its tests with their own modules: the beginnings of their paths.
+BUILDER = (
+    "images/",
+    "kubedrill/images/",
+    "kubedrill/host/base_images.py",
+    "tests/cluster/debian_13.py",
+    "tests/cluster/second_docker.py",
+    "tests/cluster/stock_kernel",
+    "tests/cluster/tiny_inputs.py",
+    *(f"tests/cluster/{turn.test}" for turn in (*REQUIRED, _BROKEN_FIRST_RUN)),
+)
+_DAY = 24 * 60 * 60
 
-def of(number: int) -> tuple[Turn, ...]:
+
+def of(number: int, *, builder_changed: bool = False) -> tuple[Turn, ...]:
     """The turns at a number, such as a commit count: numbers that follow one another give all slices."""
-    return (*EACH, *SLICES[number % len(SLICES)])
+    regular = SLICES[number % len(SLICES)]
+    if not builder_changed:
+        return (*EACH, *regular)
+    first = (*REQUIRED, *EACH, _BROKEN_FIRST_RUN)
+    return (*first, *(turn for turn in regular if turn not in first))
+
+
+def changed_lately(history: str, prefixes: Sequence[str] = BUILDER) -> bool:
+    """Return whether a commit of the 24 hours before HEAD changed a path with one of the prefixes.
+
+    CI gets many new commits at once, and is not told which those are.
+
+    Args:
+        history: the output of `git log --format=%x00%ct --name-only`. If it is empty, as for a
+            shallow clone, every file counts as changed.
+    """
+    commits = [commit.splitlines() for commit in history.split("\0")[1:]]
+    if not commits:
+        return True
+    since = int(commits[0][0]) - _DAY
+    recent = []
+    for committed, *files in commits:
+        if int(committed) >= since:
+            recent += files
+    return any(file.startswith(tuple(prefixes)) for file in recent)

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import slices as slow_tests
 
 from kubedrill import paths, shell
 
@@ -23,9 +24,11 @@ PROGRAMS = {
 }
 
 
-def ci(folder: Path, slices: str, vms: str = ":", install: str = ":") -> tuple[shell.Result, list[str]]:
+def ci(
+    folder: Path, slices: str, vms: str = ":", install: str = ":", git: str = PROGRAMS["git"]
+) -> tuple[shell.Result, list[str]]:
     """Run it, and see which tests it ran: each part is a script."""
-    for name, text in PROGRAMS.items():
+    for name, text in {**PROGRAMS, "git": git}.items():
         file = folder / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(f"#!/bin/sh\n{text}\n")
@@ -67,3 +70,32 @@ def test_a_failure_in_vms_is_one(tmp_path: Path) -> None:
 def test_what_hangs_is_interrupted_before_ci_ends_it(tmp_path: Path) -> None:
     result, found = ci(tmp_path, "sleep 50", install="echo 85.99 >clock")
     assert (result.status, found) == (124, [SLICE])
+
+
+def commit(repository: Path, hour: int, file: str) -> None:
+    (repository / file).parent.mkdir(parents=True, exist_ok=True)
+    (repository / file).write_text(str(hour))
+    date = f"@{1_800_000_000 + hour * 3600} +0000"
+    environment = {"GIT_COMMITTER_DATE": date, "GIT_CONFIG_GLOBAL": "/dev/null"}
+    git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.test"]
+    for words in (["init"], ["add", file], ["commit", "--message", file]):
+        shell.run([*git, *words], cwd=repository, env=environment)
+
+
+@pytest.mark.parametrize(
+    ("hour", "depth", "changed"),
+    [(23, [], True), (25, [], False), (25, ["--depth=2"], True)],
+)
+def test_the_tests_learn_whether_the_builder_has_changed(
+    tmp_path: Path, hour: int, depth: list[str], changed: bool
+) -> None:
+    """With the real git. The builder changed at hour 0, and HEAD is of the given hour."""
+    origin, clone = tmp_path / "origin", tmp_path / "clone"
+    commit(origin, 0, "images/base.sh")
+    commit(origin, hour - 1, "README.md")
+    commit(origin, hour, "README.md")
+    shell.run(["git", "clone", *depth, origin.as_uri(), str(clone)])
+    real_git = f'exec {shutil.which("git")} "$@"'
+    result, _ = ci(clone, f'cp "${slow_tests.HISTORY}" history', git=real_git)
+    assert result.status == 0, result.output
+    assert slow_tests.changed_lately((clone / "history").read_text()) is changed

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
+import sys
+from pathlib import Path
+
 import deadline
 import pytest
 import slices
 import yaml
 
-from kubedrill import paths
+from kubedrill import paths, shell
 from kubedrill.cli.commands import testing
 from kubedrill.repairs import catalogue
 from kubedrill.scenario import discovery
@@ -26,6 +30,9 @@ ALWAYS = {
 }
 # Turns that are no drills.
 OTHERS = {
+    "a broken first run",
+    "build scripts in a stock kernel",
+    "the containerd image store",
     "nodes from a distribution's image",
     "a cluster in pods",
     "a long pause",
@@ -131,3 +138,81 @@ def test_each_slice_can_begin_in_a_run_of_82_minutes_of_which_50_are_over() -> N
     """On a busy machine with nothing built, the quick tests and those of each time take so long."""
     for part in slices.SLICES:
         assert deadline.lacking(str(82 * 60), 50 * 60, part[0].minutes) == ""
+
+
+def history(*commits: tuple[float, str]) -> str:
+    """Return a history as .ci/run writes it, from the hour and the changed file of each commit."""
+    return "".join(f"\0{round(hour * 3600)}\n\nREADME.md\n{file}\n" for hour, file in commits)
+
+
+@pytest.mark.parametrize(
+    ("log", "changed"),
+    [
+        pytest.param("", True, id="shallow"),
+        pytest.param(history((100, "images/base.sh")), True, id="HEAD"),
+        pytest.param(history((100, "a"), (76, "kubedrill/images/oci.py")), True, id="24 hours"),
+        pytest.param(history((100, "a"), (75.9, "images/base.sh")), False, id="earlier"),
+        pytest.param(history((100, "a"), (1, "b"), (99, "images/a")), True, id="out of order"),
+        pytest.param(history((100, "tests/cluster/test_stock_kernel.py")), True, id="the test"),
+        pytest.param(history((100, "docs/images/a.png")), False, id="other files"),
+        pytest.param("\x00100\n", False, id="an empty commit"),
+    ],
+)
+def test_the_commits_of_the_last_day_count(log: str, changed: bool) -> None:
+    assert slices.changed_lately(log) is changed
+
+
+def test_the_paths_of_the_builder_exist() -> None:
+    for prefix in slices.BUILDER:
+        assert list(paths.repository().glob(f"{prefix}*")), prefix
+
+
+@pytest.mark.parametrize("number", range(len(slices.SLICES)))
+def test_a_changed_builder_adds_its_tests_once_before_the_slice(number: int) -> None:
+    turns = slices.of(number, builder_changed=True)
+    assert [turn.test.partition("::")[0] for turn in turns[:4]] == [
+        "test_stock_kernel.py",
+        "test_containerd_store.py",
+        "test_upgrade_drill.py",
+        "test_broken_first_run.py",
+    ]
+    assert len(set(turns)) == len(turns)
+    assert set(slices.of(number)) <= set(turns)
+
+
+def run_without_time(directory: Path, log: str, *files: str) -> shell.Result:
+    """Run real pytest as CI does, after the deadline: no test of a cluster begins."""
+    (directory / "history").write_text(log)
+    environment = {slices.HISTORY: str(directory / "history"), deadline.VARIABLE: "1"}
+    options = ["-p", "no:cacheprovider", "--verbose", "--slice=0"]
+    command = [sys.executable, "-m", "pytest", *options, *files]
+    tests = paths.repository() / "tests" / "cluster"
+    return shell.run(command, env=environment, cwd=tests, check=False, timeout=300)
+
+
+FILES = ("test_down.py", "test_containerd_store.py", "test_stock_kernel.py")
+
+
+def test_required_tests_come_first_and_fail_if_they_are_skipped(tmp_path: Path) -> None:
+    result = run_without_time(tmp_path, history((1, "images/base.sh")), *FILES)
+    assert result.status == 1, result.output
+    outcomes = {}
+    for file, outcome in re.findall(r"^(\w+\.py)::.* (ERROR|SKIPPED)", result.stdout, re.MULTILINE):
+        outcomes[file] = outcome
+    assert list(outcomes.items()) == [
+        ("test_stock_kernel.py", "ERROR"),
+        ("test_containerd_store.py", "ERROR"),
+        ("test_down.py", "SKIPPED"),
+    ]
+    assert "the builder has changed, but this test did not run" in result.stdout
+
+
+def test_nothing_is_required_if_the_builder_is_unchanged(tmp_path: Path) -> None:
+    result = run_without_time(tmp_path, history((1, "docs/builds.md")), *FILES)
+    assert result.status == 0, result.output
+
+
+def test_a_required_test_must_be_collected(tmp_path: Path) -> None:
+    result = run_without_time(tmp_path, "", "test_stock_kernel.py")
+    assert result.status != 0
+    assert "test_containerd_store.py was not collected" in result.output
