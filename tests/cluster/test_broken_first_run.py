@@ -178,7 +178,8 @@ def break_ubuntu(run: FirstRun, step: str) -> None:
         # The whiteout removes a binary that dpkg still lists.
         image = full_base(run, name, {**release, "/usr/bin/.wh.dig": ""})
     else:
-        files = run.files({**release, **_BROKEN_APT})
+        # Docker does not download an image that it has, so the images of the steps must differ.
+        files = run.files({**release, **_BROKEN_APT, "/step": step})
         image = oci.Image(name, files, base=run.world.with_shell)
     official_sites.publish(run.folder, image)
     if step == "pull":
