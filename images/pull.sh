@@ -4,11 +4,11 @@
 set -eu
 containerd --root /build/pulled --state /run/containerd-pull --address /run/pull.sock --log-level warn 2>/build/pull.log &
 daemon=$!
-trap 'kill "$daemon"' EXIT
+trap 'kill "$daemon" 2>/dev/null' EXIT
 # containerd notices no stalled download. The next try continues where a download stopped.
 ctr() { timeout 900 ctr --address /run/pull.sock --namespace pull --connect-timeout 60s "$@"; }
 # `until` of kubedrill/wait.py does not reach into this container.
-timeout 60 sh -c 'while [ ! -S /run/pull.sock ]; do kill -0 "$1" || exit 1; sleep 0.1; done' wait "$daemon" ||
+timeout 60 sh -c 'while [ ! -S /run/pull.sock ]; do kill -0 "$1" 2>/dev/null || exit 1; sleep 0.1; done' wait "$daemon" ||
     { cat /build/pull.log >&2; exit 1; }
 platform=linux/$(dpkg --print-architecture)
 hosts=/store/certs.d

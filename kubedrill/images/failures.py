@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import tarfile
+import textwrap
 import time
 
 from kubedrill import paths, system_errors
@@ -12,6 +13,8 @@ from kubedrill.errors import Busy, CommandFailed, EngineUnavailable, InvalidSpec
 # Besides kubedrill's own errors: a site may send anything, and that is unpacked and parsed.
 FAILURES = (KubedrillError, OSError, ValueError, EOFError, tarfile.TarError)
 _LOG = "failed-builds.log"
+# Characters of a failure in the line that names the log.
+_LINE = 300
 
 
 def ends_all(error: Exception) -> bool:
@@ -34,8 +37,11 @@ def logged(error: Exception) -> str:
 
 def _in_short(error: Exception) -> str:
     if isinstance(error, KubedrillError):
-        return ": ".join([error.what, *error.evidence[-1:]])
-    return " ".join(f"{type(error).__name__}: {error}".split())
+        evidence = [line for line in error.evidence if line.strip()]
+        text = ": ".join([error.what, *evidence[-1:]])
+    else:
+        text = f"{type(error).__name__}: {error}"
+    return textwrap.shorten(text, _LINE, placeholder=" ...")
 
 
 def _in_full(error: Exception) -> str:

@@ -153,6 +153,12 @@ def run(
         down.down(place.provider, first.spec.name, first)
 
 
+def nameless_images() -> set[str]:
+    """Return what failed builds leave. An image that was pulled by its digest has a repository."""
+    listed = shell.run(["docker", "images", "--format={{.Repository}}:{{.ID}}"]).stdout.split()
+    return {image for image in listed if image.startswith("<none>:")}
+
+
 def offer_bases(world: World, patch: pytest.MonkeyPatch, ubuntu: str, debian: str) -> None:
     """Take the base images from these namespaces of the fake Docker Hub."""
     archive = f"http://{world.hub}/archive"
@@ -192,7 +198,7 @@ def break_ubuntu(run: FirstRun, step: str) -> None:
     [
         ("pull", "ubuntu:24.04 is not available", "is not available"),
         ("script", "could not be installed in the image", "Hash Sum mismatch"),
-        ("dockerfile", "kubedrill/node", "cannot stat 'dig'"),
+        ("dockerfile", "cannot stat 'dig'", "kubedrill/node"),
     ],
     ids=["pull", "script", "dockerfile"],
 )
@@ -211,7 +217,9 @@ def test_a_broken_base_leads_to_debians_image(
     offer_bases(world, monkeypatch, step, "library")
     hidden_builds.hide_bases(monkeypatch)
     hidden_builds.rename_official_parts(monkeypatch, world.mark)
+    before = nameless_images()
     listed = run.ends_with("packages on Debian's image")
+    assert nameless_images() <= before
     assert parts.origin(listed, parts.KUBERNETES) == parts.OFFICIAL
     run.said_once(f"packages on {world.hub}/library/debian:bookworm", why, logged)
 
@@ -269,7 +277,7 @@ def test_a_containerd_that_does_not_start_leads_to_conda_forge(run: FirstRun) ->
     texts = dict.fromkeys(("containerd", "containerd-shim-runc-v2", "ctr"), _EXITS)
     official_sites.write_containerd(run.folder, run.files(texts))
     run.ends_with_conda_forge()
-    run.said_once("conda-forge", "could not be filled", "GLIBC_2.99")
+    run.said_once("conda-forge", "GLIBC_2.99", "could not be filled")
 
 
 def test_docker_hubs_rate_limit_leads_to_a_compiled_provisioner(run: FirstRun) -> None:

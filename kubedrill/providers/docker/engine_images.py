@@ -21,6 +21,8 @@ from kubedrill.providers.docker.engine_errors import translated
 # A registry does not tell a missing repository from one that the user must not read.
 ABSENT = re.compile(r"(manifest|name)[ _]unknown|not found|denied|unauthorized|forbidden", flags=re.IGNORECASE)
 
+_PROGRESS = re.compile(r" ---> |Removing intermediate container")
+
 
 class ImageCalls(Connection):
     """The part of `Engine` that is about images."""
@@ -178,11 +180,19 @@ class ImageCalls(Connection):
             for message in stream:
                 lines += re.sub(r"\x1b\[[0-9;]*m", "", str(message.get("stream", ""))).splitlines()
                 if error := _error(message):
+                    self._remove_unfinished(lines)
                     raise BuildFailed(
                         f"building the image {tag} failed",
-                        evidence=[*lines[-15:], error],
+                        evidence=_cause(lines, error),
                         todo=["see images/Dockerfile and images/files/"],
                     )
+
+    def _remove_unfinished(self, lines: Sequence[str]) -> None:
+        """Remove the nameless image that a failed build has left, given that build's output."""
+        steps = re.findall(r"^ ---> ([0-9a-f]{12})$", "\n".join(lines), flags=re.MULTILINE)
+        with contextlib.suppress(KubedrillError), translated():
+            if steps and not self.image_names(steps[-1]):
+                self._api.remove_image(steps[-1])  # without force: another build may be using it
 
     def tag_image(self, tag: str, another: str) -> None:
         """Give an image an additional name."""
@@ -216,6 +226,14 @@ class ImageCalls(Connection):
         """Return the labels of an image."""
         with translated():
             return dict(self._api.inspect_image(tag)["Config"].get("Labels") or {})
+
+
+def _cause(lines: Sequence[str], error: str) -> list[str]:
+    """Return the evidence of a failed build, with the cause in its last line."""
+    said = [line for line in lines if line.strip() and not _PROGRESS.match(line)]
+    if "returned a non-zero code" in error:  # this only repeats the whole RUN command
+        return said[-15:]
+    return [*said[-15:], error]
 
 
 def _error(message: Mapping[str, Any]) -> str:
