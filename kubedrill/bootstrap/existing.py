@@ -112,8 +112,12 @@ def _ways(asked: ClusterSpec, there: ClusterSpec) -> list[str]:
         if getattr(asked, field) > getattr(there, field):
             ways.append(f"for one more, as often as needed: invoke add-node{flag} --name {there.name}")
     wanted = asked.wanted_kubernetes().removeprefix(versions.ABOUT)
-    if wanted[0].isdigit() and versions.number(wanted) > versions.number(there.kubernetes):
-        ways.append(f"for the newer version: invoke upgrade --to {wanted} --name {there.name}")
+    if wanted[0].isdigit() and versions.number(wanted) > versions.number(there.version()):
+        following = versions.next_minor(versions.minor_of(there.version()))
+        if versions.number(versions.minor_of(wanted)) > versions.number(following):
+            ways.append(f"one minor version at a time: invoke upgrade --to {following} --name {there.name}")
+        else:
+            ways.append(f"for the newer version: invoke upgrade --to {wanted} --name {there.name}")
     return ways
 
 

@@ -116,7 +116,7 @@ def ensure(
         built = Attempts(here).make(kubernetes, source, prefer, _built)
     version = built.store.kubernetes.removeprefix("v")
     if not prefer and (end := versions.support_ended(version)):
-        advice = f"for {versions.newest_minor()}: invoke up --kubernetes latest"
+        advice = "for newer ones, see: invoke build --list"
         say(f"Kubernetes {version} has been out of support since {end}; {advice}")
     return built
 

@@ -9,6 +9,7 @@ import time
 
 from kubedrill import paths, system_errors
 from kubedrill.errors import Busy, CommandFailed, EngineUnavailable, InvalidSpec, KubedrillError
+from kubedrill.program_name import hinted
 
 # Besides kubedrill's own errors: a site may send anything, and that is unpacked and parsed.
 FAILURES = (KubedrillError, OSError, ValueError, EOFError, tarfile.TarError)
@@ -30,7 +31,7 @@ def logged(error: Exception) -> str:
     """Append a failure to the log. Return one line that says what failed, and where the log is."""
     log = paths.state() / _LOG
     with contextlib.suppress(OSError), log.open("a") as opened:
-        opened.write(f"== {time.strftime('%Y-%m-%d %H:%M:%S')}\n{_in_full(error)}\n\n")
+        opened.write(f"== {time.strftime('%Y-%m-%d %H:%M:%S')}\n{hinted(_in_full(error))}\n\n")
         return f"{_in_short(error)} (log: {log})"
     return _in_short(error)
 

@@ -8,13 +8,14 @@ import pytest
 from build_world import Machine
 
 from kubedrill import spec, versions
+from kubedrill.bootstrap import existing
 from kubedrill.clusters import up, upgrade
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import loaded
 from kubedrill.versions import DEFAULT
 
 PINNED = versions.exact("1.37")
-OUT_OF_SUPPORT = "Kubernetes 1.34.3 has been out of support since 2026-10-27; for 1.37: invoke up --kubernetes latest"
+OUT_OF_SUPPORT = "Kubernetes 1.34.3 has been out of support since 2026-10-27; for newer ones, see: invoke build --list"
 
 
 @pytest.fixture
@@ -129,3 +130,12 @@ def test_a_worker_that_no_default_suits_is_refused() -> None:
     asked = spec.load(None, {"nodes": {"worker-1": {"kubernetes": "1.30"}}})
     with pytest.raises(InvalidSpec, match="does not suit"):
         up._with_suitable_default(asked)
+
+
+@pytest.mark.parametrize(
+    ("there", "asked", "step"),
+    [("v1.34.3", "latest", "1.35"), ("v1.34.3", "1.35.2", "1.35.2"), (f"v{PINNED}", "1.37.1", "")],
+)
+def test_the_advice_for_an_existing_cluster_is_an_upgrade_that_is_allowed(there: str, asked: str, step: str) -> None:
+    ways = existing._ways(spec.load(None, {"kubernetes": asked}), spec.load(None, {}).with_version(there))
+    assert [way.partition("--to ")[2].split()[0] for way in ways] == step.split()
