@@ -1,22 +1,19 @@
-"""One emulated host for all checks of a run: `invoke test --host`."""
+"""Fixtures of `invoke test --host`. All checks but the first run share one emulated host."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from host import cross_build, disk, installed, processors, slowdown, tools
+from host import cross_build, disk, installed, processors, slowdown, tools, using
+from host.disk import System
 from host.machine import Host
 
 from kubedrill.errors import KubedrillError
-
-_FACTS = """
-. /etc/os-release
-echo "$PRETTY_NAME, Linux $(uname -r), $(docker info --format 'Docker {{.ServerVersion}}, cgroup v{{.CgroupVersion}}')"
-"""
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -37,37 +34,63 @@ def say(pytestconfig: pytest.Config) -> Callable[[str], None]:
     return line
 
 
+@contextlib.contextmanager
+def _exit_on_error() -> Iterator[None]:
+    try:
+        yield
+    except KubedrillError as error:
+        pytest.exit(str(error), returncode=1)
+
+
+@pytest.fixture(scope="session")
+def system(pytestconfig: pytest.Config, say: Callable[[str], None]) -> System:
+    """The installed Debian, without any build."""
+    processor = processors.PROCESSORS[pytestconfig.getoption("host_processor")]
+    with _exit_on_error():
+        slowdown.given()  # refuse a bad value before the long work
+        tools.ensure(processor, say)
+        return disk.ensure(processor, say)
+
+
+@pytest.fixture(scope="session")
+def factor(
+    system: System,
+    tmp_path_factory: pytest.TempPathFactory,
+    say: Callable[[str], None],
+) -> Iterator[int]:
+    """How many times slower the clocks of hosts run than the real one."""
+    chosen = slowdown.given()
+    why = f"as {slowdown.VARIABLE} says"
+    if chosen is None:
+        say("measuring the speed of the emulated host")
+        logs = tmp_path_factory.mktemp("measured")
+        with installed.running(system, system.directory / "disk.raw", logs, factor=1) as unslowed:
+            seconds = slowdown.measure(unslowed)
+        chosen = slowdown.factor(seconds)
+        times = ", ".join(f"{run:.1f}" for run in seconds)
+        why = f"work of {slowdown.REAL_HARDWARE:g} s took {times} s there"
+    say(f"the host's clock is slowed {chosen} times: {why}")
+    yield chosen
+    say(f"The host's clock was slowed {chosen} times.")
+    say("So no figure of this run says how fast real hardware is.")
+
+
 @pytest.fixture(scope="session")
 def host(
-    pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory, say: Callable[[str], None]
+    system: System,
+    factor: int,
+    tmp_path_factory: pytest.TempPathFactory,
+    say: Callable[[str], None],
 ) -> Iterator[Host]:
     """The host, with the checkout and its builds, and with a slowed clock."""
-    processor = processors.PROCESSORS[pytestconfig.getoption("host_processor")]
-    try:
-        factor = slowdown.given()
-        tools.ensure(processor, say)
-        system = disk.ensure(processor, say)
-        if processor.installer and not os.environ.get(installed.VARIABLE):
+    with _exit_on_error():
+        if system.processor.installer and not os.environ.get(installed.VARIABLE):
             loaded = cross_build.with_build(system, say)
         else:
             loaded = installed.with_build(system, installed.saved_build(say), say)
-    except KubedrillError as error:
-        pytest.exit(str(error), returncode=1)
-    why = f"as {slowdown.VARIABLE} says"
-    if factor is None:
-        say("measuring the speed of the emulated host")
-        with installed.running(system, loaded, tmp_path_factory.mktemp("measured"), factor=1) as unslowed:
-            seconds = slowdown.measure(unslowed)
-        factor = slowdown.factor(seconds)
-        why = f"work of {slowdown.REAL_HARDWARE:g} s took {', '.join(f'{one:.1f}' for one in seconds)} s there"
-    say(f"the host's clock is slowed {factor} times: {why}")
-    logs = tmp_path_factory.mktemp("host")
-    with installed.running(system, loaded, logs, factor) as booted:
-        say(booted.run(_FACTS).stdout.strip())
-        say(f"to watch the running command: tail -F {logs / 'command.log'}")
-        say(f"to log in: {' '.join(booted.login())}")
+    with installed.running(system, loaded, tmp_path_factory.mktemp("host"), factor) as booted:
+        using.introduce(booted, say)
         yield booted
-    say(f"The host's clock was slowed {factor} times. So no figure of this run says how fast real hardware is.")
 
 
 @pytest.fixture(autouse=True)

@@ -70,7 +70,7 @@ def _make(processor: Processor, target: Path) -> None:
     work = target.parent
     target.mkdir()
     shell.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "", "-f", str(target / "key")])
-    _download_wheels(processor, work / "given")
+    download_wheels(processor, dependencies(), work / "given")
     (target / "key.pub").rename(work / "given" / "key.pub")
     shutil.copy(_HOOKS, work / "given")
     hooks = [
@@ -101,8 +101,8 @@ def bootstrap(processor: Processor, release: str, packages: Sequence[str], optio
     )
 
 
-def _download_wheels(processor: Processor, target: Path) -> None:
-    """Download kubedrill's dependencies for the host's Python, with pip as it is configured here."""
+def download_wheels(processor: Processor, packages: Sequence[str], target: Path) -> None:
+    """Download packages for the host's Python, with pip as it is configured here."""
     platforms = [f"--platform=manylinux{glibc}_{processor.machine}" for glibc in ("2014", "_2_28", "_2_34")]
-    wanted = [f"--python-version={PYTHON}", "--only-binary=:all:", *platforms, *dependencies()]
+    wanted = [f"--python-version={PYTHON}", "--only-binary=:all:", *platforms, *packages]
     shell.run([sys.executable, "-m", "pip", "download", "--quiet", f"--dest={target}", *wanted])

@@ -10,7 +10,7 @@ import sys
 import tarfile
 import tempfile
 import tomllib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from host import disk, machine
@@ -23,6 +23,8 @@ from kubedrill.images import digest, loaded, metallb
 
 # A file of `invoke build --save`, to be used instead of this machine's build.
 VARIABLE = "KUBEDRILL_HOST_BUILD"
+# The directory that `pack` adds to the files of the checkout.
+METADATA = "kubedrill.dist-info"
 
 
 def saved_build(say: Callable[[str], None]) -> Path:
@@ -56,12 +58,18 @@ def with_build(system: System, build: Path, say: Callable[[str], None]) -> Path:
 
 
 @contextlib.contextmanager
-def running(system: System, below: Path, logs: Path, factor: int) -> Iterator[Host]:
+def running(
+    system: System,
+    below: Path,
+    logs: Path,
+    factor: int,
+    offered: Mapping[int, int] | None = None,
+) -> Iterator[Host]:
     """Boot a host with the checkout as it is now. All that the host writes is dropped afterwards."""
     # Not among temporary files: those may be in memory, and nodes write gigabytes.
     with tempfile.TemporaryDirectory(dir=disk.directory(), prefix=".run-") as place:
         layer = machine.new_layer(below, Path(place) / "disk.qcow2")
-        with machine.booted(system, layer, logs, factor) as host:
+        with machine.booted(system, layer, logs, factor, offered) as host:
             layer.unlink()  # QEMU keeps it open, so that not even a killed run leaves it behind
             copy_checkout(host)
             yield host
@@ -83,7 +91,7 @@ def pack(checkout: Path, archive: Path) -> None:
         # With these files the checkout counts as installed, so that pytest finds kubedrill's plugin for drills.
         for name, text in _metadata().items():
             content = text.encode()
-            entry = tarfile.TarInfo(f"kubedrill.dist-info/{name}")
+            entry = tarfile.TarInfo(f"{METADATA}/{name}")
             entry.size = len(content)
             tar.addfile(entry, io.BytesIO(content))
     archive.chmod(0o644)

@@ -8,7 +8,7 @@ import shlex
 import shutil
 import signal
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,6 +22,8 @@ from kubedrill.wait import until
 
 # Where the guest sees the shared directory, read-only.
 SHARED = "/mnt"
+# The address at which the guest finds the servers that this machine offers it.
+OUTSIDE = "10.0.2.100"
 FAKETIME = "usr/lib/*/faketime/libfaketimeMT.so.1"
 _MEMORY, _CORES = "8G", 2
 # Real seconds.
@@ -108,8 +110,25 @@ def new_layer(below: Path, layer: Path) -> Path:
     return layer
 
 
-def command(system: System, disk: Path, directory: Path, port: int, factor: int) -> list[str]:
-    """Return QEMU's command line. The host reaches no network, and only ssh on 127.0.0.1 reaches the host."""
+def command(
+    system: System,
+    disk: Path,
+    directory: Path,
+    port: int,
+    factor: int,
+    offered: Mapping[int, int] | None = None,
+) -> list[str]:
+    """Return QEMU's command line.
+
+    The host reaches only the offered ports, and only ssh on 127.0.0.1 reaches the host.
+
+    Args:
+        offered: {port at OUTSIDE: port on this machine's 127.0.0.1}.
+    """
+    network = f"user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22"
+    for seen, real in (offered or {}).items():
+        # QEMU starts a command for each connection. Its own forwarding has only one connection.
+        network += f",guestfwd=tcp:{OUTSIDE}:{seen}-cmd:socat STDIO TCP:127.0.0.1:{real}"
     processor = system.processor
     parameters = [*_KERNEL, f"console={processor.console}", *processor.clock(factor)]
     return [
@@ -119,7 +138,7 @@ def command(system: System, disk: Path, directory: Path, port: int, factor: int)
         *("-append", " ".join(parameters), "-serial", f"file:{directory / 'console.log'}"),
         *("-drive", f"file={_option(disk)},if=virtio,format=qcow2,cache=unsafe"),
         *("-virtfs", f"local,path={_option(directory / 'shared')},mount_tag=shared,security_model=none,readonly=on"),
-        *("-netdev", f"user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22"),
+        *("-netdev", network),
         *("-device", "virtio-net-pci,netdev=net,romfile=", "-device", "virtio-rng-pci"),
     ]
 
@@ -144,13 +163,20 @@ def tied(argv: list[str], log: Path) -> Iterator[Daemon]:
 
 
 @contextlib.contextmanager
-def booted(system: System, disk: Path, directory: Path, factor: int) -> Iterator[Host]:
+def booted(
+    system: System,
+    disk: Path,
+    directory: Path,
+    factor: int,
+    offered: Mapping[int, int] | None = None,
+) -> Iterator[Host]:
     """Boot a host from a disk of `new_layer`, wait for Docker, and cut its power at the end of the `with` block."""
     (directory / "shared").mkdir(exist_ok=True)
     (directory / "shared").chmod(0o755)
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
-    with tied([*slowed(factor), *command(system, disk, directory, port, factor)], directory / "qemu.log") as emulator:
+    argv = command(system, disk, directory, port, factor, offered)
+    with tied([*slowed(factor), *argv], directory / "qemu.log") as emulator:
         host = Host(system, factor, directory, port, emulator)
         until(
             lambda: _try_login(host),

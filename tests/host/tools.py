@@ -30,6 +30,7 @@ def needed(processor: Processor) -> list[Prerequisite]:
         Prerequisite("fakeroot", "keeps the owners of its files", programs=("fakeroot",)),
         Prerequisite("e2fsprogs", "writes its disk", programs=("mke2fs",)),
         Prerequisite("openssh-client", "runs commands in it", programs=("ssh", "ssh-keygen")),
+        Prerequisite("socat", "connects it to servers on this machine", programs=("socat",)),
         Prerequisite("git", "lists the files of the checkout", programs=("git",)),
     ]
 

@@ -3,10 +3,24 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Callable
 
 from host.machine import Host
 
 from kubedrill.shell import Result
+
+_FACTS = """
+. /etc/os-release
+docker=$(docker info --format 'Docker {{.ServerVersion}}, cgroup v{{.CgroupVersion}}')
+echo "$PRETTY_NAME, Linux $(uname -r), $docker"
+"""
+
+
+def introduce(host: Host, say: Callable[[str], None]) -> None:
+    """Say what the host runs, and how to watch it."""
+    say(host.run(_FACTS).stdout.strip())
+    say(f"to watch the running command: tail -F {host.directory / 'command.log'}")
+    say(f"to log in: {' '.join(host.login())}")
 
 
 def kubectl(host: Host, *words: str, stdin: str | None = None, check: bool = True) -> Result:

@@ -2,19 +2,34 @@
 
 from __future__ import annotations
 
+import http.client
 import importlib.metadata
 import os
 import signal
 import sys
 import tarfile
 from pathlib import Path
+from urllib.parse import urlsplit
 
+import official_sites
 import pytest
-from host import disk, installed, machine, processors, slowdown, sysctls, tools, using
+from host import (
+    disk,
+    fresh,
+    installed,
+    machine,
+    outside,
+    processors,
+    slowdown,
+    sysctls,
+    tools,
+    using,
+)
 from host.processors import AMD64
 
 from kubedrill import paths, shell
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
+from kubedrill.host import base_images
 from kubedrill.host.prerequisites import Prerequisite
 from kubedrill.shell import Result
 from kubedrill.wait import until
@@ -53,6 +68,50 @@ def test_the_host_is_closed_in() -> None:
     assert "user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:4711-:22" in argv
     assert argv[argv.index("-virtfs") + 1].endswith(",readonly=on")
     assert argv[argv.index("-drive") + 1].startswith("file=/a,,b/disk.qcow2,")
+
+
+def test_an_offered_port_opens_nothing_else() -> None:
+    system = disk.System(AMD64, Path("/system"))
+    argv = machine.command(system, Path("/disk.qcow2"), Path("/run"), 4711, 8, {8001: 4712})
+    options = argv[argv.index("-netdev") + 1].split(",")
+    assert "restrict=on" in options
+    forwards = [option for option in options if option.startswith("guestfwd=")]
+    assert forwards == ["guestfwd=tcp:10.0.2.100:8001-cmd:socat STDIO TCP:127.0.0.1:4712"]
+
+
+def status_through(proxy: str, url: str) -> int:
+    connection = http.client.HTTPConnection(urlsplit(proxy).netloc, timeout=30)
+    try:
+        connection.request("GET", url)
+        return connection.getresponse().status
+    finally:
+        connection.close()
+
+
+def test_the_apt_proxy_passes_on_only_the_archive(tmp_path: Path) -> None:
+    for name in ("debian/pool/a.deb", "other/pool/a.deb"):
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).touch()
+    with (
+        official_sites.served(tmp_path, "127.0.0.1") as site,
+        outside.apt_proxy({f"{site}/debian"}) as proxy,
+    ):
+        assert status_through(proxy, f"{site}/debian/pool/a.deb") == 200
+        assert status_through(proxy, f"{site}/debian/pool/missing.deb") == 404
+        assert status_through(proxy, f"{site}/other/pool/a.deb") == 403
+        assert status_through(proxy, f"{base_images.UBUNTU.archive}/dists/noble/InRelease") == 200
+
+
+def test_the_archives_are_those_of_the_image(tmp_path: Path) -> None:
+    sources = tmp_path / "sources.list"
+    sources.write_text("# http://old.test/debian\ndeb http://archive.test/debian/ trixie main\n")
+    with tarfile.open(tmp_path / "base.tar", "w") as tar:
+        tar.add(sources, "./etc/apt/sources.list")
+    assert outside.archives_of(tmp_path / "base.tar") == {"http://archive.test/debian"}
+
+
+def test_the_first_run_finds_its_command_in_the_readme() -> None:
+    assert fresh.first_command().endswith(" && .venv/bin/invoke setup up")
 
 
 def test_both_clocks_are_slowed_by_the_same_factor(tmp_path: Path) -> None:
