@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import io
 import json
+import mmap
 import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -19,6 +20,8 @@ LAYER = "application/vnd.oci.image.layer.v1.tar"
 # Annotations that name an image: containerd's, and the one of the specification, which may also be only a tag.
 NAME = "io.containerd.image.name"
 REF_NAME = "org.opencontainers.image.ref.name"
+# Content in pieces. Binaries are mapped: to copy all of a store into memory takes seconds.
+_Pieces = list[bytes | mmap.mmap]
 
 
 @dataclass(frozen=True)
@@ -43,12 +46,15 @@ def archive(image: Image, machine: str, target: Path) -> None:
     Args:
         machine: the architecture as `uname -m` prints it.
     """
-    layers = [*([image.base] if image.base is not None else []), _layer(image.files)]
+    layers = [_layer(image.files)]
+    if image.base is not None:
+        layers.insert(0, [image.base])
+    digests = [_digest_of(layer) for layer in layers]
     config = {
         "architecture": facts.architecture(machine),
         "os": "linux",
         "config": {"Env": [_PATH], "Entrypoint": list(image.entrypoint), "WorkingDir": "/"},
-        "rootfs": {"type": "layers", "diff_ids": [digest(layer) for layer in layers]},
+        "rootfs": {"type": "layers", "diff_ids": digests},
         "history": [{"created_by": "kubedrill"} for _ in layers],
     }
     config_blob = json.dumps(config, sort_keys=True).encode()
@@ -56,13 +62,21 @@ def archive(image: Image, machine: str, target: Path) -> None:
         "schemaVersion": 2,
         "mediaType": MANIFEST,
         "config": descriptor(CONFIG, config_blob),
-        "layers": [descriptor(LAYER, layer) for layer in layers],
+        "layers": [
+            {"mediaType": LAYER, "digest": address, "size": _size(layer)}
+            for address, layer in zip(digests, layers, strict=True)
+        ],
     }
     manifest_blob = json.dumps(manifest, sort_keys=True).encode()
-    with tarfile.open(target, "w") as tar:
+    with target.open("wb") as file:
+        # This tar is never closed, which would write its end.
+        tar = tarfile.TarFile(fileobj=file, mode="w")
         begin(tar, [(image.name, descriptor(MANIFEST, manifest_blob))])
-        for blob in (config_blob, manifest_blob, *layers):
+        for blob in (config_blob, manifest_blob):
             add(tar, blob_path(digest(blob)), blob)
+        for address, layer in zip(digests, layers, strict=True):
+            file.writelines(_member(blob_path(address), layer, 0o644))
+        file.write(_end(file.tell()))
 
 
 def begin(tar: tarfile.TarFile, images: Sequence[tuple[str, Mapping[str, object]]]) -> None:
@@ -109,18 +123,48 @@ def descriptor(media_type: str, blob: bytes) -> dict[str, object]:
     return {"mediaType": media_type, "digest": digest(blob), "size": len(blob)}
 
 
-def _layer(files: Mapping[str, Path]) -> bytes:
-    buffer = io.BytesIO()
+def _layer(files: Mapping[str, Path]) -> _Pieces:
+    pieces: _Pieces = []
     folders: set[str] = set()
-    with tarfile.open(fileobj=buffer, mode="w") as tar:
-        for path, source in sorted(files.items()):
-            parts = path.strip("/").split("/")
-            for depth in range(1, len(parts)):
-                folder = "/".join(parts[:depth])
-                if folder not in folders:
-                    folders.add(folder)
-                    entry = tarfile.TarInfo(folder)
-                    entry.type, entry.mode = tarfile.DIRTYPE, 0o755
-                    tar.addfile(entry)
-            add(tar, "/".join(parts), source.read_bytes(), 0o755)
-    return buffer.getvalue()
+    for path, source in sorted(files.items()):
+        parts = path.strip("/").split("/")
+        for depth in range(1, len(parts)):
+            folder = "/".join(parts[:depth])
+            if folder not in folders:
+                folders.add(folder)
+                entry = tarfile.TarInfo(folder)
+                entry.type, entry.mode = tarfile.DIRTYPE, 0o755
+                pieces.append(entry.tobuf())
+        pieces += _member("/".join(parts), [_mapped(source)], 0o755)
+    return [*pieces, _end(_size(pieces))]
+
+
+def _mapped(file: Path) -> bytes | mmap.mmap:
+    if not file.stat().st_size:  # an empty file cannot be mapped
+        return b""
+    with file.open("rb") as opened:
+        return mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)
+
+
+def _member(name: str, content: _Pieces, mode: int) -> _Pieces:
+    """Return a file of a tar, as `add` would write it."""
+    entry = tarfile.TarInfo(name)
+    entry.size, entry.mode = _size(content), mode
+    return [entry.tobuf(), *content, bytes(-entry.size % tarfile.BLOCKSIZE)]
+
+
+def _end(size: int) -> bytes:
+    """Return the end of a tar of this size: two empty blocks, and the rest of a record."""
+    marker = 2 * tarfile.BLOCKSIZE
+    return bytes(marker + -(size + marker) % tarfile.RECORDSIZE)
+
+
+def _size(pieces: _Pieces) -> int:
+    return sum(map(len, pieces))
+
+
+def _digest_of(pieces: _Pieces) -> str:
+    hashed = hashlib.sha256()
+    for piece in pieces:
+        hashed.update(piece)
+    return f"sha256:{hashed.hexdigest()}"

@@ -384,7 +384,7 @@ def _pack(
     folder: Path,
 ) -> None:
     """Write one tar with all inputs of store.sh and pull.sh. An empty text gets no file."""
-    with tarfile.open(target, "w") as tar:
+    with tarfile.TarFile(target, "w", copybufsize=2**20) as tar:
         tar.add(paths.repository() / "images" / "store.sh", "store.sh")
         tar.add(paths.repository() / "images" / "pull.sh", "pull.sh")
         for name, path in binaries.items():
