@@ -18,12 +18,6 @@ from kubedrill.versions import PREFIX
 Say = Callable[[str], None]
 # Components that take most of a cluster's processor time. The others mostly wait.
 _BUSY = (PREFIX, "etcd", "containerd")
-# Without inlining, Go compiles a quarter faster. The runtime keeps it, for the garbage collector.
-_WITHOUT_INLINING = (
-    "-gcflags=all=-dwarf=false -l",
-    "-gcflags=runtime=-dwarf=false",
-    "-gcflags=internal/...=-dwarf=false",
-)
 
 
 @dataclass(frozen=True)
@@ -56,8 +50,10 @@ class Component:
     def _compiled(self) -> list[str]:
         tags = ["-tags", ",".join(self.tags)] if self.tags else []
         # Do not create debugging tables: the linker would drop them.
-        flags = ["-gcflags=all=-dwarf=false"] if self.name.startswith(_BUSY) else _WITHOUT_INLINING
-        return ["-trimpath", "-buildvcs=false", "-mod=readonly", *flags, *tags]
+        flags = "-gcflags=all=-dwarf=false"
+        if not self.name.startswith(_BUSY):
+            flags += " -l"  # without inlining, Go compiles a quarter faster
+        return ["-trimpath", "-buildvcs=false", "-mod=readonly", flags, *tags]
 
 
 def load(name: str) -> Component:
