@@ -138,8 +138,15 @@ def test_the_rootfs_has_nothing_of_a_container_or_of_its_build(made: Made) -> No
 
 
 @pytest.mark.usefixtures("user_config")
-def test_a_cluster_comes_up_on_it(made: Made, place: Platform, console: Console) -> None:
+def test_a_cluster_comes_up_on_it(
+    made: Made,
+    place: Platform,
+    console: Console,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     assert rootfs.choose() == replace(made.suite, why="built already")
+    # A finished build on this machine's own base would be taken, and removed at the end.
+    monkeypatch.setattr(rootfs, "built", lambda *_: [made.suite])
     asked = spec.load(None, {"workers": 0, "name": f"test-{os.getpid()}"})
     with contextlib.ExitStack() as undo:
         built = build.ensure(place.engine, asked.wanted_kubernetes(), place.missing, print)
