@@ -20,13 +20,13 @@ from rich.text import Text
 from selenium.webdriver import Chrome, ChromeOptions
 from selenium.webdriver.chrome.service import Service
 
-from kubedrill import live_line, paths, shell
 from kubedrill.clusters import cluster
-from kubedrill.console import Console
 from kubedrill.dashboard.feed import Feed
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
-from kubedrill.wait import until
+from kubedrill.system import live_line, paths, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 NAME = "demo"
 WIDTH, COLUMNS, ROWS = 1280, 100, 30

@@ -21,7 +21,9 @@ _LAB = ("kubedrill.scenario.lab", "kubedrill.scenario.excuses", "kubedrill.scena
 # kubedrill.trends held only modules.
 MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.addons.install": ("kubedrill.addons.manager",),
-    "kubedrill.addons.render": ("kubedrill.addons.manifests",),
+    "kubedrill.addons.manifests": ("kubedrill.clusters.addon_manifests",),
+    "kubedrill.addons.metrics_server": ("kubedrill.clusters.metrics_server",),
+    "kubedrill.addons.render": ("kubedrill.clusters.addon_manifests",),
     "kubedrill.anatomy": ("kubedrill.inspect",),
     "kubedrill.anatomy.describe": ("kubedrill.inspect.describe",),
     "kubedrill.anatomy.explain": ("kubedrill.inspect.explain",),
@@ -42,6 +44,8 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.capabilities": ("kubedrill.host.capabilities",),
     "kubedrill.checkpoints": ("kubedrill.clusters.checkpoints",),
     "kubedrill.checks": ("kubedrill.kube.checks",),
+    "kubedrill.checkup.workloads": ("kubedrill.application.workloads", "kubedrill.checkup.live"),
+    "kubedrill.cli.commands.dry_run": ("kubedrill.cli.commands.remote_doctor",),
     "kubedrill.cluster": (
         "kubedrill.clusters.cluster",
         "kubedrill.clusters.up",
@@ -49,14 +53,17 @@ MOVED: dict[str, tuple[str, ...]] = {
         "kubedrill.clusters.publishing",
     ),
     "kubedrill.commands": ("kubedrill.cli.commands.clusters",),
+    "kubedrill.config_file": ("kubedrill.config.config_file",),
+    "kubedrill.console": ("kubedrill.terminal.console",),
     # Named twice, so that it becomes a copy: the old module held a function of its own name.
-    "kubedrill.course.page": ("kubedrill.course", "kubedrill.course"),
+    "kubedrill.course.page": ("kubedrill.course.syllabus", "kubedrill.course.syllabus"),
     "kubedrill.cputime": ("kubedrill.host.cpu",),
     "kubedrill.crashes": ("kubedrill.bootstrap.crash_loops",),
     "kubedrill.daemons": ("kubedrill.clusters.services",),
     "kubedrill.dockerd": ("kubedrill.host.dockerd",),
     "kubedrill.doctor": ("kubedrill.host.doctor",),
     "kubedrill.drill_commands": ("kubedrill.cli.commands.drills",),
+    "kubedrill.endings": ("kubedrill.system.endings",),
     "kubedrill.engine_socket": ("kubedrill.host.docker_socket",),
     "kubedrill.entrance": ("kubedrill.clusters.endpoint",),
     "kubedrill.etcd_config": ("kubedrill.bootstrap.external_etcd",),
@@ -82,8 +89,13 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.faults.traffic": ("kubedrill.faults.network",),
     "kubedrill.first_plane": ("kubedrill.bootstrap.first_control_plane",),
     "kubedrill.footprint": ("kubedrill.clusters.usage",),
+    "kubedrill.foreign": ("kubedrill.config.foreign",),
+    "kubedrill.foreign.k3d": ("kubedrill.config.foreign.k3d",),
+    "kubedrill.foreign.kind": ("kubedrill.config.foreign.kind",),
+    "kubedrill.foreign.minikube": ("kubedrill.config.foreign.minikube",),
+    "kubedrill.foreign.translation": ("kubedrill.config.foreign.translation",),
     "kubedrill.gotoolchain": ("kubedrill.host.go_toolchain",),
-    "kubedrill.hints": ("kubedrill.program_name",),
+    "kubedrill.hints": ("kubedrill.terminal.program_name",),
     "kubedrill.history": ("kubedrill.results.run",),
     "kubedrill.hollow": ("kubedrill.clusters.hollow_nodes",),
     "kubedrill.hollow_parts": ("kubedrill.clusters.hollow_parts",),
@@ -115,22 +127,27 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.live": ("kubedrill.results.live",),
     "kubedrill.load": ("kubedrill.clusters.load",),
     "kubedrill.loadbalancer": ("kubedrill.kube.loadbalancer",),
+    "kubedrill.locks": ("kubedrill.system.locks",),
     "kubedrill.logs": ("kubedrill.clusters.logs",),
     "kubedrill.machine_commands": ("kubedrill.cli.commands.host",),
     "kubedrill.marks": ("kubedrill.providers.metadata",),
     "kubedrill.matrix.command": ("kubedrill.cli.commands.matrix",),
     "kubedrill.matrix.table": ("kubedrill.matrix.config",),
     "kubedrill.network": ("kubedrill.kube.network",),
+    "kubedrill.node_kinds": ("kubedrill.config.node_kinds",),
+    "kubedrill.node_settings": ("kubedrill.config.node_settings",),
     "kubedrill.node_specs": ("kubedrill.bootstrap.node_specs",),
     "kubedrill.objects": ("kubedrill.kube.objects",),
     "kubedrill.operation_tasks": ("kubedrill.cli.tasks.operations",),
     "kubedrill.operations": ("kubedrill.cli.commands.operations",),
+    "kubedrill.paths": ("kubedrill.system.paths",),
     "kubedrill.porcupine": ("kubedrill.results.porcupine",),
     "kubedrill.probes.cores": ("kubedrill.probes.cpu",),
     "kubedrill.probes.http1": ("kubedrill.probes.http",),
     "kubedrill.probes.inpod": ("kubedrill.probes.in_pod",),
     "kubedrill.probes.wire": ("kubedrill.probes.http",),
     "kubedrill.program": ("kubedrill.cli.main",),
+    "kubedrill.program_name": ("kubedrill.terminal.program_name",),
     "kubedrill.providers.archive": ("kubedrill.providers.files",),
     "kubedrill.providers.docker_checkpoint": ("kubedrill.providers.docker.checkpoints",),
     "kubedrill.providers.docker_engine": ("kubedrill.providers.docker.engine",),
@@ -145,13 +162,20 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.providers.ssh": ("kubedrill.providers.vagrant.ssh",),
     "kubedrill.providers.vagrant_machines": ("kubedrill.providers.vagrant.vagrant_cli",),
     "kubedrill.providers.vagrant_node": ("kubedrill.providers.vagrant.node",),
-    "kubedrill.providers.vagrant_spec": ("kubedrill.providers.vagrant.spec", "kubedrill.node_settings"),
+    "kubedrill.providers.vagrant_spec": ("kubedrill.providers.vagrant.spec", "kubedrill.config.node_settings"),
     "kubedrill.providers.vagrant_state": ("kubedrill.providers.vagrant.state",),
     "kubedrill.providers.vbox": ("kubedrill.providers.vagrant.virtualbox",),
     "kubedrill.providers.virsh": ("kubedrill.providers.vagrant.virsh",),
     "kubedrill.pruning": ("kubedrill.images.prune",),
     "kubedrill.pytest_plugin": ("kubedrill.scenario.pytest_plugin",),
     "kubedrill.registries": ("kubedrill.clusters.registry",),
+    "kubedrill.repairs": ("kubedrill.course",),
+    "kubedrill.repairs.by_hand": ("kubedrill.course.by_hand",),
+    "kubedrill.repairs.catalogue": ("kubedrill.course.catalogue",),
+    "kubedrill.repairs.pages": ("kubedrill.course.pages",),
+    "kubedrill.repairs.practice": ("kubedrill.course.practice",),
+    "kubedrill.repairs.questions": ("kubedrill.course.questions",),
+    "kubedrill.repairs.shop": ("kubedrill.course.shop",),
     "kubedrill.report.words": ("kubedrill.report.formatting",),
     "kubedrill.room": ("kubedrill.host.capacity",),
     "kubedrill.run_kubeadm": ("kubedrill.bootstrap.kubeadm",),
@@ -160,18 +184,21 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.scenario.demands": _LAB,
     "kubedrill.scenario.etcd": ("kubedrill.kube.etcd",),
     "kubedrill.scenario.judge": ("kubedrill.scenario.run_verdict",),
+    "kubedrill.scenario.lab_expectations": _LAB,
+    "kubedrill.scenario.lab_requirements": _LAB,
     "kubedrill.scenario.node_lab": ("kubedrill.scenario.remote_lab",),
     "kubedrill.scenario.orders": ("kubedrill.kube.retry",),
     "kubedrill.scenario.registry": ("kubedrill.scenario.discovery",),
     "kubedrill.scenario.requirements": _LAB,
-    "kubedrill.scenario.lab_requirements": _LAB,
-    "kubedrill.scenario.lab_expectations": _LAB,
     "kubedrill.scenario.resolving": ("kubedrill.scenario.dns",),
     "kubedrill.scenario.rules": ("kubedrill.scenario.requirement_rules",),
     "kubedrill.scenario.verdict": ("kubedrill.scenario.requirement_rules",),
     "kubedrill.selfhosting": ("kubedrill.faults.selfhosting_manifests",),
+    "kubedrill.shell": ("kubedrill.system.shell",),
     "kubedrill.slowness": ("kubedrill.providers.speed", "kubedrill.bootstrap.slow_nodes"),
+    "kubedrill.spec": ("kubedrill.config.spec",),
     "kubedrill.status": ("kubedrill.clusters.status",),
+    "kubedrill.system_errors": ("kubedrill.system.system_errors",),
     "kubedrill.tasking": ("kubedrill.cli.invoke",),
     "kubedrill.there": ("kubedrill.bootstrap.existing",),
     "kubedrill.trends": (),
@@ -183,7 +210,10 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.undertaking": ("kubedrill.bootstrap.context",),
     "kubedrill.upgrade": ("kubedrill.clusters.upgrade",),
     "kubedrill.user_kubeconfig": ("kubedrill.kube.kubeconfig",),
+    "kubedrill.value_types": ("kubedrill.config.value_types",),
+    "kubedrill.versions": ("kubedrill.config.versions",),
     "kubedrill.vm_setup": ("kubedrill.host.setup_vms",),
+    "kubedrill.wait": ("kubedrill.system.wait",),
     "kubedrill.ways_back": ("kubedrill.faults.whole_cluster",),
 }
 
@@ -193,6 +223,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.anatomy.files": {"of": "files_of"},
     "kubedrill.bench.fresh": {"need_no_other": "require_no_other_cluster"},
     "kubedrill.checkpoints": {"take": "create"},
+    "kubedrill.checkup.workloads": {"find": "find_workload", "read": "read_workloads"},
     "kubedrill.cluster": {"Lab": "Platform", "need_one_version": "require_no_unfinished_upgrade"},
     "kubedrill.cputime": {"Diary": "CpuLog"},
     "kubedrill.course.page": {"page": "lesson_page"},
@@ -266,6 +297,17 @@ def kept_in(module: str, **names: str) -> Callable[[str], object]:
         return getattr(import_module(module), names[name])
 
     return find
+
+
+def find_released_fault(name: str) -> object:
+    """Return a name of `kubedrill.api` that older drills import from `kubedrill.faults`.
+
+    Raises:
+        AttributeError: the name belongs to a submodule, or to nothing.
+    """
+    if name[:1].isupper() or name in ("heal", "inject"):
+        return getattr(import_module("kubedrill.api"), name)
+    raise AttributeError(f"module 'kubedrill.faults' has no attribute {name!r}")
 
 
 def renamed_field(old: str, new: str) -> Callable[[_Class], _Class]:

@@ -5,18 +5,29 @@ The names of `__all__` are stable. Of the modules among them, the members that a
 
 from __future__ import annotations
 
-from kubedrill import inspect, versions
+from kubedrill import inspect
 from kubedrill.addons import manager as addon_manager
-from kubedrill.addons import manifests as addon_manifests
-from kubedrill.addons import metrics_server
 from kubedrill.addons.fault import ManageAddOns
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.slow_nodes import NODE_GRACE
-from kubedrill.clusters import checkpoints, cluster, lifecycle, load, logs, registry, scaling, status, usage
+from kubedrill.clusters import (
+    addon_manifests,
+    checkpoints,
+    cluster,
+    lifecycle,
+    load,
+    logs,
+    metrics_server,
+    registry,
+    scaling,
+    status,
+    usage,
+)
 from kubedrill.clusters import upgrade as upgrades
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.registry import Registry
-from kubedrill.console import Console
+from kubedrill.config import versions
+from kubedrill.config.node_settings import ZONE
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults import certificates as certificate_faults
 from kubedrill.faults import config as config_faults
@@ -64,7 +75,6 @@ from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.kube.kubeconfig import pem_of
 from kubedrill.kube.network import API_PORT, to_yaml
-from kubedrill.node_settings import ZONE
 from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker.engine import Engine
@@ -73,8 +83,9 @@ from kubedrill.scenario import bystanders, recovery, scenario, workload
 from kubedrill.scenario.containers import Container, containers
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.run_verdict import Unmet
-from kubedrill.shell import Result
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Console
 
 __all__ = [
     "ANY_CONTROL_PLANE",

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from invoke.collection import Collection
 
-from kubedrill import paths
 from kubedrill.cli import help as help_texts
 from kubedrill.cli import tasks
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.scenario import discovery
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import paths
 
 DOCS = paths.repository() / "docs"
 
@@ -19,8 +19,7 @@ DOCS = paths.repository() / "docs"
 def tasks_table() -> list[str]:
     """A row for each command, in the order of `kubedrill --help`."""
     found = Collection.from_module(tasks).tasks
-    names = [*help_texts.DAILY, *(name for group in help_texts.GROUPS.values() for name in group)]
-    assert sorted(names) == sorted(found), "each command needs a place in cli/help.py"
+    names = [name for group in help_texts.group_commands(found).values() for name in group]
     return [f"| `{name}` | {help_texts.summary(found[name])} |" for name in names]
 
 

@@ -158,7 +158,7 @@ jobs:
           overwrite: true
           retention-days: 30
 
-  # .ci/run gives each of these slices (tests/slices.py) only the minutes that it has left.
+  # A run of .ci/run has one of these slices (tests/planning), and changed paths may take its time.
   slow:
     name: slow tests, slice ${{ matrix.slice }}
     runs-on: ubuntu-24.04
@@ -168,7 +168,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        slice: [0, 1, 2, 3, 4, 5, 6, 7]
+        slice: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31]
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
@@ -179,7 +179,7 @@ jobs:
           SLICE: ${{ matrix.slice }}
         run: |
           .venv/bin/invoke setup build
-          .venv/bin/python -m pytest tests/cluster -m "slow and not vagrant" --slice "$SLICE"
+          .venv/bin/python -m pytest --ignore tests/unit -m "slow and not vagrant" --slice "$SLICE"
 
   # ubuntu-24.04 has KVM, but no package of Vagrant. So these drills run in Debian 12, as root and without systemd, like .ci/run.
   vms:

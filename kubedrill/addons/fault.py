@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from kubedrill.addons import manifests, metrics_server
+from kubedrill.clusters import addon_manifests as manifests
+from kubedrill.clusters import metrics_server
+from kubedrill.clusters.addon_manager import CREDENTIALS, KUBECTL, script_to_write
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, HasWays, Map, Place, Plan, StateIs, named, node_name
-from kubedrill.kube import kubeconfig
 from kubedrill.kube.network import to_yaml
 
-_KUBECTL = "kubectl --request-timeout=20s"
 # Kinds of objects that may have the manager's label.
 _KINDS = (
     "apiservices,deployments,daemonsets,services,configmaps,serviceaccounts,roles,rolebindings,clusterroles,"
@@ -54,7 +54,7 @@ class ManageAddOns(HasWays):
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.control_planes]
         free = (
-            f"test ! -e {manifests.DIRECTORY} && found=$({_KUBECTL} get deployment --namespace kube-system "
+            f"test ! -e {manifests.DIRECTORY} && found=$({KUBECTL} get deployment --namespace kube-system "
             f'{metrics_server.NAME} --ignore-not-found --output name) && test -z "$found"'
         )
         files = [_write(node, f"{manifests.DIRECTORY}/{name}", text) for node in nodes for name, text in self.files]
@@ -91,18 +91,12 @@ class ManageAddOns(HasWays):
         )
 
 
-# Creates the manager's kubeconfig on a control plane that lacks it.
-CREDENTIALS = (
-    f"test -e {manifests.KUBECONFIG} || {{ umask 077; "
-    f"{kubeconfig.script(manifests.USER, group=manifests.GROUP, kubectl=_KUBECTL)} >{manifests.KUBECONFIG}.new && "
-    f"mv {manifests.KUBECONFIG}.new {manifests.KUBECONFIG}; }}"
-)
 # Creates missing objects and replaces existing ones. Both are in one action, because an undo repeats whole actions.
 _RESTORE = (
-    f"found=$(cat); printf '%s\\n' \"$found\" | {_KUBECTL} create -f - >/dev/null 2>&1; "
-    f"printf '%s\\n' \"$found\" | {_KUBECTL} replace -f -"
+    f"found=$(cat); printf '%s\\n' \"$found\" | {KUBECTL} create -f - >/dev/null 2>&1; "
+    f"printf '%s\\n' \"$found\" | {KUBECTL} replace -f -"
 )
-_NO_LABEL = f'left=$({_KUBECTL} get {_KINDS} -A -l {manifests.MODE} --output name) && echo "$left" && test -z "$left"'
+_NO_LABEL = f'left=$({KUBECTL} get {_KINDS} -A -l {manifests.MODE} --output name) && echo "$left" && test -z "$left"'
 _SERVES = (
     "kubectl --namespace kube-system rollout status --timeout=90s deployment/coredns && "
     "kubectl --namespace kube-system rollout status --timeout=90s daemonset/kube-proxy"
@@ -114,11 +108,8 @@ def _each(nodes: Iterable[str], script: str) -> tuple[Command, ...]:
 
 
 def _kubectl(arguments: str, stdin: str = "") -> Command:
-    return Command.shell(ANY_CONTROL_PLANE, f"{_KUBECTL} {arguments}", stdin=stdin)
+    return Command.shell(ANY_CONTROL_PLANE, f"{KUBECTL} {arguments}", stdin=stdin)
 
 
 def _write(node: str, path: str, text: str) -> Command:
-    """Return the command that writes a file in one step. Readers of the folder ignore names that start with a dot."""
-    folder, _, name = path.rpartition("/")
-    script = f"umask 077; mkdir -p {folder}; cat >{folder}/.{name} && mv {folder}/.{name} {path}"
-    return Command.shell(node, script, stdin=text)
+    return Command.shell(node, script_to_write(path), stdin=text)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kubedrill.addons import manager, manifests, metrics_server
+from kubedrill.clusters import addon_manager, metrics_server
+from kubedrill.clusters import addon_manifests as manifests
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.metadata import has_file
@@ -18,7 +19,7 @@ def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None
     if any(has_file(node, manifests.DIRECTORY) for node in of_role(cluster.nodes, "control-plane")):
         return
     names = (f"deployment/{metrics_server.NAME}", f"apiservice/{metrics_server.API_SERVICE}")
-    found = manager.ask(cluster, "get", *names, "--namespace", "kube-system", "--ignore-not-found", "-o", "name")
+    found = addon_manager.ask(cluster, "get", *names, "--namespace", "kube-system", "--ignore-not-found", "-o", "name")
     if there := found.stdout.split():
         raise KubedrillError(
             f"{cluster.spec.name} has a metrics-server that `invoke addons` did not install; nothing was changed",

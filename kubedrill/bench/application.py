@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.bench.figures import Figure, Reading, figure, worst
 from kubedrill.host import kubectl
 from kubedrill.kube import kubeconfig_yaml
 from kubedrill.probes import http
 from kubedrill.scenario import workload
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.wait import until
 
 # The group of these figures.
 GROUP = "app"

@@ -15,10 +15,10 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, Literal
 
-from kubedrill import paths
 from kubedrill.bench.figures import Cores, Figure, percent
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import DISTURBED
+from kubedrill.system import paths
 
 # Schema 1 had times of functions, without the start of their process. They cannot be compared with times of commands.
 SCHEMA = 2

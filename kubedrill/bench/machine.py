@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 import kubedrill
-from kubedrill import paths, shell
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host import facts
+from kubedrill.system import paths, shell
 
 
 def describe(engine: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC) -> dict[str, str]:

@@ -8,19 +8,20 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 
-from kubedrill import paths, shell, spec, wait
 from kubedrill.bench import application, idle_drill
 from kubedrill.bench.figures import Figure, Reading, Used, between, figure, of_cluster, timed, worst
 from kubedrill.bench.user_commands import NAME, Fresh
 from kubedrill.clusters import usage
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
+from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import cpu
 from kubedrill.images import build, components
 from kubedrill.providers.base import Node
 from kubedrill.results import porcupine
-from kubedrill.versions import DEFAULT
+from kubedrill.system import paths, shell, wait
+from kubedrill.terminal.console import Console
 
 # Cluster sizes: control planes, workers, and the goal for the time of bring-up.
 SIZES = {

@@ -11,10 +11,10 @@ from typing import Protocol
 from kubedrill.bench import application, compare, measure
 from kubedrill.bench.figures import Figure, Used, figure, of_cluster, timed
 from kubedrill.bench.user_commands import Fresh
-from kubedrill.console import Console
+from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import build
-from kubedrill.spec import nearest
+from kubedrill.terminal.console import Console
 
 PEERS = ("kind",)
 # Sizes that are measured if none is named.

@@ -12,14 +12,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.bench.figures import Reading, timed
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
-from kubedrill.locks import in_turn
 from kubedrill.providers.base import Node, Provider
+from kubedrill.system import paths, shell
+from kubedrill.system.locks import in_turn
+from kubedrill.terminal.console import Console
 
 # The name of the cluster that is measured.
 NAME = "bench"

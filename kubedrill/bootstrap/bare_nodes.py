@@ -6,10 +6,10 @@ import shlex
 
 from kubedrill.bootstrap import node_specs
 from kubedrill.bootstrap.kubeadm_config import API, IGNORED_CHECKS, NodeFacts, Secrets, init_config, kubelet_config
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT, Addresses, flannel_manifest, to_yaml
 from kubedrill.providers.base import File
-from kubedrill.spec import ClusterSpec
 
 KUBEADM, FLANNEL = "/root/kubeadm.yaml", "/root/kube-flannel.yaml"
 # The configuration with which `up` would have run kubeadm. Once the cluster works, it is for its other tasks.

@@ -9,8 +9,8 @@ from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane
 from kubedrill.kube.etcd import forget_member
 from kubedrill.providers.base import Node
-from kubedrill.shell import Result
-from kubedrill.wait import CheckResult
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult
 
 
 def start_external_etcd(up: BringUpContext, nodes: Mapping[str, Node], leader: Node) -> None:

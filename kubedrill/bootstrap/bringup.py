@@ -17,15 +17,15 @@ from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
 from kubedrill.bootstrap.host_name import HostName
 from kubedrill.bootstrap.joins import Joins
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
-from kubedrill.console import Reporter
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube import checks, client, network
 from kubedrill.kube.client import Kube
 from kubedrill.kube.missing_pods import MissingPods
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.metadata import READY, has_file
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import CheckResult
+from kubedrill.system.wait import CheckResult
+from kubedrill.terminal.console import Reporter
 
 _CA = "/etc/kubernetes/pki/ca.crt"
 # Limits in seconds, not expectations: five times what a slow machine with two cores took.

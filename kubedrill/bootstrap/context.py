@@ -10,13 +10,13 @@ from typing import TypeVar
 
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import run_kubeadm
-from kubedrill.console import Reporter
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, KubedrillError, StepFailed
 from kubedrill.kube import network
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node, Provider
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Reporter
 
 T = TypeVar("T")
 

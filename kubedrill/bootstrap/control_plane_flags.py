@@ -16,13 +16,13 @@ import yaml
 
 from kubedrill.bootstrap import init_phases, kubeadm_config, slow_nodes
 from kubedrill.bootstrap.init_phases import HELD, MANIFESTS
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import TimedOut
 from kubedrill.kube.network import POOL, Addresses, to_yaml
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import as_written, until_api_serves
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 # For each part of a ClusterConfiguration: its component, and the flags that change. The values are those that kubeadm
 # sets if the configuration has none.

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from kubedrill import versions
 from kubedrill.bootstrap import kubeadm_config, losses
-from kubedrill.console import Reporter
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.kube.etcd import forget_member
 from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.metadata import JOINED, has_file
 from kubedrill.providers.record import Task, require_finished
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Reporter
 
 Guard = Callable[[Sequence[Node]], None]
 

@@ -23,14 +23,14 @@ from kubedrill.bootstrap.kubeadm_config import (
     node_name,
     without_none,
 )
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.etcd import ETCDCTL, forget_member
 from kubedrill.kube.network import Addresses, etcd_peer, to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED, has_file
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import CheckResult
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult
 
 CA_KEY = "/etc/kubernetes/pki/etcd/ca.key"
 CERTIFICATES = ("etcd-server", "etcd-peer", "etcd-healthcheck-client")

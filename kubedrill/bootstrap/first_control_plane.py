@@ -12,16 +12,16 @@ from typing import TypeVar
 
 from kubedrill.bootstrap import crash_loops, init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API, BringUpContext
+from kubedrill.config.parts import VOLUMES, Parts, find
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.images import essentials
 from kubedrill.kube import client, kubeconfig, loadbalancer, network, retry
 from kubedrill.kube.client import Kube
 from kubedrill.kube.storage import volumes_manifest
-from kubedrill.parts import VOLUMES, Parts, find
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED
-from kubedrill.wait import CheckResult
+from kubedrill.system.wait import CheckResult
 
 T = TypeVar("T")
 

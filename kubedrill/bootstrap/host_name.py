@@ -7,8 +7,8 @@ import re
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address
 
-from kubedrill import ipv6
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
+from kubedrill.config import ipv6
 from kubedrill.errors import CommandFailed, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import Node

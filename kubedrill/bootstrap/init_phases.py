@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Sequence
 
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG
-from kubedrill.spec import ClusterSpec
+from kubedrill.config.spec import ClusterSpec
 
 # In the order of `kubeadm init --help`.
 PHASES = (
@@ -128,13 +128,14 @@ _MARK = "mark-control-plane"
 def dns_later(spec: ClusterSpec) -> bool:
     """Return whether CoreDNS is installed only once there are workers to run it.
 
-    If CoreDNS came earlier, all its pods would run on the first control plane, although a cluster with several should
-    bear the loss of one. kubeadm's documentation moves the pods once other nodes have joined.
+    If CoreDNS came earlier, all its pods would run on the first control plane, although a cluster with several, or
+    with zones, should bear the loss of one. kubeadm's documentation moves the pods once other nodes have joined.
     https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/create-cluster-kubeadm/
 
     Without flannel, no node runs CoreDNS before the user installs a network plugin.
     """
-    return spec.control_planes > 1 and spec.workers > 0 and spec.network == "flannel"
+    must_spread = spec.control_planes > 1 or spec.has_several_zones()
+    return must_spread and spec.workers > 0 and spec.network == "flannel"
 
 
 def makes_usual_roles(spec: ClusterSpec) -> bool:

@@ -12,8 +12,8 @@ from kubedrill.errors import TimedOut
 from kubedrill.kube import etcd, network
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED
-from kubedrill.shell import Result
-from kubedrill.wait import CheckResult
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult
 
 
 class Joins:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.providers.base import File, Node
-from kubedrill.shell import Result, pasteable
-from kubedrill.wait import until
+from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Reporter
 
 # Prints the kubeadm processes that run. It is no failure if there are none.
 _RUNNING = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]

@@ -14,15 +14,15 @@ from typing import Any
 
 import yaml
 
-from kubedrill import ipv6
 from kubedrill._moved import renamed_field
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.bootstrap.component_flags import flags as flags
 from kubedrill.bootstrap.component_flags import listed
 from kubedrill.bootstrap.component_flags import with_arguments as with_arguments
+from kubedrill.config import ipv6
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE, unique_taints
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.network import API_PORT, Addresses, etcd_client, to_yaml
-from kubedrill.node_settings import CONTROL_PLANE_TAINT, unique_taints
-from kubedrill.spec import ClusterSpec
 
 INIT_CONFIG = "/etc/kubernetes/kubeadm-init.yaml"
 JOIN_CONFIG = "/etc/kubernetes/kubeadm-join.yaml"
@@ -66,6 +66,13 @@ _ALONE = {"leader-elect-retry-period": "500ms"}
 
 # Kubernetes' default for memory, on nodes that have a size. Others must not evict when the host's memory runs out.
 _EVICTIONS = {"eviction-hard": "memory.available<100Mi"}
+# kubeadm keeps the pods of CoreDNS apart only by nodes.
+_DNS_OVER_ZONES = {
+    "maxSkew": 1,
+    "topologyKey": ZONE,
+    "whenUnsatisfiable": "ScheduleAnyway",
+    "labelSelector": {"matchLabels": {"k8s-app": "kube-dns"}},
+}
 
 # Folder of the serving certificates of the controller manager and the scheduler, if the node has them (images/files,
 # kubedrill-serving-certificates). Without them, each component would sign its own at each start.
@@ -218,14 +225,17 @@ def own_dns(configuration: str) -> bool:
     return bool((yaml.safe_load(configuration).get("dns") or {}).get("imageTag"))
 
 
-def patches(slow: float = 1.0) -> Mapping[str, str]:
+def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:
     """Return kubeadm's patches: {file name: content}.
 
     CoreDNS's readiness is probed every second instead of every ten, so that the cluster sees at once when CoreDNS is
     available. Slow nodes get no more probes than they can answer.
     """
     container = {"name": "coredns", **slow_nodes.coredns(slow)}
-    coredns = {"spec": {"template": {"spec": {"containers": [container]}}}}
+    pod: dict[str, object] = {"containers": [container]}
+    if zones:
+        pod["topologySpreadConstraints"] = [_DNS_OVER_ZONES]
+    coredns = {"spec": {"template": {"spec": pod}}}
     static = {f"{name}+strategic.yaml": to_yaml([patch]) for name, patch in slow_nodes.patches(slow).items()}
     return {"corednsdeployment+strategic.yaml": to_yaml([coredns]), **static}
 
@@ -236,14 +246,15 @@ def patches_of(spec: ClusterSpec, address: str, slow: float) -> Mapping[str, str
     With IPv6 alone, the API server must advertise an address that pods reach. kubeadm's own setting would move etcd
     there, too. etcd and the load balancer stay on IPv4 instead, which no pod notices.
     """
+    common = patches(slow, zones=spec.has_several_zones())
     if spec.ip_family != "ipv6":
-        return patches(slow)
+        return common
     flag = {
         "op": "add",
         "path": "/spec/containers/0/command/-",
         "value": f"--advertise-address={ipv6.address(address)}",
     }
-    return {**patches(slow), "kube-apiserver+json.yaml": to_yaml([[flag]])}
+    return {**common, "kube-apiserver+json.yaml": to_yaml([[flag]])}
 
 
 def _timeouts(machine: NodeFacts) -> dict[str, Any]:
@@ -254,7 +265,6 @@ def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dic
     names = [addresses.node(key) for key in spec.node_keys() if key.startswith("control-plane")]
     if spec.ip_family != "ipv4":
         names += [ipv6.address(address) for address in names]
-    gates = _gates(spec)
     election = _ALONE if spec.control_planes == 1 and machine.slow == 1 else {}
     election = {**election, **slow_nodes.elections(machine.slow, spec.control_planes)}
     grace = slow_nodes.grace(machine.slow)
@@ -263,16 +273,15 @@ def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dic
         **_CONTROLLER_MANAGER,
         **election,
         **grace,
-        **gates,
-        **spec.extra_args.get("controllerManager", {}),
+        **_users_flags(spec, "controllerManager"),
     }
-    server = {**slow_nodes.apiserver(machine.slow), **gates, **spec.extra_args.get("apiserver", {})}
+    server = {**slow_nodes.apiserver(machine.slow), **_users_flags(spec, "apiserver")}
     etcd = {
         **slow_nodes.etcd(machine.slow, spec.control_planes),
         **spec.extra_args.get("etcd", {}),
     }
     serving = [{"name": "serving", "hostPath": _SERVING, "mountPath": _SERVING, "pathType": "DirectoryOrCreate"}]
-    scheduler = {"cert-dir": _SERVING, **election, **gates, **spec.extra_args.get("scheduler", {})}
+    scheduler = {"cert-dir": _SERVING, **election, **_users_flags(spec, "scheduler")}
     return {
         "apiVersion": API,
         "kind": "ClusterConfiguration",
@@ -370,6 +379,10 @@ def _registration(spec: ClusterSpec, key: str, addresses: Addresses, machine: No
     own = ",".join(spec.in_families(addresses.node(key), ipv6.address(addresses.node(key))))
     evictions = _EVICTIONS if settings.memory else {}
     kubelet = {"node-ip": own, **evictions, **patience, **spec.extra_args.get("kubelet", {})}
+    for flag, threshold in evictions.items():
+        # A user's threshold for the disk must not end the one for memory.
+        if "memory.available" not in str(kubelet[flag]) and kubelet[flag]:
+            kubelet[flag] = ",".join([*listed(kubelet[flag]), threshold])
     if settings.labels:
         labels = [f"{name}={value}" for name, value in settings.labels.items()]
         kubelet["node-labels"] = ",".join([*filter(None, listed(kubelet.get("node-labels", ""))), *labels])
@@ -393,6 +406,16 @@ def _taint(text: str) -> dict[str, str]:
     pair, _, effect = text.rpartition(":")
     key, equals, value = pair.partition("=")
     return {"key": key, **({"value": value} if equals else {}), "effect": effect}
+
+
+def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
+    """Return the extra arguments of a component. Its own feature gates come after the cluster's, and so win."""
+    own = spec.extra_args.get(component, {})
+    flags = {**_gates(spec), **own}
+    for flag, common in _gates(spec).items():
+        if flag in own:
+            flags[flag] = ",".join([common, *listed(own[flag])])
+    return flags
 
 
 def _gates(spec: ClusterSpec) -> dict[str, str]:

@@ -6,14 +6,14 @@ import contextlib
 from collections.abc import Mapping, Sequence
 
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.console import Reporter
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.kube.etcd import ETCDCTL
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import KUBERNETES, CheckpointStore, DiskKeeper, File, Node, Provider
 from kubedrill.providers.metadata import READY, WAS_READY, has_file
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Reporter
 
 # Seconds for members of etcd to elect a leader after their start.
 _QUORUM = 30

@@ -7,9 +7,10 @@ import platform
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
-from kubedrill import ipv6
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.console import Reporter
+from kubedrill.config import ipv6
+from kubedrill.config.parts import Parts
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, proxy
 from kubedrill.host.computer import Computer
@@ -17,12 +18,11 @@ from kubedrill.images import components, rootfs, sources
 from kubedrill.images.build import Built
 from kubedrill.images.bundle import Bundle
 from kubedrill.kube import loadbalancer, network
-from kubedrill.parts import Parts
 from kubedrill.providers.base import ROLES, File, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import stores_of
 from kubedrill.providers.vagrant.virsh import Virsh
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Reporter
 
 BALANCER = "load-balancer"
 PROXY_PATH = "/etc/systemd/system/containerd.service.d/proxy.conf"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from kubedrill import versions
+from kubedrill.config import versions
 from kubedrill.providers import speed
 
 # Seconds without a heartbeat after which the controller manager marks a node NotReady (the default of its

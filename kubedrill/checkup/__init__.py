@@ -1,1 +1,1 @@
-"""Find what would hurt users of a cluster's workloads, say how to mend it, and prove that by a drill."""
+"""Find what would hurt the clients of an application, in files or in a cluster, and fix it."""

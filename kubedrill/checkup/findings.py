@@ -1,41 +1,62 @@
-"""A finding of a check-up, with the change that fixes it, or the reason why there is no patch. Pure."""
+"""A finding of a check-up, with the patch that fixes it, or the reason why there is none. Pure."""
 
 from __future__ import annotations
 
+import enum
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
-from kubedrill.checkup import hazards
-from kubedrill.checkup.workloads import Workload
+from kubedrill.application.metadata import annotations_of
+from kubedrill.application.objects import FieldPath, Located
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 
 # An annotation with the names of rules whose findings the user accepts for the object.
 ACCEPT = "kubedrill.io/accept"
-# From the worst on, with SARIF's names. An error is an outage, lost data or a blocked drain at an ordinary event.
-SEVERITIES = ("error", "warning", "note")
-# With these, some requests fail, or an outage takes bad luck.
-_WARNINGS = ("no-budget", "one-node", "one-zone", "no-readiness", "abrupt-end", "no-target")
+# An annotation with the names of rules whose condition the user vouches for, so that they patch.
+ALLOW = "kubedrill.io/allow"
+
+# These are SARIF's names. An error is an outage, lost data or a blocked drain at an ordinary event.
+# With a warning, some requests fail, or an outage takes bad luck. A note is only worth knowing.
+Severity = Literal["error", "warning", "note"]
+SEVERITIES: tuple[Severity, ...] = ("error", "warning", "note")
+Culprit = tuple[Object, FieldPath]
+
+
+class Disruption(enum.StrEnum):
+    """A kind of event during which clients may notice a finding."""
+
+    ROLLOUT = enum.auto()
+    DRAIN = enum.auto()
+    BLOCKED_DRAIN = enum.auto()  # a drain that does not end
+    NODE_LOSS = enum.auto()
+    ZONE_LOSS = enum.auto()
+    OTHER = enum.auto()  # any other drill in which pods move
 
 
 @dataclass(frozen=True)
 class Finding:
-    """What would hurt users of a workload.
+    """A problem that would hurt the clients of a workload.
 
     Args:
-        rule: short name.
-        workload: NAMESPACE/NAME; of the Service or PodDisruptionBudget if the finding has no workload.
-        what: what is so.
-        hurts: who feels it, and when.
-        patch: the object that fixes it: a part of the one that exists, or a new one. Empty if no change is safe.
+        rule: the name of the rule.
+        workload: NAMESPACE/NAME of the subject.
+        what: the problem.
+        hurts: its impact on clients.
+        patch: the fix: a part of an existing object, or a new object. Empty if no change is safe.
         proof: always ''. Released programs read it.
         more: parts of further objects that belong to the patch.
         no_patch: why there is no patch, and what to do instead.
-        by_hand: changes that are not in the patch, and that a person may make after reading `no_patch`.
-        note: whether it is only worth knowing, and does not count for the exit status.
-        subject: the object that `workload` names.
+        by_hand: changes that are not in the patch. A person may make them after reading `no_patch`.
+        subject: the workload's object, or else a Service, PodDisruptionBudget or the like.
+        fix: a few words for what the rule's patch does.
+        disruptions: see `explains`.
+        provable: the disruption with which a user can see the problem on a cluster, if any.
+        held_back: whether there would be a patch if the user allowed it.
+        path: the field of the subject that has the problem, or should be there.
+        culprit: the object and field to edit, if they are not the subject's.
     """
 
     rule: str
@@ -47,8 +68,14 @@ class Finding:
     more: tuple[Object, ...] = ()
     no_patch: str = ""
     by_hand: tuple[Object, ...] = ()
-    note: bool = False
     subject: Object = field(default_factory=dict, repr=False, compare=False)
+    severity: Severity = "error"
+    fix: str = ""
+    disruptions: frozenset[Disruption] = frozenset()
+    provable: Disruption | None = None
+    held_back: bool = False
+    path: FieldPath = ()
+    culprit: Culprit | None = field(default=None, repr=False, compare=False)
 
     @property
     def patches(self) -> list[Object]:
@@ -56,52 +83,58 @@ class Finding:
         return [self.patch, *self.more] if self.patch else []
 
     @property
-    def severity(self) -> str:
-        """One of SEVERITIES."""
-        return "note" if self.note else "warning" if self.rule in _WARNINGS else "error"
+    def adds_pods(self) -> bool:
+        """Whether the patch sets the number of pods, in the workload or in its autoscaler."""
+        return self._patches_field("replicas") or self._patches_field("minReplicas")
+
+    @property
+    def replaces_pods(self) -> bool:
+        """Whether the patch changes the pod template, which starts a rollout."""
+        return self._patches_field("template")
+
+    @property
+    def note(self) -> bool:
+        """Whether the finding is only worth knowing."""
+        return self.severity == "note"
 
     @property
     def accepted(self) -> bool:
         """Whether the user has accepted the finding, by an annotation of its subject."""
-        return self.rule in accepts(self.subject)
+        return self.rule in listed_rules(self.subject, ACCEPT)
+
+    @property
+    def remedy(self) -> str:
+        """What the patch does, or why there is none."""
+        return self.fix if self.patch else f"no patch: {self.no_patch}"
+
+    @property
+    def place(self) -> str:
+        """FILE:LINE of the subject, with the template of its chart; '' on a cluster."""
+        item = self.subject
+        if not isinstance(item, Located):
+            return ""
+        if item.template:
+            return f"{item.file}:{item.line}, from {item.template}"
+        return f"{item.file}:{item.line}"
+
+    def explains(self, disruption: Disruption) -> bool:
+        """Return whether the finding may be the cause of a failure during a disruption."""
+        return disruption in self.disruptions
 
     def yaml(self) -> str:
         """Return the patch as text; '' if there is none."""
-        return to_yaml([dict(one) for one in self.patches])
+        return to_yaml([dict(patch) for patch in self.patches])
+
+    def _patches_field(self, name: str) -> bool:
+        return any(name in patch["spec"] for patch in self.patches)
 
 
-def accepts(item: Object) -> list[str]:
-    """Return the names of the rules that an object's annotation accepts."""
-    return re.findall(r"[^\s,]+", (item.get("metadata", {}).get("annotations") or {}).get(ACCEPT, ""))
+def listed_rules(item: Object, annotation: str) -> list[str]:
+    """Return the names of the rules in an object's annotation ACCEPT or ALLOW."""
+    return re.findall(r"[^\s,]+", annotations_of(item).get(annotation, ""))
 
 
-def finding(
-    rule: str,
-    workload: Workload,
-    what: str,
-    hurts: str,
-    *changes: Object,
-    hazard: str = "",
-    touches: Object | None = None,
-) -> Finding:
-    """Return a finding. Its changes become a patch only if they have no hazard, and no tool owns what they touch.
-
-    Args:
-        touches: an existing object, besides the workload, that the changes concern.
-    """
-    owner = hazards.owner(workload.item) or (hazards.owner(touches) if touches else "")
-    why = "; also, ".join(dict.fromkeys(filter(None, (hazard, owner))))
-    if why or not changes:
-        return Finding(rule, str(workload), what, hurts, {}, no_patch=why, by_hand=changes, subject=workload.item)
-    return Finding(rule, str(workload), what, hurts, changes[0], more=changes[1:], subject=workload.item)
-
-
-def part(item: Object, spec: Object) -> dict[str, Any]:
-    """Return a change of some fields in an object's spec."""
-    about = {key: item["metadata"][key] for key in ("name", "namespace")}
-    return {"apiVersion": item["apiVersion"], "kind": item["kind"], "metadata": about, "spec": dict(spec)}
-
-
-def named(item: Object) -> str:
-    """Return NAMESPACE/NAME of an object."""
-    return f"{item['metadata']['namespace']}/{item['metadata']['name']}"
+def describe_held_back(findings: Sequence[Finding]) -> list[str]:
+    """Return a line for each change that is not in the patch until the user allows it."""
+    held_back = [finding for finding in findings if finding.held_back]
+    return [f"held back for {finding.workload}: {finding.no_patch}" for finding in held_back]

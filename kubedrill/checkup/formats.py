@@ -3,46 +3,24 @@
 from __future__ import annotations
 
 import json
-import os
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 
 import yaml
 
-import kubedrill
-from kubedrill.checkup import component, scope
+from kubedrill.application.files import STDIN
+from kubedrill.application.objects import Located, dotted
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup import component, sarif, scope
 from kubedrill.checkup.findings import SEVERITIES, Finding
-from kubedrill.checkup.workloads import Inventory
-from kubedrill.console import several
 from kubedrill.errors import InvalidSpec
-from kubedrill.manifest_files import STDIN
-from kubedrill.manifest_objects import Located
-from kubedrill.terminal_text import markdown, printable
+from kubedrill.kube.objects import Object
+from kubedrill.terminal.console import several
+from kubedrill.terminal.terminal_text import markdown, printable
 
-# What each rule finds, and what its patch does.
-ABOUT = {
-    "no-endpoints": ("A Service has no pods", ""),
-    "not-ready": ("Pods are not ready", ""),
-    "split-store": ("Pods of a database do not replicate", ""),
-    "one-replica": ("A single pod serves", "two replicas on different nodes"),
-    "shared-volume": ("An update starts a second pod on the same volume", ""),
-    "two-budgets": ("A pod has several PodDisruptionBudgets", ""),
-    "never-evicted": ("A PodDisruptionBudget allows no eviction", "a budget that allows one eviction"),
-    "no-budget": ("There is no PodDisruptionBudget", "a budget with maxUnavailable 1"),
-    "all-at-once": ("An update may end all pods at once", "a rolling update"),
-    "one-node": ("All pods may be on one node", "a spread over nodes"),
-    "one-zone": ("All pods are in one zone", "a spread over zones"),
-    "no-readiness": ("There is no readiness probe", "a readiness probe of its port"),
-    "abrupt-end": ("Pods stop serving too early", "a preStop sleep of 5 s, within the grace period"),
-    "no-target": ("An object names another that is missing", ""),
-    "fixed-replicas": ("A manifest sets the replicas that an autoscaler owns", ""),
-    "same-probes": ("Liveness and readiness probes are the same", ""),
-}
-_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
+_INDENT = " " * 11
 
 
 @dataclass(frozen=True)
@@ -55,7 +33,7 @@ class Checked:
         proofs: lines with commands that show the findings of a workload, by NAMESPACE/NAME.
     """
 
-    there: Inventory
+    inventory: Inventory
     everything: Sequence[Finding]
     advice: Sequence[str] = ()
     proofs: Mapping[str, Sequence[str]] = field(default_factory=dict)
@@ -63,152 +41,165 @@ class Checked:
     @property
     def findings(self) -> list[Finding]:
         """The findings that are not accepted."""
-        return [one for one in self.everything if not one.accepted]
+        return [finding for finding in self.everything if not finding.accepted]
+
+    @property
+    def accepted(self) -> list[Finding]:
+        """The findings that the user has accepted."""
+        return [finding for finding in self.everything if finding.accepted]
 
     def grouped(self) -> dict[str, list[Finding]]:
         """Return the findings of each workload, worst first."""
-        found: dict[str, list[Finding]] = {}
-        for one in sorted(self.findings, key=lambda one: SEVERITIES.index(one.severity)):
-            found.setdefault(one.workload, []).append(one)
-        return found
+        worst_first = sorted(self.findings, key=lambda finding: SEVERITIES.index(finding.severity))
+        groups: dict[str, list[Finding]] = {}
+        for finding in worst_first:
+            groups.setdefault(finding.workload, []).append(finding)
+        return groups
 
     def count(self) -> str:
         """Return a line that counts the findings."""
-        counts = Counter(one.severity for one in self.findings)
+        counts = Counter(finding.severity for finding in self.findings)
         kinds = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
-        if not counts.keys() - {"note"}:
-            but = f", but for {kinds}" if kinds else ""
-            return f"nothing found in {several(len(self.there.serving), 'workload')} behind a Service{but}"
-        patched = sum(bool(one.patch) for one in self.findings)
+        if counts.keys() <= {"note"}:
+            if not self.inventory.serving:
+                return "no workload behind a Service was found"
+            workloads = several(len(self.inventory.serving), "workload")
+            but = f", apart from {kinds}" if kinds else ""
+            return f"nothing found in {workloads} behind a Service{but}"
+        patched = sum(bool(finding.patch) for finding in self.findings)
         return f"{several(len(self.findings), 'finding')}, {patched} with a patch: {kinds}"
 
     def scope(self) -> list[str]:
         """Return lines that say what was examined, and what was not."""
-        accepted = [one for one in self.everything if one.accepted]
-        return [scope.examined(self.there), *scope.left_out(self.there, accepted)]
+        return [scope.examined(self.inventory), *scope.left_out(self.inventory, self.accepted)]
 
 
 def writer(name: str) -> Callable[[Checked], str]:
     """Return the function that writes a format. Raise InvalidSpec if there is none."""
     known = {"text": _text, "json": _json, "sarif": _sarif, "markdown": _markdown}
     if name not in known:
-        raise InvalidSpec(f"there is no format '{name}'", todo=[f"write one of: {', '.join(known)}"])
+        todo = [f"write one of: {', '.join(known)}"]
+        raise InvalidSpec(f"there is no format '{name}'", todo=todo)
     return known[name]
 
 
-def place(found: Finding) -> str:
-    """Return FILE:LINE of a finding, with the template of its chart; '' on a cluster."""
-    item = found.subject
-    if not isinstance(item, Located):
-        return ""
-    return f"{item.file}:{item.line}{f', from {item.template}' if item.template else ''}"
-
-
-def fix(found: Finding) -> str:
-    """Return what the patch of a finding does, or why there is none."""
-    return ABOUT[found.rule][1] if found.patch else f"no patch: {found.no_patch}"
-
-
 def _text(result: Checked) -> str:
-    return "".join(f"{printable(line)}\n" for line in _lines(result))
-
-
-def _lines(result: Checked) -> Iterator[str]:
-    # A reason that several workloads share stands once, at its rule.
-    reasons = Counter((one.rule, fix(one)) for one in result.findings)
-    explained: dict[str, dict[str, None]] = {}
+    legend = _Legend(result.findings)
+    lines = []
     for name, findings in result.grouped().items():
-        yield f"{name}  {place(findings[0])}".rstrip()
-        said = set()
-        for one in findings:
-            yield f"  {one.severity:7}  {one.what} ({one.rule})"
-            if one.hurts not in explained.setdefault(one.rule, {one.hurts: None}):
-                yield f"           {one.hurts}"
-            if one.patch or (one.note and reasons[one.rule, fix(one)] > 1):
-                explained[one.rule][f"patch: {fix(one)}" if one.patch else fix(one)] = None
-            elif one.no_patch not in said:
-                said.add(one.no_patch)
-                yield f"           {fix(one)}"
-            for patch in one.by_hand:
-                fields = yaml.safe_dump(json.loads(json.dumps(patch["spec"])), default_flow_style=True, width=1 << 20)
-                yield f"           for you to judge, in the spec of the {patch['kind']}: {fields.strip()}"
-        yield from (f"  {line}" for line in result.proofs.get(name, ()))
-    yield from [""] if explained else []
-    yield from (f"{rule}: {'; '.join(lines)}" for rule, lines in explained.items())
-    yield from [""] if explained else []
-    yield from (result.count(), *result.advice, *result.scope())
+        lines.append(f"{name}  {findings[0].place}".rstrip())
+        lines += _describe_findings(findings, legend)
+        lines += [f"  {line}" for line in result.proofs.get(name, ())]
+    if lines:
+        lines += ["", *legend.lines(), ""]
+    lines += [result.count(), *result.advice, *result.scope()]
+    return "".join(f"{printable(line)}\n" for line in lines)
 
 
-def _as_data(found: Finding, there: Inventory) -> dict[str, Any]:
-    item = found.subject if isinstance(found.subject, Located) else None
-    patches = [component.as_written(one, found, there) for one in found.patches]
-    return {
-        "rule": found.rule,
-        "severity": found.severity,
-        "workload": found.workload,
-        "kind": found.subject.get("kind"),
-        "file": item and ("-" if item.file == STDIN else item.file),
-        "line": item and item.line,
-        "template": (item and item.template) or None,
-        "message": found.what,
-        "impact": found.hurts,
-        "patch": patches[0] if patches else None,
-        "patches": patches,
-        "no_patch": found.no_patch or None,
-        "by_hand": [component.as_written(one, found, there) for one in found.by_hand],
-    }
+class _Legend:
+    """Texts that findings of a rule share. They stand once, below all findings."""
+
+    def __init__(self, findings: Sequence[Finding]) -> None:
+        self._uses = Counter((finding.rule, finding.remedy) for finding in findings)
+        self._texts: dict[str, list[str]] = {}
+
+    def take_impact(self, finding: Finding) -> bool:
+        """Keep the first impact of each rule. Return whether the finding has that one."""
+        return finding.hurts in self._texts.setdefault(finding.rule, [finding.hurts])
+
+    def take_remedy(self, finding: Finding) -> bool:
+        """Keep what a patch does, or the advice of several notes. Return whether it was kept."""
+        is_shared_note = finding.note and self._uses[finding.rule, finding.remedy] > 1
+        if not finding.patch and not is_shared_note:
+            return False
+        text = f"patch: {finding.remedy}" if finding.patch else finding.remedy
+        if text not in self._texts[finding.rule]:
+            self._texts[finding.rule].append(text)
+        return True
+
+    def lines(self) -> list[str]:
+        """Return a line for each rule."""
+        return [f"{rule}: {'; '.join(texts)}" for rule, texts in self._texts.items()]
+
+
+def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator[str]:
+    said = set()
+    for finding in findings:
+        # The heading has the first place. Objects of one name are often in several files.
+        place = "" if finding.place == findings[0].place else finding.place
+        yield f"  {finding.severity:7}  {finding.what} ({finding.rule})  {place}".rstrip()
+        if not legend.take_impact(finding):
+            yield _INDENT + finding.hurts
+        if not legend.take_remedy(finding) and finding.remedy not in said:
+            said.add(finding.remedy)
+            yield _INDENT + finding.remedy
+        if finding.held_back:
+            continue
+        for change in finding.by_hand:
+            fields = _in_one_line(change["spec"])
+            yield f"{_INDENT}for you to judge, in the spec of the {change['kind']}: {fields}"
+
+
+def _in_one_line(fields: Object) -> str:
+    without_aliases = json.loads(json.dumps(fields))
+    return yaml.safe_dump(without_aliases, default_flow_style=True, width=1 << 20).strip()
 
 
 def _json(result: Checked) -> str:
+    inventory = result.inventory
     content = {
-        "findings": [_as_data(one, result.there) for one in result.findings],
-        "accepted": [_as_data(one, result.there) for one in result.everything if one.accepted],
-        "examined": [str(one) for one in result.there.serving],
-        "left_out": result.scope()[1:],
+        "findings": [_as_data(finding, inventory) for finding in result.findings],
+        "accepted": [_as_data(finding, inventory) for finding in result.accepted],
+        "examined": [str(workload) for workload in inventory.serving],
+        "left_out": scope.left_out(inventory, result.accepted),
         "advice": list(result.advice),
     }
     return json.dumps(content, indent=1) + "\n"
 
 
-def _sarif(result: Checked) -> str:
-    rules = [{"id": name, "shortDescription": {"text": about}} for name, (about, _) in ABOUT.items()]
-    results = [
-        {
-            "ruleId": one.rule,
-            "ruleIndex": list(ABOUT).index(one.rule),
-            "level": one.severity,
-            # In a message, brackets begin a link, and braces a placeholder (section 3.11 of the standard).
-            "message": {"text": f"{one.workload}: {one.what}; {one.hurts}. Fix: {fix(one)}".translate(_PLAIN)},
-            "locations": [_location(one)],
-            "partialFingerprints": {"workload/v1": f"{one.rule}:{one.workload}"},
-        }
-        for one in result.findings
-    ]
-    run = {"tool": {"driver": {"name": "kubedrill", "version": kubedrill.__version__, "rules": rules}}}
-    return json.dumps({"$schema": _SCHEMA, "version": "2.1.0", "runs": [{**run, "results": results}]}, indent=1) + "\n"
+def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
+    patches = [component.as_written(patch, finding, inventory) for patch in finding.patches]
+    return {
+        "rule": finding.rule,
+        "severity": finding.severity,
+        "workload": finding.workload,
+        "kind": finding.subject.get("kind"),
+        **_place_as_data(finding.subject),
+        "field": dotted(finding.path) or None,
+        "message": finding.what,
+        "impact": finding.hurts,
+        "patch": patches[0] if patches else None,
+        "patches": patches,
+        "no_patch": finding.no_patch or None,
+        "held_back": finding.held_back,
+        "by_hand": [component.as_written(change, finding, inventory) for change in finding.by_hand],
+    }
 
 
-_PLAIN = str.maketrans({"[": "\\[", "]": "\\]", "{": "{{", "}": "}}"})
-
-
-def _location(found: Finding) -> dict[str, Any]:
-    item, logical = found.subject, {"logicalLocations": [{"fullyQualifiedName": found.workload, "kind": "resource"}]}
+def _place_as_data(item: Object) -> dict[str, Any]:
     if not isinstance(item, Located):
-        return logical
-    path = Path("stdin" if item.file == STDIN else item.file).expanduser()
-    # Code scanning matches paths from the root of the repository.
-    path = path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
-    uri = path.as_uri() if path.is_absolute() else quote(os.fsencode(path.as_posix()))
-    return {"physicalLocation": {"artifactLocation": {"uri": uri}, "region": {"startLine": item.line}}, **logical}
+        return {"file": None, "line": None, "template": None}
+    file = "-" if item.file == STDIN else item.file
+    return {"file": file, "line": item.line, "template": item.template or None}
+
+
+def _sarif(result: Checked) -> str:
+    return json.dumps(sarif.build_log(result.findings), indent=1) + "\n"
 
 
 def _markdown(result: Checked) -> str:
-    rows = [
-        (name, one.severity, one.rule, f"{one.what}: {one.hurts}", fix(one), place(one))
-        for name, findings in result.grouped().items()
-        for one in findings
-    ]
-    table = ["| workload | severity | rule | finding | fix | file |", "|---|---|---|---|---|---|"]
-    table += [f"| {' | '.join(map(markdown, row))} |" for row in rows]
-    notes = [f"- {markdown(line)}" for line in (*result.advice, *result.scope())]
-    return "\n".join([f"### kubedrill checkup: {result.count()}", "", *([*table, ""] if rows else []), *notes, ""])
+    lines = [f"### kubedrill checkup: {result.count()}", ""]
+    if result.findings:
+        lines.append("| workload | severity | rule | finding | fix | file |")
+        lines.append("|---|---|---|---|---|---|")
+        for findings in result.grouped().values():
+            lines += [_markdown_row(finding) for finding in findings]
+        lines.append("")
+    lines += [f"- {markdown(line)}" for line in (*result.advice, *result.scope())]
+    return "\n".join([*lines, ""])
+
+
+def _markdown_row(finding: Finding) -> str:
+    text = f"{finding.what}: {finding.hurts}"
+    cells = (finding.workload, finding.severity, finding.rule, text, finding.remedy, finding.place)
+    return f"| {' | '.join(map(markdown, cells))} |"

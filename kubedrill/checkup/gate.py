@@ -1,17 +1,21 @@
-"""Decide which findings count: `--accept` and `--fail-on`. Pure, but `accept` annotates the objects."""
+"""Decide which findings count: `--accept`, `--allow` and `--fail-on`."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.checkup.findings import ACCEPT, SEVERITIES, Finding, accepts, named
+from kubedrill.application.metadata import annotations_of, named
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup.findings import ACCEPT, ALLOW, SEVERITIES, Finding, listed_rules
 from kubedrill.checkup.rules import RULES
-from kubedrill.checkup.workloads import Inventory
+from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
-from kubedrill.spec import nearest
+from kubedrill.kube.objects import Object
 
 NEVER = "never"
+_LONGEST_LINE = 200
+_EXAMPLE = "write RULE:NAMESPACE/NAME, such as one-replica:shop/cart"
 
 
 @dataclass(frozen=True)
@@ -21,6 +25,7 @@ class Gate:
     Args:
         accepted: each RULE:NAMESPACE/NAME, RULE:NAME, or RULE for all workloads.
         fail_on: the mildest severity that fails, or NEVER.
+        allowed: each RULE:NAMESPACE/NAME or RULE:NAME, for one workload.
 
     Raises:
         InvalidSpec: there is no such rule or severity.
@@ -28,31 +33,80 @@ class Gate:
 
     accepted: Sequence[str] = ()
     fail_on: str = "warning"
+    allowed: Sequence[str] = ()
 
     def __post_init__(self) -> None:
-        if self.fail_on not in (known := [*SEVERITIES, NEVER]):
-            raise InvalidSpec(f"--fail-on: there is no severity '{self.fail_on}'", todo=[f"write {', '.join(known)}"])
-        for rule in (text.partition(":")[0] for text in self.accepted):
-            if rule not in RULES:
-                raise InvalidSpec(
-                    f"--accept: there is no rule '{rule}'{nearest(rule, [*RULES])}",
-                    todo=["write RULE:NAMESPACE/NAME, such as one-replica:shop/cart"],
-                )
+        known = [*SEVERITIES, NEVER]
+        if self.fail_on not in known:
+            what = f"--fail-on: there is no severity '{self.fail_on}'"
+            raise InvalidSpec(what, todo=[f"write {', '.join(known)}"])
+        for text in self.accepted:
+            _require_rule("--accept", text)
+        for text in self.allowed:
+            _require_rule("--allow", text)
+            if text.partition(":")[2] in ("", "*"):
+                raise InvalidSpec(f"--allow {text} names no single workload", todo=[_EXAMPLE])
 
-    def accept(self, there: Inventory) -> list[str]:
-        """Annotate what the user accepts, since other findings depend on that. Return a line for each unknown name."""
+    def annotate(self, inventory: Inventory) -> list[str]:
+        """Annotate what the user accepts and allows, since other findings depend on that.
+
+        Returns:
+            A line for each accepted name that no object has.
+
+        Raises:
+            InvalidSpec: an allowed name means no workload, or several.
+        """
+        for text in self.allowed:
+            rule, _, name = text.partition(":")
+            _add_rule(_find_workload(name, inventory), ALLOW, rule)
         unknown = []
         for text in self.accepted:
             rule, colon, name = text.partition(":")
-            meant = [one for one in there.items if not colon or name in ("*", named(one), one["metadata"]["name"])]
+            meant = [item for item in inventory.everything if not colon or _has_name(item, name)]
             for item in meant:
-                listed = ",".join([*accepts(item), rule])
-                item["metadata"]["annotations"] = {**(item["metadata"].get("annotations") or {}), ACCEPT: listed}
-            if not meant and there.items:
-                unknown.append(f"--accept: there is no workload '{name}'{nearest(name, [*map(named, there.items)])}")
-        return [line[:200] for line in unknown]
+                _add_rule(item, ACCEPT, rule)
+            if not meant and inventory.items:
+                unknown.append(_describe_unknown("--accept", name, inventory.items))
+        return unknown
 
     def status(self, findings: Sequence[Finding]) -> int:
         """Return the exit status for findings that are not accepted."""
-        failing = () if self.fail_on == NEVER else SEVERITIES[: SEVERITIES.index(self.fail_on) + 1]
-        return int(any(one.severity in failing for one in findings))
+        if self.fail_on == NEVER:
+            return 0
+        failing = SEVERITIES[: SEVERITIES.index(self.fail_on) + 1]
+        return int(any(finding.severity in failing for finding in findings))
+
+
+def _require_rule(flag: str, text: str) -> None:
+    rule = text.partition(":")[0]
+    if rule not in RULES:
+        guess = nearest(rule, list(RULES))
+        raise InvalidSpec(f"{flag}: there is no rule '{rule}'{guess}", todo=[_EXAMPLE])
+
+
+def _find_workload(name: str, inventory: Inventory) -> Object:
+    items = [workload.item for workload in inventory.workloads]
+    meant = [item for item in items if _has_name(item, name)]
+    if not meant:
+        raise InvalidSpec(_describe_unknown("--allow", name, items), todo=[_EXAMPLE])
+    if len(meant) > 1:
+        raise InvalidSpec(
+            f"--allow: several workloads have the name '{name}'",
+            evidence=[f"{item['kind']} {named(item)}" for item in meant],
+            todo=[_EXAMPLE, f"or annotate the one that you mean: {ALLOW}=RULE"],
+        )
+    return meant[0]
+
+
+def _describe_unknown(flag: str, name: str, items: Sequence[Object]) -> str:
+    guess = nearest(name, sorted(set(map(named, items)))) if items else ""
+    return f"{flag}: there is no workload '{name}'{guess}"[:_LONGEST_LINE]
+
+
+def _add_rule(item: Object, annotation: str, rule: str) -> None:
+    listed = ",".join([*listed_rules(item, annotation), rule])
+    item["metadata"]["annotations"] = {**annotations_of(item), annotation: listed}
+
+
+def _has_name(item: Object, name: str) -> bool:
+    return name in ("*", named(item), item["metadata"]["name"])

@@ -1,15 +1,16 @@
-"""The file of `checkup --patch`: only the changed fields, in a form that is safe for `kubectl apply`.
+"""The file of `checkup --patch`: only the changed fields, in a form safe for `kubectl apply`.
 
-A whole object would bring back the image and the replicas of the day on which the file was written. A plain part of an
-object would not do either: `kubectl apply` deletes the fields that its last file had, and records the part as that
-file. kubectl builds its request by merging the changes into those deletions, and two directives of strategic merge
-patches steer this merge (k8s.io/apimachinery, CreateThreeWayMergePatch):
+A whole object would bring back the image and the replicas of the day on which the file was written.
+A plain part of an object would not do either: `kubectl apply` deletes the fields that its last file
+had, and records the part as that file. kubectl builds its request by merging the changes into those
+deletions, and two directives of strategic merge patches steer this merge (k8s.io/apimachinery,
+CreateThreeWayMergePatch):
 
     spec: {$patch: replace}       the changes replace the deletions
-    metadata: {$patch: delete}    the request has no metadata, so the record of the user's own file stays
+    metadata: {$patch: delete}    the request has no metadata, so the user's own record stays
 
-Neither directive reaches the API server. If another tool sends them, the API server refuses the object, since it then
-lacks a name.
+Neither directive reaches the API server. If another tool sends them, the API server refuses the
+object, since it then lacks a name.
 """
 
 from __future__ import annotations
@@ -22,8 +23,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from kubedrill.application.metadata import annotations_of, key_of
+from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.findings import Finding
-from kubedrill.checkup.workloads import Inventory
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
@@ -31,27 +33,33 @@ from kubedrill.kube.objects import Object
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _HEAD = """\
 # Written by kubedrill checkup.
-# It has only the fields that change. The lines with $patch make `kubectl apply` leave all other fields alone.
+# It has only the fields that change. The lines with $patch make `kubectl apply` \
+leave all other fields alone.
 # Copy the fields, but not these lines, into your own manifests.
 """
 # The keys by which Kubernetes merges the lists that patches have.
 _MERGE_KEYS = ("name", "topologyKey")
 
 
-def text(findings: Sequence[Finding], there: Inventory) -> str:
-    """Return the patches of findings as YAML, one document for each object; '' if there are none."""
-    scalers = [one.autoscaler for one in there.workloads if one.autoscaler]
-    live = {key_of(item): item for item in (*there.items, *scalers)}
-    documents = [_for_apply(patch, live[key]) if key in live else patch for key, patch in by_object(findings).items()]
+def text(findings: Sequence[Finding], inventory: Inventory) -> str:
+    """Return the patches of findings as YAML, one document for each object; '' for none."""
+    live = dict(inventory.by_key)
+    for workload in inventory.workloads:
+        if workload.autoscaler:
+            live[key_of(workload.autoscaler)] = workload.autoscaler
+    documents = []
+    for key, patch in by_object(findings).items():
+        documents.append(_for_apply(patch, live[key]) if key in live else patch)
     return _HEAD + to_yaml(documents) if documents else ""
 
 
 def by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
     """Return one patch for each object, by `key_of`."""
-    made: dict[tuple[str, ...], Object] = {}
-    for patch in (patch for one in findings for patch in one.patches):
-        made[key_of(patch)] = merged(made.get(key_of(patch)), patch)
-    return made
+    patches: dict[tuple[str, ...], Object] = {}
+    for finding in findings:
+        for patch in finding.patches:
+            patches[key_of(patch)] = merged(patches.get(key_of(patch)), patch)
+    return patches
 
 
 def write(file: Path, content: str) -> Path | None:
@@ -68,40 +76,40 @@ def write(file: Path, content: str) -> Path | None:
                 sink.truncate()
             sink.write(content)
     except OSError as error:
-        raise KubedrillError(f"{file} cannot be written: {error.strerror}", todo=["name another file"]) from error
+        what = f"{file} cannot be written: {error.strerror}"
+        raise KubedrillError(what, todo=["name another file"]) from error
     return kept
 
 
 def _keep(file: Path, content: str) -> Path | None:
-    """Copy what would be lost. `--patch shop.yaml` may be meant as 'patch this manifest', and users edit patches."""
+    """Copy what would be lost: `--patch shop.yaml` may name a manifest, or an edited patch."""
     if not file.is_file() or file.read_bytes() in (b"", content.encode()):
         return None
     names = (file.with_name(f"{file.name}.orig{number or ''}") for number in itertools.count())
-    return Path(shutil.copy2(file, next(one for one in names if not os.path.lexists(one))))
+    free_name = next(name for name in names if not os.path.lexists(name))
+    return Path(shutil.copy2(file, free_name))
 
 
 def _for_apply(patch: Object, live: Object) -> Object:
     spec = dict(patch["spec"])
-    if APPLIED in (live["metadata"].get("annotations") or {}):
+    if APPLIED in annotations_of(live):
         spec = {"$patch": "replace", **spec}
-    # Without a record there are no deletions, and kubectl would drop a spec that has the directive. If a record comes
-    # before this file is applied, the API refuses a workload without its selector, but would accept such a budget.
+    # Without a record there are no deletions, and kubectl would drop a spec with the directive.
+    # If a record comes before this file is applied, the API refuses a workload without its
+    # selector, but would accept such a budget.
     elif patch["kind"] == "PodDisruptionBudget":
         spec["selector"] = live["spec"]["selector"]
     return {**patch, "metadata": {**patch["metadata"], "$patch": "delete"}, "spec": spec}
 
 
-def key_of(item: Object) -> tuple[str, ...]:
-    """Return the kind, namespace and name of an object."""
-    return item["kind"], item["metadata"]["namespace"], item["metadata"]["name"]
-
-
 def merged(old: Any, new: Any) -> Any:
-    """Merge two patches as Kubernetes would apply them: objects by their keys, and lists by their merge key."""
+    """Merge two patches as Kubernetes would: objects by their keys, lists by their merge key."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         return {**old, **{key: merged(old.get(key), value) for key, value in new.items()}}
     if isinstance(old, list) and isinstance(new, list):
         for key in _MERGE_KEYS:
-            if all(isinstance(one, Mapping) and key in one for one in (*old, *new)):
-                return list(merged({one[key]: one for one in old}, {one[key]: one for one in new}).values())
+            if all(isinstance(entry, Mapping) and key in entry for entry in (*old, *new)):
+                old_entries = {entry[key]: entry for entry in old}
+                new_entries = {entry[key]: entry for entry in new}
+                return list(merged(old_entries, new_entries).values())
     return new

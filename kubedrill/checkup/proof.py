@@ -1,51 +1,49 @@
-"""The drill that proves a check-up: drain the node of one of a workload's pods, while users ask the workload."""
+"""The drill of `checkup --prove`: drain the node of a workload's pod while clients use it."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass
 
-from kubedrill.api import Cordon, Lab, Unmet, workload
-from kubedrill.checkup import state
-from kubedrill.checkup.rules import Finding
-from kubedrill.checkup.workloads import Workload, find, read
+from kubedrill.api import Cordon, Lab, Unmet
+from kubedrill.application import volumes
+from kubedrill.application.requests import GOOD as GOOD
+from kubedrill.application.workloads import Workload
+from kubedrill.checkup import live, state
+from kubedrill.checkup.findings import Finding
 from kubedrill.errors import KubedrillError
+from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.scenario import Scenario
-from kubedrill.wait import CheckResult
+from kubedrill.scenario.workload import await_hello, deployment, service
+from kubedrill.system.wait import CheckResult
 
-# Seconds that the first eviction may wait for a disruption budget, and a new pod for its node, its image and its start.
-# A budget may let the next pod go only then.
-_EVICTED, _REPLACED = 60.0, 300.0
-# Seconds after which a pod that fits on no other node ends the drill: its users wait for it.
-_HOMELESS = 15.0
-# The kubelet's probes take these for good answers, too.
-GOOD = "200-399"
+# Seconds that the first eviction may wait for a PodDisruptionBudget.
+_EVICTION_TIMEOUT = 60.0
+# Seconds for a new pod to get its node and its image, and to start. Only then may a budget allow
+# the next eviction.
+_REPLACEMENT_TIMEOUT = 300.0
+# Seconds after which a pod that fits on no other node ends the drill: its clients wait for it.
+_SCHEDULING_TIMEOUT = 15.0
+# The API's words for a pod that is gone, or that another pod of the same name has replaced.
+_GONE = ("NotFound", "not found", "Conflict")
 
 
 def victim(target: Workload, *, delete_data: bool = False) -> str:
     """Return the node from which the drill evicts the workload's pods; '' if no pod is ready.
 
     Raises:
-        KubedrillError: a drain would not move the pods, or their eviction would lose data and that is not allowed.
+        KubedrillError: a drain would not move the pods, or would lose data without `delete_data`.
     """
-    if target.kind == "DaemonSet" or target.template.get("nodeName"):
-        why = "is a DaemonSet" if target.kind == "DaemonSet" else "has a nodeName"
-        raise KubedrillError(
-            f"{target} {why}, so a drain does not move its pods; nothing was changed",
-            todo=["measure it during an update instead: invoke measure --service NAMESPACE/NAME:PORT/PATH"],
-        )
-    node = str(target.ready()[0]["spec"]["nodeName"]) if target.ready() else ""
-    # Pods may have volumes that a webhook has added.
-    lost = [
-        f"{pod['metadata']['name']}: emptyDir volume {volume['name']}"
-        for pod in target.pods
-        for volume in pod["spec"].get("volumes") or ()
-        if "emptyDir" in volume and pod["spec"].get("nodeName") == node
-    ]
-    lost += filter(None, (state.volatile(target), state.left_behind(target)))
+    if target.kind == "DaemonSet":
+        raise _not_movable(target, "is a DaemonSet")
+    if target.template.get("nodeName"):
+        raise _not_movable(target, "has a nodeName")
+    ready = target.ready()
+    node = str(ready[0]["spec"]["nodeName"]) if ready else ""
+    lost = _find_local_data(target, node)
     if lost and not delete_data:
         raise KubedrillError(
             f"evicting the pods of {target} would lose their local data; nothing was changed",
@@ -55,129 +53,181 @@ def victim(target: Workload, *, delete_data: bool = False) -> str:
     return node
 
 
+def _not_movable(target: Workload, why: str) -> KubedrillError:
+    measure = "invoke measure --service NAMESPACE/NAME:PORT/PATH"
+    return KubedrillError(
+        f"{target} {why}, so a drain does not move its pods; nothing was changed",
+        todo=[f"measure it during an update instead: {measure}"],
+    )
+
+
+def _find_local_data(target: Workload, node: str) -> list[str]:
+    """Return the signs that an eviction of the workload's pods from a node loses data."""
+    signs = []
+    # The pods may have volumes that their template lacks, added by a webhook.
+    for pod in _pods_on(target, node):
+        for volume in volumes.declared(pod["spec"]):
+            if volume.type == volumes.EMPTY_DIR:
+                signs.append(f"{pod['metadata']['name']}: emptyDir volume {volume.name}")
+    signs += [state.volatile(target), state.left_behind(target)]
+    return [sign for sign in signs if sign]
+
+
+def _pods_on(workload: Workload, node: str) -> list[Object]:
+    return [pod for pod in workload.pods if pod["spec"].get("nodeName") == node]
+
+
 def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) -> Scenario:
-    """Return a drill on a workload of the user's. It changes nothing else, and its undo lets the node take pods again.
+    """Return a drill on a workload of the user's. It changes nothing else, and uncordons the node.
 
     Args:
         name: NAMESPACE/NAME.
-        findings: what is wrong with the workload. If the drill fails, the report names them.
+        findings: the workload's findings. If the drill fails, the report names them.
         delete_data: evict pods even if they have local data.
     """
 
-    def now(lab: Lab) -> Workload:
-        return find(read(lab.kubectl, name.partition("/")[0]), name)
-
-    def drain(lab: Lab) -> None:
-        before = now(lab)
-        if not victim(before, delete_data=delete_data):
-            raise Unmet(f"{name} has no ready pod even before the drill")
-        lane = lab.add_service(replace(own_service.of_service(before.address(), GOOD), secure=before.secure))
-        lab.apply(workload.deployment("hello", 2), workload.service("hello"))
-        workload.await_hello(lab, 2, within=300, every=1)
-        waiting: dict[str, float] = {}
-        # The manual's next command after `kubectl apply` is this drill, which is meant for the new pods.
-        lab.expect(
-            f"no rollout of {name} is under way",
-            lambda: _able_to_run(lab, now(lab), waiting),
-            _settled,
-            within=_REPLACED,
-            every=1,
-        )
-        lab.baseline(5)
-        before = now(lab)  # the probe's pods may have taken minutes
-        if not (node := victim(before, delete_data=delete_data)):
-            raise Unmet(f"{name} has no ready pod even before the drill")
-        homeless: dict[str, float] = {}
-        with lab.fault(Cordon(node), role=f"runs a pod of {name}"):
-            _evict(lab, before, node)
-            lab.expect(
-                f"{name} has all of its pods on other nodes",
-                lambda: _able_to_run(lab, now(lab), homeless),
-                _moved(node),
-                within=_REPLACED,
-                every=1,
-            )
-        lab.hold(3)
-        lab.verify()
-        lab.require_no_failure(lane)
-
-    def name_the_fixes(lab: Lab) -> None:
-        for finding in findings:
-            lab.say(f"to fix: {finding.what}; see the end of the report")
-            lab.fact(f"to fix: {finding.what}", finding.yaml().rstrip() or f"no patch: {finding.no_patch}")
-
     def body(lab: Lab) -> None:
         try:
-            drain(lab)
+            _Drain(lab, name, delete_data).play()
         except Unmet:
-            name_the_fixes(lab)
+            _report_fixes(lab, findings)
             raise
-        if not all(one.ok for one in lab.requirements):
-            name_the_fixes(lab)
+        if not all(requirement.ok for requirement in lab.requirements):
+            _report_fixes(lab, findings)
 
     title = f"Drain the node of a pod of {name} while clients send requests: no request may fail."
     return Scenario("checkup", title, "", body, {"workers": 1}, shared=True)
 
 
-def _evict(lab: Lab, before: Workload, node: str) -> None:
-    """Evict the workload's pods on a node, all at once, as `kubectl drain` does. Disruption budgets are respected."""
-    if len(before.budgets) > 1:
-        names = " and ".join(map(str, before.budgets))
-        raise Unmet(f"{node} cannot be drained: the API evicts no pod that has several PodDisruptionBudgets: {names}")
-    if blocked := [str(budget) for budget in before.budgets if budget.hopeless]:
-        raise Unmet(f"{node} cannot be drained: the PodDisruptionBudget {blocked[0]} never allows an eviction")
-    going = [pod for pod in before.pods if pod["spec"].get("nodeName") == node]
-    lab.change(f"evict {', '.join(pod['metadata']['name'] for pod in going)} from {node}")
-
-    def ask() -> list[str]:
-        return [why for pod in going if (why := _refusal(lab, pod))]
-
-    try:
-        lab.expect(
-            f"all pods of {before} are evicted",
-            ask,
-            lambda refused: (not refused, refused[0] if refused else "evicted"),
-            within=_EVICTED + _REPLACED * (len(going) - 1),
-            every=1,
-        )
-    except Unmet as error:
-        raise Unmet(f"{node} cannot be drained: {error}") from error
+def _report_fixes(lab: Lab, findings: Sequence[Finding]) -> None:
+    for finding in findings:
+        fix = finding.yaml().rstrip() or f"no patch: {finding.no_patch}"
+        lab.say(f"to fix: {finding.what}; see the end of the report")
+        lab.fact(f"to fix: {finding.what}", fix)
 
 
-def _refusal(lab: Lab, pod: Object) -> str:
-    """Evict a pod. Return why that is refused; '' if it is evicted, or gone."""
-    about = {key: pod["metadata"][key] for key in ("name", "namespace")}
-    # Another pod of the same name, as in a StatefulSet, is left alone.
-    only = {"preconditions": {"uid": pod["metadata"]["uid"]}}
-    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": about, "deleteOptions": only}
-    path = f"/api/v1/namespaces/{about['namespace']}/pods/{about['name']}/eviction"
-    said = lab.kubectl("create", "--raw", path, "--filename=-", stdin=json.dumps(eviction), check=False)
-    gone = "NotFound" in said.output or "not found" in said.output or "Conflict" in said.output
-    return "" if said.status == 0 or gone else said.output.strip().splitlines()[-1]
+@dataclass(frozen=True)
+class _Drain:
+    """One run of the drill on the workload NAMESPACE/NAME."""
+
+    lab: Lab
+    name: str
+    delete_data: bool
+
+    def play(self) -> None:
+        """Probe the workload, evict its pods from one node, and require that no request failed."""
+        lab = self.lab
+        workload = self._read_workload()
+        self._choose_node(workload)  # refuses before anything is installed
+        probe = lab.add_service(own_service.of_request(workload.request))
+        lab.apply(deployment("hello", 2), service("hello"))
+        await_hello(lab, 2, within=300, every=1)
+        # In the manual this drill follows `kubectl apply`, and it is meant for the new pods.
+        self._await(f"no rollout of {self.name} is under way", _check_settled)
+        lab.baseline(5)
+
+        workload = self._read_workload()  # the probe's pods may have taken minutes
+        node = self._choose_node(workload)
+        with lab.fault(Cordon(node), role=f"runs a pod of {self.name}"):
+            self._evict_pods(workload, node)
+            moved = f"{self.name} has all of its pods on other nodes"
+            self._await(moved, lambda current: _check_moved(current, node))
+        lab.hold(3)
+        lab.verify()
+        lab.require_no_failure(probe)
+
+    def _read_workload(self) -> Workload:
+        namespace = self.name.partition("/")[0]
+        return live.find_workload(live.read_workloads(self.lab.kubectl, namespace), self.name)
+
+    def _choose_node(self, workload: Workload) -> str:
+        node = victim(workload, delete_data=self.delete_data)
+        if not node:
+            raise Unmet(f"{self.name} has no ready pod even before the drill")
+        return node
+
+    def _await(self, what: str, check: Callable[[Workload], CheckResult]) -> None:
+        """Wait for a state of the workload. Give up early if one of its pods fits on no node."""
+        unschedulable_since: dict[str, float] = {}
+
+        def read() -> Workload:
+            workload = self._read_workload()
+            for pod in workload.pods:
+                self._require_node(pod, unschedulable_since)
+            return workload
+
+        self.lab.expect(what, read, check, within=_REPLACEMENT_TIMEOUT, every=1)
+
+    def _require_node(self, pod: Object, unschedulable_since: dict[str, float]) -> None:
+        """Raise if a pod has been unschedulable for too long, as one with a local volume is."""
+        obstacle = objects.find_obstacle(pod)
+        if obstacle.lacks != "node":
+            return
+        name = pod["metadata"]["name"]
+        now = self.lab.now()
+        if now - unschedulable_since.setdefault(name, now) > _SCHEDULING_TIMEOUT:
+            raise Unmet(f"{name} fits on no other node: {obstacle.why}")
+
+    def _evict_pods(self, workload: Workload, node: str) -> None:
+        """Evict the workload's pods from a node at once, as `kubectl drain` does."""
+        blocker = _why_never_evicted(workload)
+        if blocker:
+            raise Unmet(f"{node} cannot be drained: {blocker}")
+        pods = _pods_on(workload, node)
+        names = ", ".join(pod["metadata"]["name"] for pod in pods)
+        self.lab.change(f"evict {names} from {node}")
+        try:
+            self.lab.expect(
+                f"all pods of {workload} are evicted",
+                lambda: [self._evict_pod(pod) for pod in pods],
+                _check_evicted,
+                within=_EVICTION_TIMEOUT + _REPLACEMENT_TIMEOUT * (len(pods) - 1),
+                every=1,
+            )
+        except Unmet as error:
+            raise Unmet(f"{node} cannot be drained: {error}") from error
+
+    def _evict_pod(self, pod: Object) -> str:
+        """Evict a pod. Return the API's refusal; '' if the pod is evicted or gone."""
+        name = pod["metadata"]["name"]
+        namespace = pod["metadata"]["namespace"]
+        eviction = {
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": name, "namespace": namespace},
+            # Another pod of the same name, as in a StatefulSet, is left alone.
+            "deleteOptions": {"preconditions": {"uid": pod["metadata"]["uid"]}},
+        }
+        path = f"/api/v1/namespaces/{namespace}/pods/{name}/eviction"
+        command = ("create", "--raw", path, "--filename=-")
+        result = self.lab.kubectl(*command, stdin=json.dumps(eviction), check=False)
+        if result.status == 0 or any(word in result.output for word in _GONE):
+            return ""
+        return result.output.strip().splitlines()[-1]
 
 
-def _able_to_run(lab: Lab, now: Workload, since: dict[str, float]) -> Workload:
-    """Raise if a pod fits on no other node, as one with a local volume does.
-
-    Args:
-        since: when each such pod was seen first, in seconds of the run.
-    """
-    for pod in now.pods:
-        for condition in pod["status"].get("conditions") or ():
-            if condition["type"] == "PodScheduled" and condition.get("reason") == "Unschedulable":
-                name = pod["metadata"]["name"]
-                if lab.now() - since.setdefault(name, lab.now()) > _HOMELESS:
-                    raise Unmet(f"{name} fits on no other node: {condition.get('message', 'nobody says why')}")
-    return now
+def _why_never_evicted(workload: Workload) -> str:
+    budgets = workload.budgets
+    if len(budgets) > 1:
+        names = " and ".join(str(budget) for budget in budgets)
+        return f"the API evicts no pod that has several PodDisruptionBudgets: {names}"
+    if budgets and budgets[0].hopeless:
+        return f"the PodDisruptionBudget {budgets[0]} never allows an eviction"
+    return ""
 
 
-def _settled(now: Workload) -> CheckResult:
-    return not now.rolling, f"{now.item.get('status', {}).get('updatedReplicas', 0)} of {now.replicas} pods are new"
+def _check_evicted(refusals: Sequence[str]) -> CheckResult:
+    for refusal in refusals:
+        if refusal:
+            return False, refusal
+    return True, "evicted"
 
 
-def _moved(node: str) -> Callable[[Workload], CheckResult]:
-    def check(now: Workload) -> CheckResult:
-        ready = [pod for pod in now.ready() if pod["spec"]["nodeName"] != node]
-        return len(ready) >= now.replicas, f"{len(ready)} of {now.replicas} ready"
+def _check_settled(workload: Workload) -> CheckResult:
+    updated = workload.item.get("status", {}).get("updatedReplicas", 0)
+    return not workload.rolling, f"{updated} of {workload.replicas} pods are new"
 
-    return check
+
+def _check_moved(workload: Workload, node: str) -> CheckResult:
+    moved = [pod for pod in workload.ready() if pod["spec"]["nodeName"] != node]
+    return len(moved) >= workload.replicas, f"{len(moved)} of {workload.replicas} ready"

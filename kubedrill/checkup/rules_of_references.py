@@ -1,4 +1,4 @@
-"""Rules about objects that name others: Services, Ingresses and autoscalers. Pure."""
+"""Rules about objects that name others: routes, autoscalers and StatefulSets. Pure."""
 
 from __future__ import annotations
 
@@ -6,92 +6,158 @@ import json
 from collections.abc import Iterator
 from dataclasses import replace
 
-from kubedrill.checkup.findings import Finding, finding, named
+from kubedrill.application import ports, routes
+from kubedrill.application.objects import FieldPath
+from kubedrill.application.workloads import (
+    CONTROLLERS,
+    CUSTOM_CONTROLLERS,
+    Inventory,
+    Workload,
+    target_key,
+)
+from kubedrill.checkup.declaration import ASK_NAMESPACE, Problem, rule
 from kubedrill.checkup.patch_file import APPLIED
-from kubedrill.checkup.workloads import CONTROLLERS, Inventory, sends_to
 from kubedrill.kube.objects import Object
 
-_POD, _INDEX = "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"
+
+@rule(
+    "no-target",
+    rank=140,
+    severity="warning",
+    about="An object names another that is missing",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def no_target(inventory: Inventory) -> Iterator[Problem]:
+    """Find routes, autoscalers and StatefulSets that name a missing object or port."""
+    yield from _missing_backends(inventory)
+    yield from _missing_scale_targets(inventory)
+    yield from _missing_headless_services(inventory)
 
 
-def no_endpoints(there: Inventory) -> Iterator[Finding]:
-    """A Service whose selector or named port matches nothing."""
-    for service in there.services:
-        spec = service["spec"]
-        if not spec.get("selector") or spec.get("type") == "ExternalName":
-            continue
-        behind = there.behind(service) or [one for one in there.workloads if sends_to(service, one.new_pod)]
-        ports = [port for one in behind for port in one.ports if port.service is service]
-        if ports and all(isinstance(one.target, str) and not one.container for one in ports):
-            what = f"no container behind this Service has a port named {ports[0].target}"
-        elif not behind and not any(sends_to(service, pod) for pod in (*there.pods, *_member(service, there))):
-            what = f"this Service selects no pod{_here(there)}: {','.join(map('='.join, spec['selector'].items()))}"
-        else:
-            continue
-        hurts, why = "each request to it fails", "compare it with the pods that you mean, or delete it"
-        yield Finding("no-endpoints", named(service), what, hurts, {}, no_patch=why, subject=service)
+def _missing_backends(inventory: Inventory) -> Iterator[Problem]:
+    for route in inventory.routes:
+        problems: dict[str, Problem] = {}
+        for backend in routes.find_backends(route):
+            problem = _check_backend(route, backend, inventory)
+            if problem:
+                problems.setdefault(problem.what, problem)
+        yield from problems.values()
 
 
-def _member(service: Object, there: Inventory) -> Iterator[Object]:
-    """Yield the pods of StatefulSets in files that a Service may mean by the labels that the controller adds."""
-    selector = service["spec"]["selector"]
-    number = selector.get(_INDEX) or selector.get(_POD, "").rpartition("-")[2]
-    for one in there.workloads if there.of_files and number.isdecimal() else ():
-        first = one.item["spec"].get("ordinals", {}).get("start", 0)
-        if one.kind == "StatefulSet" and first <= int(number) < first + max(one.replicas, one.fewest):
-            about = one.new_pod["metadata"]
-            yield {"metadata": {**about, "labels": {**about["labels"], _POD: f"{one.name}-{number}", _INDEX: number}}}
+def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory) -> Problem | None:
+    hurts = "each request for that path fails"
+    key = ("Service", backend.namespace, backend.name)
+    service = inventory.by_key.get(key)
+    if service is None:
+        return _missing(route, key, backend.field, hurts, inventory)
+    if service["spec"].get("type") == "ExternalName":
+        return None
+    offered = service["spec"].get("ports", ())
+    if backend.port and any(backend.port in (port["port"], port.get("name")) for port in offered):
+        return None
+    wanted = f"port {backend.port}" if backend.port else "no port"
+    numbers = ", ".join(str(port["port"]) for port in offered) or "none"
+    what = f"this {route['kind']} names {wanted} of the Service {backend.name}, which has {numbers}"
+    advice = "name a port of the Service, not one of its pods"
+    return Problem(route, what, hurts, hazard=advice, field=(*backend.field, "port"))
 
 
-def no_target(there: Inventory) -> Iterator[Finding]:
-    """An Ingress, an autoscaler or a StatefulSet names an object that does not exist."""
-    services = {named(one): one for one in there.services}
-    known = {(one.kind, str(one)) for one in there.workloads}
+def _missing_scale_targets(inventory: Inventory) -> Iterator[Problem]:
+    known = (*CONTROLLERS, *CUSTOM_CONTROLLERS) if inventory.of_files else CONTROLLERS
+    field = ("spec", "scaleTargetRef")
+    for autoscaler in inventory.autoscalers:
+        key = target_key(autoscaler, "scaleTargetRef")
+        if key[0] in known and key not in inventory.by_key:
+            yield _missing(autoscaler, key, field, "nothing is scaled under load", inventory)
 
-    def missing(item: Object, what: str, hurts: str, *, note: bool = False) -> Finding:
-        what, why = f"this {item['kind']} names {what}, which is missing{_here(there)}", "correct the name, or add it"
-        return Finding("no-target", named(item), what, hurts, {}, no_patch=why, note=note, subject=item)
 
-    for item in there.ingresses:
-        paths = [path for rule in item["spec"].get("rules") or () for path in rule.get("http", {}).get("paths") or ()]
-        backends = [item["spec"].get("defaultBackend", {}), *(path.get("backend", {}) for path in paths)]
-        # With the port 'use-annotation', the load balancer controller of AWS takes the name for an action.
-        names = [one["service"]["name"] for one in backends if "service" in one and "use-annotation" not in str(one)]
-        for name in dict.fromkeys(names):
-            if f"{item['metadata']['namespace']}/{name}" not in services:
-                yield missing(item, f"the Service {name}", "each request for that path fails")
-    for item in there.autoscalers:
-        kind, name = (item["spec"]["scaleTargetRef"][key] for key in ("kind", "name"))
-        if kind in CONTROLLERS and (kind, f"{item['metadata']['namespace']}/{name}") not in known:
-            yield missing(item, f"the {kind} {name}", "nothing is scaled under load")
-    for workload in there.workloads:
+def _missing_headless_services(inventory: Inventory) -> Iterator[Problem]:
+    hurts = "its pods may have no names in DNS"
+    field = ("spec", "serviceName")
+    for workload in inventory.workloads:
         name = workload.item["spec"].get("serviceName")
-        if name and services.get(f"{workload.namespace}/{name}", {}).get("spec", {}).get("clusterIP") != "None":
-            yield missing(workload.item, f"the headless Service {name}", "its pods have no names in DNS", note=True)
+        key = ("Service", workload.namespace, name)
+        service = inventory.by_key.get(key)
+        if name and service is None:
+            yield replace(_missing(workload.item, key, field, hurts, inventory), note=True)
+        elif service and not ports.is_headless(service):
+            what = f"its serviceName {name} is a Service that is not headless"
+            advice = "that matters only if the pods are addressed one by one"
+            yield Problem(workload.item, what, hurts, hazard=advice, note=True, field=field)
 
 
-def fixed_replicas(there: Inventory) -> Iterator[Finding]:
-    """A manifest sets the replicas that an autoscaler owns."""
-    for workload in there.workloads:
-        applied = workload.item if there.of_files else _last_applied(workload.item)
-        if workload.autoscaler and applied.get("spec", {}).get("replicas") is not None:
-            found = finding(
-                "fixed-replicas",
+def _missing(
+    item: Object,
+    key: tuple[str, ...],
+    field: FieldPath,
+    hurts: str,
+    inventory: Inventory,
+) -> Problem:
+    kind, _, name = key
+    where = " in these files" if inventory.of_files else ""
+    doubt = _why_it_may_exist(item, key, inventory)
+    return Problem(
+        item,
+        what=f"this {item['kind']} names the {kind} {name}, which is missing{where}",
+        hurts=f"without it, {hurts}" if doubt else hurts,
+        hazard=doubt or "correct the name, or add it",
+        note=bool(doubt),
+        field=field,
+    )
+
+
+def _why_it_may_exist(item: Object, key: tuple[str, ...], inventory: Inventory) -> str:
+    """Return why a cluster may have an object that the files lack."""
+    kind, namespace, name = key
+    if namespace != item["metadata"]["namespace"]:
+        return f"it may belong to another application, in the namespace {namespace}"
+    for home in inventory.other_homes(item):
+        if (kind, home, name) in inventory.by_key:
+            return f"there is {home}/{name}; {ASK_NAMESPACE}"
+    if inventory.custom:
+        return "an operator may create it for one of the custom objects"
+    return ""
+
+
+@rule(
+    "fixed-replicas",
+    rank=150,
+    severity="note",
+    about="A manifest sets the replicas that an autoscaler owns",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def fixed_replicas(inventory: Inventory) -> Iterator[Problem]:
+    """Find manifests that set the replicas of a workload that has an autoscaler."""
+    for workload in inventory.workloads:
+        if workload.autoscaler and _manifest_sets_replicas(workload, inventory):
+            yield Problem(
                 workload,
-                "its manifest sets replicas, although it has an autoscaler",
-                "each apply ends the pods that the autoscaler has added",
-                hazard="removing the field scales to one pod, unless you first run: kubectl apply edit-last-applied",
+                what="its manifest sets replicas, although it has an autoscaler",
+                hurts="each apply ends the pods that the autoscaler has added",
+                field=("spec", "replicas"),
+                hazard=(
+                    "removing the field scales to one pod, unless you first run: "
+                    "kubectl apply edit-last-applied"
+                ),
             )
-            yield replace(found, note=True)
 
 
-def _last_applied(item: Object) -> Object:
+def _manifest_sets_replicas(workload: Workload, inventory: Inventory) -> bool:
+    manifest = workload.scaled if inventory.of_files else _last_applied(workload.item)
+    match manifest:
+        case {"spec": {"replicas": replicas}}:
+            return replicas is not None
+    return False
+
+
+def _last_applied(item: Object) -> object:
+    """Return the manifest that `kubectl apply` has recorded in an object; None if there is none."""
+    annotations = item["metadata"].get("annotations") or {}
     try:
-        found = json.loads((item["metadata"].get("annotations") or {}).get(APPLIED, "{}"))
-    except ValueError:
-        return {}
-    return found if isinstance(found, dict) and isinstance(found.get("spec"), dict) else {}
-
-
-def _here(there: Inventory) -> str:
-    return " in these files" if there.of_files else ""
+        return json.loads(annotations[APPLIED])
+    except (KeyError, ValueError):
+        return None

@@ -2,54 +2,101 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import itertools
+from collections.abc import Iterator, Sequence
 
-from kubedrill.checkup.findings import ACCEPT, Finding, accepts, named
+from kubedrill.application import omissions
+from kubedrill.application.metadata import named
+from kubedrill.application.omissions import Omission, join_some
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup.declaration import ASK_NAMESPACE
+from kubedrill.checkup.findings import ACCEPT, ALLOW, Finding, listed_rules
 from kubedrill.checkup.rules import RULES
-from kubedrill.checkup.workloads import Inventory, sends_to
-from kubedrill.console import several
-from kubedrill.spec import nearest
+from kubedrill.config.spec import nearest
+from kubedrill.kube.objects import Object
+from kubedrill.terminal.console import several
 
-_NAMED = 8
-_OF_FILES = "where pods run, whether they get ready, "
-_NEVER = "backups, what a node's loss does to its volumes, the control plane, and what the workloads depend on"
+_NOT_IN_FILES = "where pods run, whether they get ready, "
+_NEVER = (
+    "backups, what a node's loss does to its volumes, the control plane, "
+    "and what the workloads depend on"
+)
 
 
-def examined(there: Inventory) -> str:
+def examined(inventory: Inventory) -> str:
     """Return a line that names what all rules have seen."""
-    what = f"{several(len(there.serving), 'workload')} behind a Service ({_some([*map(str, there.serving)]) or 'none'})"
-    return f"examined: {what}, and {several(len(there.budgets), 'PodDisruptionBudget')}"
+    names = [str(workload) for workload in inventory.serving]
+    workloads = f"{several(len(names), 'workload')} behind a Service ({join_some(names) or 'none'})"
+    return f"examined: {workloads}, and {several(len(inventory.budgets), 'PodDisruptionBudget')}"
 
 
-def left_out(there: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
+def left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
     """Return a line for each kind of thing that was not examined, or only in part."""
-    strangers = [
-        one
-        for one in there.services
-        if named(one) != "default/kubernetes"
-        and (not one["spec"].get("selector") or any(sends_to(one, pod) for pod in there.strays))
-    ]
-    groups = {
-        "no TCP Service, so only their PodDisruptionBudgets were examined": [
-            str(one) for one in there.workloads if one.replicas and not one.services
-        ],
-        "Services only for metrics, so rules about clients were not applied": [
-            str(one) for one in there.serving if one.ports[0].for_metrics
-        ],
-        "a rollout is under way, so run this again after it": [str(one) for one in there.serving if one.rolling],
-        "scaled to zero": [str(one) for one in there.workloads if not one.replicas],
-        "Services that lead to something else than a Deployment, StatefulSet or DaemonSet": [*map(named, strangers)],
-        "namespaces of the system, but for DNS (name one with --namespace)": there.skipped,
-        "you may not read": there.unread,
-        "accepted": [f"{one.rule} of {one.workload}" for one in accepted],
-    }
-    lines = [f"left out, {why}: {_some(names)}" for why, names in groups.items() if names]
-    for item in there.items:
-        for name in (name for name in accepts(item) if name not in RULES):
-            lines.append(f"{ACCEPT} of {named(item)}: there is no rule '{name}'{nearest(name, [*RULES])}")
-    return [*lines, f"never examined: {_OF_FILES if there.of_files else ''}{_NEVER}"]
+    omitted = [*inventory.omissions, *map(Omission._make, _find_omissions(inventory))]
+    for finding in accepted:
+        omitted.append(Omission("accepted", f"{finding.rule} of {finding.workload}"))
+    lines = omissions.describe(omitted)
+    if inventory.mixed_namespaces:
+        others = join_some(inventory.mixed_namespaces)
+        mixed = f"some objects name a namespace ({others}), and others were read as in default"
+        lines.append(f"{mixed}; {ASK_NAMESPACE}")
+    lines += _find_unknown_rules(inventory)
+    lines += _find_misplaced_consent(inventory)
+    never = _NOT_IN_FILES + _NEVER if inventory.of_files else _NEVER
+    return [*lines, f"never examined: {never}"]
 
 
-def _some(names: Sequence[str]) -> str:
-    more = len(names) - _NAMED
-    return ", ".join(names[:_NAMED]) + (f", and {more} more" if more > 0 else "")
+def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
+    """Yield the reason and the name of each thing that was left out."""
+    for workload in inventory.workloads:
+        if workload.replicas and not workload.services:
+            yield "no TCP Service, so only their PodDisruptionBudgets were examined", str(workload)
+    for workload in inventory.serving:
+        if not workload.ports[0].for_clients:
+            reason = (
+                "Services only for metrics or as placeholders, "
+                "so rules about clients were not applied"
+            )
+            yield reason, str(workload)
+    for workload in inventory.serving:
+        if workload.rolling:
+            yield "a rollout is under way, so run this again after it", str(workload)
+    for workload in inventory.workloads:
+        if not workload.replicas:
+            yield "scaled to zero", str(workload)
+    reason = "Services that lead to something other than a Deployment, StatefulSet or DaemonSet"
+    for service in inventory.services:
+        if _leads_elsewhere(service, inventory):
+            yield reason, named(service)
+    for namespace in inventory.skipped:
+        yield "namespaces of the system, but for DNS (name one with --namespace)", namespace
+    for kind in inventory.unread:
+        yield "you may not read", kind
+
+
+def _leads_elsewhere(service: Object, inventory: Inventory) -> bool:
+    if named(service) == "default/kubernetes":
+        return False
+    if not service["spec"].get("selector"):
+        return True
+    return bool(inventory.stray_index.selected_by(service))
+
+
+def _find_unknown_rules(inventory: Inventory) -> Iterator[str]:
+    for item, annotation in itertools.product(inventory.items, (ACCEPT, ALLOW)):
+        for name in listed_rules(item, annotation):
+            if name not in RULES:
+                guess = nearest(name, list(RULES))
+                yield f"{annotation} of {named(item)}: there is no rule '{name}'{guess}"
+
+
+def _find_misplaced_consent(inventory: Inventory) -> Iterator[str]:
+    places = []
+    for item in inventory.items:
+        if "template" not in item["spec"]:
+            places.append((item, f"the {item['kind']} {named(item)}"))
+    for workload in inventory.workloads:
+        places.append((workload.item["spec"]["template"], f"the pod template of {workload}"))
+    for item, place in places:
+        if listed_rules(item, ALLOW):
+            yield f"{ALLOW} has no effect on {place}; annotate the workload itself"

@@ -15,12 +15,12 @@ from typing import Any
 
 import pytest
 
-from kubedrill import live_line
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.results import notes
 from kubedrill.scenario.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
+from kubedrill.system import live_line
+from kubedrill.terminal.console import Console
 
 # Characters of a reason in the summary. The full reason is printed above the summary, and is in the report.
 _LONGEST = 120

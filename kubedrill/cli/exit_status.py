@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from kubedrill import endings, live_line
+from kubedrill.system import endings, live_line
 
 # The exit status for errors of commands whose status 1 is a result, as that of grep and diff is.
 ERROR = 2
@@ -32,8 +32,8 @@ def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., 
     def wrapped(*args: Any, **kwargs: Any) -> None:
         # Invoke forbids bytecode files. Without them, each run in a checkout would compile its modules again.
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
-        from kubedrill.console import fail
         from kubedrill.errors import KubedrillError
+        from kubedrill.terminal.console import fail
 
         with endings.heeded():
             try:
@@ -43,7 +43,7 @@ def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., 
                 fail(error)
                 sys.exit(failed)
             except (OSError, RuntimeError) as error:
-                from kubedrill.system_errors import explained
+                from kubedrill.system.system_errors import explained
 
                 if (known := explained(error)) is None:
                     raise
@@ -55,8 +55,3 @@ def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., 
             sys.exit(status)
 
     return wrapped
-
-
-def gating(body: Callable[..., int | None]) -> Callable[..., None]:
-    """Do what `friendly` does, with the status ERROR for errors."""
-    return friendly(body, ERROR)

@@ -14,7 +14,7 @@ from pathlib import Path
 from invoke.exceptions import ParseError
 
 from kubedrill.cli.invoke_flags import refusal
-from kubedrill.program_name import program
+from kubedrill.terminal.program_name import program
 
 _SAME = {
     "status": (

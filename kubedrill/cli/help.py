@@ -5,72 +5,44 @@ from __future__ import annotations
 import inspect
 import shutil
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from invoke.parser.argument import Argument
 from invoke.parser.context import to_flag
 from invoke.tasks import Task
 
-from kubedrill.program_name import CLUSTER_VARIABLE, hinted, program
-
-DAILY = ("up", "status", "load", "shell", "scenario", "report", "course", "down")
-GROUPS = {
-    "Clusters": ("stop", "start", "pause", "resume", "checkpoint", "restore", "upgrade"),
-    "Nodes": ("exec", "add-node", "remove-node", "logs", "components"),
-    "Applications": ("kubeconfig", "registry", "addons", "checkup", "rehearse"),
-    "Drills": ("measure", "dashboard", "heal"),
-    "Your machine": ("doctor", "setup", "build", "prune"),
-    "Contributors": ("test", "bench", "matrix"),
-}
-# What a flag takes, if that is not its own name in capitals. 'COMMAND --flag' goes before '--flag'.
-_VALUES = {
-    "N": "--control-planes --workers --hollow --zones --runs --slice",
-    "FILE": "--config --kubeconfig --patch --plan --json --compare --baseline",
-    "VERSION": "--kubernetes --to",
-    "NAME": "--as --pull-secret --host --job --component --drill",
-    "DIRECTORY": "--out",
-    "DURATION": "--for --timeout",
-    "URL": "--upstream",
-    "REGISTRY": "--of",
-    "CHECKPOINT": "--from-checkpoint --remove",
-    "TARGET": "--save --load --pod-image build:--image",
-    "KEY=VALUE": "--setting",
-    "LIMIT": "--within --stop-when",
-    "CODES": "--good",
-    "NAMESPACE/NAME": "--prove",
-    "api|nodes": "--allow",
-    "en|zh": "--language",
-    "stacked|external": "--etcd",
-    "ipv4|dual|ipv6": "--ip-family",
-    "PATH": "up:--apply --filename checkup:--patch",
-    "text|json|sarif|markdown": "--format",
-    "RULE:WORKLOAD": "--accept",
-    "SEVERITY": "--fail-on",
-    "COMMAND": "--verify",
-    "ZONE|LABEL": "--target",
-    "K/N": "--shard",
-    "GROUP": "--only",
-    "kind": "--peer",
-    "[amd64|arm64]": "test:--host",
-}
+from kubedrill.cli.declaration import Group
+from kubedrill.cli.task import Command, TakesCommand
+from kubedrill.terminal.program_name import CLUSTER_VARIABLE, hinted, program
 
 
-def overview(tasks: Mapping[str, Task[Any]]) -> str:
+def overview(tasks: Mapping[str, Command]) -> str:
     """Return what kubedrill is, and all its commands, on one screen of 80 by 24."""
+    groups = group_commands(tasks)
+    daily = groups.pop(Group.DAILY)
     lines = [
         "kubedrill creates real Kubernetes clusters, breaks them, and measures downtime.",
         "",
         f"Usage: {program()} COMMAND [FLAGS]",
         "",
-        *(f"  {name:<14}{summary(tasks[name])}" for name in DAILY),
+        *(f"  {name:<14}{summary(tasks[name])}" for name in daily),
         "",
-        *(f"  {group + ':':<14}{', '.join(names)}" for group, names in GROUPS.items()),
+        *(f"  {group.value + ':':<14}{', '.join(names)}" for group, names in groups.items()),
         "",
         f"Without --name, commands use ${CLUSTER_VARIABLE}, else 'lab', else the only cluster.",
         f"Flags and examples: {program()} COMMAND --help. All commands: {program()} --list",
     ]
     return "\n".join(lines) + "\n"
+
+
+def group_commands(tasks: Mapping[str, Command]) -> dict[Group, list[str]]:
+    """Return the names of the commands in each group, in the order of `kubedrill --help`."""
+    ranked = sorted(tasks, key=lambda name: (tasks[name].declaration.rank, name))
+    groups = {}
+    for group in Group:
+        groups[group] = [name for name in ranked if tasks[name].declaration.group is group]
+    return groups
 
 
 def summary(task: Task[Any]) -> str:
@@ -83,57 +55,82 @@ def example(task: Task[Any]) -> str:
     return (task.__doc__ or "").partition("Examples:")[2].strip().partition("\n")[0].partition("  #")[0].strip()
 
 
-def usage(name: str, task: Task[Any], arguments: Sequence[Argument]) -> str:
+def usage(name: str, task: Command, arguments: Sequence[Argument]) -> str:
     """Return how a command is called: 'kubedrill shell NODE [FLAGS]'."""
-    words = [value(name, one) for one in arguments if one.positional and one.kind is not list]
-    if word := getattr(task, "word", ""):
-        many = any(one.name == word and one.kind is list for one in arguments)
-        words.append(f"[{word.upper()}{'...' if many else ''}]")
-    # What follows the command of `exec` belongs to that command.
-    return " ".join([program(), name, *(["[FLAGS]", *words] if name == "exec" else [*words, "[FLAGS]"])])
+    words = [value(task, argument) for argument in arguments if _is_required_word(argument)]
+    for argument in arguments:
+        if argument.name == task.word:
+            dots = "..." if argument.kind is list else ""
+            words.append(f"[{task.word.upper()}{dots}]")
+    if isinstance(task, TakesCommand):  # what follows that command belongs to it
+        return " ".join([program(), name, "[FLAGS]", *words])
+    return " ".join([program(), name, *words, "[FLAGS]"])
 
 
-def value(command: str, argument: Argument) -> str:
+def value(task: Command, argument: Argument) -> str:
     """Return the word for what a flag takes: N, FILE."""
-    flag = _flag(argument)
-    for key in (f"{command}:{flag}", flag):
-        for word, flags in _VALUES.items():
-            if key in flags.split():
-                return word
-    return flag[2:].upper()
+    own_name = _flag(argument).removeprefix("--").upper()
+    return task.declaration.values.get(str(argument.name), own_name)
 
 
-def of_command(name: str, task: Task[Any], arguments: Sequence[Argument]) -> str:
-    """Return the help of a command: usage, description, flags with their values and defaults, and examples."""
+def of_command(name: str, task: Command, arguments: Sequence[Argument]) -> str:
+    """Return the help of a command: usage, description, words, flags and examples."""
     width = min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
     text, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
     words, flags = [], []
-    for one in arguments:
-        said = one.help or ""
-        if one.default and one.kind is not bool and "default" not in said:
-            said += f" (default: {one.default})"
-        if one.name == getattr(task, "word", "") != "name" or (one.positional and one.kind is not list):
-            words.append(
-                (
-                    value(name, one) if one.positional and one.kind is not list else str(one.name).upper(),
-                    f"{said} (also: {_flag(one)})",
-                )
-            )
-            continue
-        short = next((f"-{other}, " for other in one.names if len(other) == 1), "    ")
-        flag = _flag(one).replace("--", "--no-", 1) if one.default is True else _flag(one)
-        flags.append(
-            (f"{'    ' if one.default is True else short}{flag}{f' {value(name, one)}' * one.takes_value}", said)
-        )
+    for argument in arguments:
+        explanation = _explain(argument)
+        word = _show_as_word(task, argument)
+        if word:
+            words.append((word, f"{explanation} (also: {_flag(argument)})"))
+        else:
+            flags.append((_show_as_flag(task, argument), explanation))
     flags.append(("    --dry", "change nothing; say what the command would do"))
     lines = [f"Usage: {usage(name, task, arguments)}", ""]
     for paragraph in text.split("\n\n"):
         lines += [*_wrapped(paragraph, width), ""]
-    column = 4 + max(len(left) for left, _ in [*words, *flags] if len(left) < 30)
+    column = 4 + max(len(left) for left, _ in words + flags if len(left) < 30)
     for title, rows in (("Arguments:", words), ("Flags:", flags)):
-        lines += [title, *(line for row in rows for line in _row(*row, column, width)), ""] if rows else []
+        if rows:
+            lines.append(title)
+            for left, explanation in rows:
+                lines += _row(left, explanation, column, width)
+            lines.append("")
     lines += ["Examples:", *(f"  {hinted(line.strip())}" for line in examples.splitlines())]
     return "\n".join(lines) + "\n"
+
+
+def _is_required_word(argument: Argument) -> bool:
+    return argument.positional and argument.kind is not list
+
+
+def _explain(argument: Argument) -> str:
+    """Return the help of a flag, with its default."""
+    declared: str | Callable[[], str] = argument.help or ""
+    text = declared if isinstance(declared, str) else declared()
+    if argument.default and argument.kind is not bool and "default" not in text:
+        return f"{text} (default: {argument.default})"
+    return text
+
+
+def _show_as_word(task: Command, argument: Argument) -> str:
+    """Return NODE for an argument that the help lists as a word, and '' for a flag."""
+    if _is_required_word(argument):
+        return value(task, argument)
+    if argument.name == task.word and task.word != "name":
+        return task.word.upper()
+    return ""
+
+
+def _show_as_flag(task: Command, argument: Argument) -> str:
+    """Return a flag with its short form and its value: '-w, --workers N'."""
+    flag = _flag(argument)
+    if argument.default is True:
+        return "    " + flag.replace("--", "--no-", 1)
+    if argument.takes_value:
+        flag += f" {value(task, argument)}"
+    short = next((f"-{name}, " for name in argument.names if len(name) == 1), "    ")
+    return short + flag
 
 
 def _flag(argument: Argument) -> str:

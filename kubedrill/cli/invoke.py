@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import inspect
 import itertools
 import re
 import shlex
 import signal
 import sys
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from invoke import tasks as invoke_tasks
 from invoke.collection import Collection
 from invoke.exceptions import Exit, ParseError
 from invoke.parser.argument import Argument
@@ -21,115 +19,27 @@ from invoke.program import Program
 from invoke.tasks import Task
 
 import kubedrill
-from kubedrill import endings, program_name
-from kubedrill.cli import default_cluster, dry, habits, invoke_flags
+from kubedrill._moved import kept_in
+from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
 from kubedrill.cli.exit_status import friendly as friendly
 from kubedrill.cli.invoke_flags import refusal
+from kubedrill.cli.task import Command, Gating, MayName, MayNameCluster, TakesCommand
+from kubedrill.system import endings
 
-if TYPE_CHECKING:
-    from kubedrill.console import Console
-
-# The default of --name, which `Command` replaces. No cluster can have this name.
-UNNAMED = "(default)"
-NAME = "which cluster (default: $KUBEDRILL_NAME, else lab, else the only one)"
-NO_GUESS = "which cluster (default: $KUBEDRILL_NAME, else lab)"
-# Help for tasks that work on clusters of kubedrill's own and on any other.
-ANY_CLUSTER = {
-    "context": "context of your kubeconfig, for a cluster that kubedrill did not create",
-    "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
-    "name": NAME,
-    "image": "name of the image with the probes, as the cluster's nodes pull it",
-    "pull_secret": "name of the Secret in the namespace kubedrill with which nodes pull the image",
-}
-
-
-class Command(Task):  # type: ignore[type-arg]
-    """Task of kubedrill's: it obeys Invoke's `--dry` and `--echo`, and leaves `-h` to `--help`."""
-
-    def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Argument]:
-        """Return the flags. `-h` is dropped after Invoke has assigned all short flags, so that no other one moves."""
-        told = dict(self.help)
-        found = super().get_arguments(ignore_unknown_help)
-        self.help = told  # get_arguments empties it
-        for one in found:
-            # Invoke takes the first free character of a name for its short flag, even a dash.
-            one.names = tuple(name for name in one.names if name not in ("h", "-", "_"))
-        return found
-
-    def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        """Run the command on its cluster. With `--dry`, run it only if it changes nothing; else say what it would."""
-        sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # see `friendly`
-        name, settings = self.name.replace("_", "-"), args[0].config.run
-        call = inspect.signature(self.body).bind(*args, **kwargs)
-        call.apply_defaults()
-        flags = call.arguments
-        if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
-            flags["name"] = default_cluster.chosen(name, flags) or flags["name"]
-        for flag, wanted in (("show_commands", settings.echo), ("dry_run", settings.dry)):
-            if wanted and flag in flags:
-                flags[flag] = True
-        if settings.dry and (effect := dry.effect(name, flags)):
-            return friendly(console().line)(f"dry run, nothing was changed: this would {effect}")
-        program_name.about(flags.get("name") or "")
-        try:
-            return super().__call__(*call.args, **call.kwargs)
-        finally:
-            program_name.about("")
-
-
-def task(*, klass: type[Command] = Command, **options: Any) -> Callable[[Callable[..., None]], Command]:
-    """Declare a task of kubedrill's. The options are those of Invoke's decorator."""
-    return invoke_tasks.task(klass=klass, **options)
-
-
-class Gating(Command):
-    """Task whose exit status 1 means findings. A mistake in its command line gives another one."""
-
-
-class MustName(Command):
-    """Task with required words, such as the name of a node."""
-
-
-class MayName(Command):
-    """Task with an optional word for the argument `word`. invoke itself supports only required ones."""
-
-    word = ""
-
-
-class MayNameCluster(MayName):
-    """Task whose cluster may be named without `--name`, unless the name is also that of a task."""
-
-    word = "name"
-
-
-class MayNameNode(MayName):
-    """Task for one node, or for all nodes."""
-
-    word = "node"
-
-
-class MayNameLesson(MayName):
-    """Task for one lesson, or for the list of all lessons."""
-
-    word = "lesson"
-
-
-class MayNameCheckpoint(MayName):
-    """Task for one checkpoint, or for the list of checkpoints."""
-
-    word = "checkpoint"
-
-
-class DrillNames(MayName):
-    """Task that takes any number of drill names."""
-
-    word = "drill"
-
-
-class TakesCommand(MustName):
-    """Task whose last required argument is a command: the rest of the line, as `docker exec` takes it."""
+if not TYPE_CHECKING:  # else type checkers would accept any name in this module
+    __getattr__ = kept_in(
+        "kubedrill.cli.task",
+        ANY_CLUSTER="ANY_CLUSTER",
+        DrillNames="DrillNames",
+        MayNameCheckpoint="MayNameCheckpoint",
+        MayNameLesson="MayNameLesson",
+        MayNameNode="MayNameNode",
+        MustName="MustName",
+        NAME="NAME",
+        console="console",
+    )
 
 
 def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> list[str]:
@@ -199,7 +109,7 @@ def _flagged(
                 words = ["--help"]
             (of_invoke if flag in core.flags and flag not in own.flags else done).extend(words)
             if isinstance(task, MayNameCluster) and flags.get(flag) is own.args["name"] and to_flag("name") in taken:
-                raise refusal(f"{_name(task)} was given two clusters", "name one of them")
+                raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
             given.append(flags.get(flag))
             missing = [one for one in missing if one.kind is list or one not in given]
         elif (
@@ -216,18 +126,14 @@ def _flagged(
     if "--help" not in of_invoke and (lacking := [one for one in missing if one.positional and one.kind is not list]):
         if not isinstance(task, Command):
             return done, []  # invoke reports the missing word
-        name = _name(task)
-        needed = " and ".join(help_texts.value(name, one) for one in lacking)
+        name = task.typed_name
+        needed = " and ".join(help_texts.value(task, one) for one in lacking)
         raise refusal(f"{name} needs {needed}", f"for example: {help_texts.example(task)}")
     return done, of_invoke
 
 
 def _is_no_name(word: str, tasks: Collection) -> bool:
     return not word or word in tasks or habits.is_mistyped(word, tasks.task_names)
-
-
-def _name(task: Task[Any]) -> str:
-    return str(task.name).replace("_", "-")
 
 
 def _known_flag(
@@ -246,7 +152,7 @@ def _known_flag(
             for _ in range(size):
                 left.popleft()
             return "--json", ["--json"]
-    name, (flag, words) = _name(task), _flag(left, flags)
+    name, (flag, words) = task.typed_name, _flag(left, flags)
     if flag in own.inverse_flags or {"-h", "--help"} & set(left):
         return flag, words
     if flag not in flags:
@@ -254,7 +160,7 @@ def _known_flag(
     if flag in own.flags and flags[flag].takes_value and not flags[flag].optional:
         given = words[1] if len(words) > 1 else words[0].removeprefix(flag).removeprefix("=")
         if words == [flag] or given in own.flags or (flags[flag].kind is int and not given.isdecimal()):
-            shown = f"{to_flag(flags[flag].names[0])} {help_texts.value(name, flags[flag])}"
+            shown = f"{to_flag(flags[flag].names[0])} {help_texts.value(task, flags[flag])}"
             raise refusal(f"{flag} needs a value: {shown}", f"see: invoke {name} --help")
     return flag, words
 
@@ -344,7 +250,7 @@ def _parse_cleanup(self: Program) -> None:
 
 @friendly
 def _print(text: str) -> None:
-    from kubedrill.console import raw
+    from kubedrill.terminal.console import raw
 
     raw(text)
 
@@ -354,10 +260,3 @@ def _print(text: str) -> None:
 _parse, _cleanup = Program.parse_tasks, Program.parse_cleanup
 Program.parse_tasks = _parse_tasks  # type: ignore[method-assign]
 Program.parse_cleanup = _parse_cleanup  # type: ignore[method-assign]
-
-
-def console(show_commands: bool = False) -> Console:
-    """Create the console that tells the user about progress."""
-    from kubedrill.console import Console
-
-    return Console(show_commands=show_commands)

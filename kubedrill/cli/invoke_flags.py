@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import itertools
 from pathlib import Path
+from typing import Any
 
 from invoke.config import Config
 from invoke.exceptions import Exit, ParseError
 from invoke.program import Program
+from invoke.tasks import Task
 from invoke.util import enable_logging
 
 from kubedrill.cli import default_cluster
+from kubedrill.cli.declaration import Cluster
+from kubedrill.cli.task import Command, MayNameCluster
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through Invoke.
 _NO_EFFECT = {
@@ -22,8 +26,6 @@ _NO_EFFECT = {
 }
 # After a command, these flags would swallow a word that was meant for it: `down -c shop` would remove another cluster.
 _SWALLOWING = ("collection", "search-root", "list-format", "hide", "print-completion-script")
-_FOR_A_CLUSTER = (*default_cluster.DESTROYING, "logs", "pause", "resume", "start", "status", "stop")
-_WITHOUT_A_CLUSTER = ("checkup", "course", "heal", "measure", "rehearse", "scenario", "status", "up")
 
 
 def check(program: Program) -> None:
@@ -52,7 +54,7 @@ def check(program: Program) -> None:
         enable_logging()
     for name, advice in _NO_EFFECT.items():
         if program.args[name].value:
-            from kubedrill.console import note
+            from kubedrill.terminal.console import note
 
             note(f"Invoke's flag --{name} has no effect on kubedrill's commands{advice}")
     program.args["prompt-for-sudo-password"].value = False
@@ -61,7 +63,7 @@ def check(program: Program) -> None:
 def refusal(what: str, *todo: str) -> ParseError:
     """Return the error for a command line that is not run."""
     from kubedrill.errors import InvalidSpec
-    from kubedrill.program_name import hinted
+    from kubedrill.terminal.program_name import hinted
 
     return ParseError(hinted(f"kubedrill: {InvalidSpec(f'{what}; nothing was changed', todo=todo)}"))
 
@@ -82,15 +84,29 @@ def _require_no_cluster_as_command(program: Program) -> None:
     """Raise for `down test` if a cluster is named test: the line would remove the cluster lab, and run the tests."""
     for first, second in itertools.pairwise(program.tasks):
         named = any(first.args[flag].got_value for flag in ("name", "all") if flag in first.args)
-        if first.name in _FOR_A_CLUSTER and not named and second.name in default_cluster.existing():
+        ambiguous = _may_be_followed_by_cluster(program.collection[first.name])
+        if ambiguous and not named and second.name in default_cluster.existing():
             raise refusal(
                 f"'{second.name}' is both a cluster and a command",
                 f"say which cluster {first.name} is meant for: --name {second.name}",
             )
         # `down logs` would delete the cluster lab, and then fail to collect its logs.
-        same = "name" in second.args and not second.args["name"].got_value and second.name not in _WITHOUT_A_CLUSTER
+        same = "name" in second.args and not second.args["name"].got_value
+        same = same and _needs_cluster(program.collection[second.name])
         if first.name == "down" and not named and same:
             raise refusal(
                 f"'{second.name}' is a command, which cannot follow down",
                 f"to delete a cluster of that name: invoke down --name {second.name}",
             )
+
+
+def _may_be_followed_by_cluster(task: Task[Any]) -> bool:
+    """Return whether users may mean the word after a command as the name of its cluster."""
+    if not isinstance(task, Command) or task.declaration.command_may_follow:
+        return False
+    return isinstance(task, MayNameCluster) or task.declaration.cluster.otherwise is Cluster.NAMED
+
+
+def _needs_cluster(task: Task[Any]) -> bool:
+    """Return whether a task with --name fails without that cluster. A user's task may."""
+    return not isinstance(task, Command) or task.declaration.needs_cluster

@@ -7,8 +7,8 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 
 import kubedrill
-from kubedrill import program_name
-from kubedrill.program_name import NAME
+from kubedrill.terminal import program_name
+from kubedrill.terminal.program_name import NAME
 
 if TYPE_CHECKING:
     from invoke.program import Program
@@ -48,6 +48,6 @@ def main() -> None:
 
 def _status(*, as_json: bool) -> int:
     from kubedrill.cli.commands.status import status
-    from kubedrill.console import Console
+    from kubedrill.terminal.console import Console
 
     return status(Console(), None, as_json=as_json)

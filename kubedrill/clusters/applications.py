@@ -7,11 +7,10 @@ from collections.abc import Sequence
 
 import yaml
 
-from kubedrill import parts, paths
 from kubedrill.clusters import deferred_manifests, load, upstream
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.status import without_address as without_address
-from kubedrill.console import Reporter
+from kubedrill.config import parts
 from kubedrill.host import cache, processor
 from kubedrill.images import build, components, essentials, metallb, oci, store
 from kubedrill.kube.client import ApiUnavailable, Kube
@@ -23,6 +22,8 @@ from kubedrill.providers.base import KUBERNETES, Node, names
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths
+from kubedrill.terminal.console import Reporter
 
 # Directories on the control plane that applies their manifests.
 ALWAYS, BALANCER = "/var/lib/kubedrill/applications", "/var/lib/kubedrill/load-balancer"
@@ -116,7 +117,7 @@ def _create_classes(cluster: Cluster, manifest: str) -> None:
     """
     api = Kube(cluster.admin_conf())
     with contextlib.suppress(ApiUnavailable):  # the manifest creates them, too
-        for made in yaml.safe_load_all(manifest):
+        for made in yaml.load_all(manifest, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
             if made["kind"] == "StorageClass":
                 api.make_class(made)
 

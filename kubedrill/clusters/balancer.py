@@ -10,7 +10,7 @@ from kubedrill.bootstrap.existing import joined
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import endpoint, registry, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Reporter
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import facts
 from kubedrill.kube import loadbalancer
@@ -22,8 +22,8 @@ from kubedrill.providers.record import FIRST_HOST as FIRST_HOST
 from kubedrill.providers.record import FIRST_PORT as FIRST_PORT
 from kubedrill.providers.record import HOST as HOST
 from kubedrill.providers.record import LOCALHOST, ClusterRecord
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Reporter
 
 # Seconds until HAProxy has read its new configuration.
 _RELOADED = 10

@@ -23,7 +23,7 @@ from kubedrill.providers.nodes import of_role
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
-    from kubedrill.clusters.lifecycle import Steps
+    from kubedrill.terminal.console import Steps
 
 _HOME = "/etc/kubernetes"
 # Prints the paths of a node's certificates and kubeconfigs, each with a colon, and then the last moment of each one. A

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import fault_journals, lifecycle, publishing, status, volatile
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Reporter
+from kubedrill.config.spec import MAX_NAME
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, CheckpointStore, Provider
 from kubedrill.providers.metadata import require_no_unfinished_restore
-from kubedrill.spec import MAX_NAME
+from kubedrill.terminal.console import Reporter
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
 

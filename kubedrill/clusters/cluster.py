@@ -9,14 +9,12 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from kubedrill import paths
 from kubedrill.clusters import logs
-from kubedrill.console import Reporter
+from kubedrill.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
+from kubedrill.config.spec import ClusterSpec, valid_name
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host.capabilities import engine_missing_capabilities
 from kubedrill.kube import kubeconfig, kubeconfig_files, network
-from kubedrill.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
-from kubedrill.program_name import CLUSTER_VARIABLE
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders
@@ -25,7 +23,9 @@ from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
 from kubedrill.providers.record import Task, describe, read, require_finished, resume_command
 from kubedrill.providers.vagrant.provider import VagrantProvider
-from kubedrill.spec import ClusterSpec, valid_name
+from kubedrill.system import paths
+from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
 
 @dataclass(frozen=True)

@@ -13,8 +13,8 @@ from pathlib import PurePosixPath
 import yaml
 
 from kubedrill.clusters import logs
-from kubedrill.console import Reporter
 from kubedrill.providers.base import File, Node
+from kubedrill.terminal.console import Reporter
 
 APPLIED, SCRIPT = "applied", "apply.sh"
 _KUBECTL = "kubectl --kubeconfig=/etc/kubernetes/admin.conf"

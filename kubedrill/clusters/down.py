@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from kubedrill.clusters import fault_journals, publishing
-from kubedrill.console import Reporter
+from kubedrill.config.spec import valid_name
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.locks import only_one
 from kubedrill.providers.base import CheckpointStore, Provider
 from kubedrill.providers.errors import DisksInUse
-from kubedrill.spec import valid_name
+from kubedrill.system.locks import only_one
+from kubedrill.terminal.console import Reporter
 
 
 def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = False) -> bool:

@@ -1,65 +1,22 @@
-"""Drain a node. If disruption budgets keep pods there, the error names them.
-
-Kubernetes decides on evictions in pkg/registry/core/pod/storage/eviction.go.
-"""
+"""Drain a node. If disruption budgets keep pods there, the error names them."""
 
 from __future__ import annotations
 
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
+from kubedrill.application.budgets import Budget as Budget
+from kubedrill.application.metadata import named
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.kube import objects, refusals, volumes
+from kubedrill.kube import refusals
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import Node
 
 _DNS = "k8s-app=kube-dns"
 # kubectl ends with its reasons, one line each.
 _REASONS = re.compile(r"pending nodes to be drained:\n \S+\n(.+)", re.DOTALL)
-
-
-@dataclass(frozen=True)
-class Budget:
-    """A PodDisruptionBudget. `item` is the JSON object from the API."""
-
-    item: Mapping[str, Any]
-
-    def __str__(self) -> str:
-        return f"{self.item['metadata']['namespace']}/{self.item['metadata']['name']}"
-
-    def selects(self, pod: Mapping[str, Any]) -> bool:
-        """Return whether the budget covers a pod.
-
-        An empty selector selects all pods of the namespace, and a missing selector selects none.
-        """
-        selector = self.item["spec"].get("selector")
-        if selector is None or pod["metadata"]["namespace"] != self.item["metadata"]["namespace"]:
-            return False
-        labels = pod["metadata"].get("labels") or {}
-        wanted = (selector.get("matchLabels") or {}).items()
-        expressions = selector.get("matchExpressions") or []
-        return wanted <= labels.items() and all(volumes.matches(each, labels) for each in expressions)
-
-    @property
-    def allowed(self) -> int:
-        """Number of the budget's pods that may be evicted now."""
-        return int(self.item.get("status", {}).get("disruptionsAllowed", 0))
-
-    def keeps(self, pod: Mapping[str, Any], *, hopeless: bool) -> bool:
-        """Return whether the budget blocks the eviction of a pod that it selects: now, or forever if `hopeless`."""
-        if self.item["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow" and not objects.is_ready(pod):
-            return False
-        return self.hopeless if hopeless else not self.allowed
-
-    @property
-    def hopeless(self) -> bool:
-        """Whether the budget allows no eviction even while all its pods are healthy."""
-        status = self.item.get("status", {})
-        judged = status.get("observedGeneration", 0) >= self.item["metadata"].get("generation", 1)
-        return judged and self.allowed == 0 and status.get("expectedPods", 0) <= status.get("desiredHealthy", 0)
 
 
 def budgets(first: Node) -> list[Budget]:
@@ -168,7 +125,7 @@ def holding(pods: Iterable[Mapping[str, Any]], known: Sequence[Budget], *, hopel
             continue
         its = [budget for budget in known if budget.selects(pod)]
         if len(its) > 1 or any(budget.keeps(pod, hopeless=hopeless) for budget in its):
-            found[f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"] = its
+            found[named(pod)] = its
     return found
 
 
@@ -180,17 +137,17 @@ def _held(first: Node, name: str, flags: Sequence[str], *, hopeless: bool) -> di
     if not known:
         return {}
     pods = _items(first, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={name}")
-    going = [pod for pod in pods if f"{pod['metadata']['namespace']}/{pod['metadata']['name']}" in evicted]
+    going = [pod for pod in pods if named(pod) in evicted]
     return holding(going, known, hopeless=hopeless)
 
 
 def _refusal(first: Node, name: str, held: Mapping[str, Sequence[Budget]], again: str) -> KubedrillError:
-    named = sorted({str(budget) for its in held.values() for budget in its})
-    namespace, _, budget = named[0].partition("/")
+    names = sorted({str(budget) for its in held.values() for budget in its})
+    namespace, _, budget = names[0].partition("/")
     which = (
-        f"PodDisruptionBudget {named[0]} allows"
-        if len(named) == 1
-        else f"PodDisruptionBudgets {', '.join(named)} allow"
+        f"PodDisruptionBudget {names[0]} allows"
+        if len(names) == 1
+        else f"PodDisruptionBudgets {', '.join(names)} allow"
     )
     todo = (
         "let it allow an eviction: add ready replicas, or remove the PodDisruptionBudget: "

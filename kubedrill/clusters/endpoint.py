@@ -16,11 +16,11 @@ import yaml
 
 from kubedrill.bootstrap import control_plane_flags
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG, phase_config
-from kubedrill.clusters.lifecycle import Steps
 from kubedrill.kube.network import API_PORT, FLANNEL_NAMESPACE, to_yaml
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Steps
 
 CONFIG = "/etc/kubernetes/kubeadm-entrance.yaml"
 # Seconds. The API server reloads its certificate as soon as the file changes; the rest is a margin for slow machines.

@@ -8,9 +8,9 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from kubedrill import paths
+from kubedrill.config.spec import valid_name
 from kubedrill.errors import KubedrillError
-from kubedrill.spec import valid_name
+from kubedrill.system import paths
 
 
 def journal_folder(cluster: str) -> Path:

@@ -15,11 +15,11 @@ import yaml
 from kubedrill.bootstrap import external_etcd
 from kubedrill.bootstrap.component_flags import listed
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.build import Built
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.spec import ClusterSpec
 
 KUBELET_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy")

@@ -6,14 +6,14 @@ from pathlib import Path
 
 from kubedrill.bootstrap.node_specs import BALANCER
 from kubedrill.clusters import hollow_parts, services
-from kubedrill.console import Reporter
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Stopwatch, Taken
 from kubedrill.images import loaded
 from kubedrill.kube import kubeconfig
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import File, Node
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Reporter
 
 # Name of kwok's folder in images/components.
 COMPONENT = "kwok"

@@ -9,8 +9,8 @@ from kubedrill.bootstrap import losses
 from kubedrill.clusters import node_data, outage
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.node_data import Data, Survey
-from kubedrill.console import Reporter
 from kubedrill.providers.base import Node, Provider
+from kubedrill.terminal.console import Reporter
 
 
 @dataclass(frozen=True)

@@ -14,9 +14,8 @@ import contextlib
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from kubedrill.clusters import certificates, outage
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
@@ -28,7 +27,8 @@ from kubedrill.providers import node_clock
 from kubedrill.providers.base import KUBERNETES, Node, Role, State, names
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.nodes import of_role
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Steps
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -47,14 +47,6 @@ _SYSTEM = ("kube-system", FLANNEL_NAMESPACE)
 _DNS_OFF = ["sh", "-c", "systemctl stop kubelet; pkill -KILL -x coredns"]
 _KUBELET_ON = ["systemctl", "start", "kubelet"]
 _DNS_OFF_SECONDS = 10
-
-
-class Steps(Protocol):
-    """A console that shows the steps of a task."""
-
-    def step(self, what: str) -> AbstractContextManager[None]:
-        """Show a step that takes time."""
-        ...
 
 
 @dataclass(frozen=True)

@@ -10,15 +10,15 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from kubedrill import paths
-from kubedrill.console import several
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache, processor
 from kubedrill.images import archives
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.nodes import of_role
-from kubedrill.wait import until
+from kubedrill.system import paths
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import several
 
 # Seconds until the kubelet sees an image that containerd has. containerd tells it in an event.
 _SEEN = 30

@@ -13,13 +13,13 @@ import uuid
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from kubedrill import paths
 from kubedrill.clusters import load, logs
-from kubedrill.console import Reporter
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
 from kubedrill.providers.base import KUBERNETES, Node, names
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths
+from kubedrill.terminal.console import Reporter
 
 _CTR = ("ctr", "--namespace", "k8s.io", "images")
 # Images of image stores. After an upgrade, nodes have different ones, and need no others.

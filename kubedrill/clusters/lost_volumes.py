@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from kubedrill.bootstrap.kubeadm_config import node_name
 from kubedrill.clusters import node_data, node_files
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.node_data import Data, NoSurvey, Survey, printable
-from kubedrill.console import Reporter
+from kubedrill.clusters.node_data import Data, NoSurvey, Survey
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import kubeconfig, volumes
 from kubedrill.kube.client import HOLLOW, Kube
@@ -24,7 +24,8 @@ from kubedrill.providers.base import Node
 from kubedrill.providers.docker import salvage
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.nodes import of_role
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.terminal_text import printable
 
 # Seconds that `status` waits for a node.
 _LOOK = 5

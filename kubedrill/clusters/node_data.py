@@ -6,30 +6,23 @@ import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from kubedrill.application import volumes as pod_volumes
+from kubedrill.application.metadata import named
+from kubedrill.application.pods import pod_spec
 from kubedrill.clusters import node_files
 from kubedrill.clusters.node_files import EMPTY, FILES
-from kubedrill.console import Reporter
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.kube import storage, volumes
 from kubedrill.kube.volumes import Item, Volume, is_below
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.nodes import of_role
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Reporter
+from kubedrill.terminal.terminal_text import printable
 
 FLAG = "--delete-data"
 KINDS = "persistentvolumes,nodes,pods,deployments,statefulsets,cronjobs"
-# A hostPath in or above one of these gives access to the node's own files. It is no place where a pod stores data.
-_OF_THE_NODE = (
-    *("/bin", "/boot", "/dev", "/lib", "/opt/cni", "/proc", "/run", "/sbin", "/sys", "/var/run"),
-    # The rest of /etc and /usr has users' data, too: /etc/shop, /usr/share/nginx/html.
-    *(f"/etc/{name}" for name in ("ca-certificates", "cni", "containerd", "kubedrill", "kubernetes", "ssl", "systemd")),
-    *(f"/etc/{name}" for name in ("group", "hostname", "hosts", "localtime", "machine-id", "os-release", "passwd")),
-    *(f"/usr/{name}" for name in ("bin", "lib", "libexec", "local/bin", "local/sbin", "sbin", "src")),
-    *("/etc/resolv.conf", "/usr/share/ca-certificates", "/usr/share/zoneinfo"),
-    *("/var/lib/cni", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/lib/kubedrill"),
-    *("/var/log/containers", "/var/log/journal", "/var/log/pods"),
-)
 
 
 class DataInTheWay(KubedrillError):
@@ -44,6 +37,7 @@ class Data:
         path: the directory on the node; '' if it is unknown, or there is none.
         stops: False if a command only names it.
         in_use: it counts as data if the node is not running, without a look at the disk.
+        pod: NAMESPACE/NAME of the pod whose eviction deletes it; '' if no eviction does.
     """
 
     what: str
@@ -51,14 +45,10 @@ class Data:
     volume: Volume | None = None
     stops: bool = True
     in_use: bool = False
+    pod: str = ""
 
     def __str__(self) -> str:
         return f"{self.what}: {printable(self.path)}" if self.path else self.what
-
-
-def printable(text: str) -> str:
-    """Return text of the cluster in a form that cannot control a terminal."""
-    return text if text.isprintable() else repr(text)
 
 
 @dataclass(frozen=True)
@@ -120,7 +110,11 @@ class Survey:
             pinned = bool(volume.terms) and able == [name]
             # The user has deleted the claim of such a volume, and with it the data.
             given_up = volume.phase == "Released" and volume.policy == "Delete"
-            if name in able and (pinned or (volume.path and not _of_the_node(volume.path))) and not given_up:
+            if (
+                name in able
+                and (pinned or (volume.path and not pod_volumes.is_system_path(volume.path)))
+                and not given_up
+            ):
                 claim = f" of the PersistentVolumeClaim {volume.claim}" if volume.claim else ""
                 used = (pinned and volume.phase == "Bound") or any(volume.used_by(pod) for pod in pods)
                 what = f"PersistentVolume {volume.name}{claim} ({volume.phase}, {volume.policy})"
@@ -132,25 +126,24 @@ class Survey:
         for item in (*here, *self._of("Pod", "Deployment", "StatefulSet", "CronJob")):
             if _is_system(item) or item["metadata"]["namespace"] in but:
                 continue
-            for volume in _mounted(item, "hostPath", read_only=True):
-                path = volumes.normal(volume["hostPath"]["path"])
-                if path not in seen and not _of_the_node(path):
+            for volume in pod_volumes.mounted(pod_spec(item)):
+                path = volume.host_path
+                if path and path not in seen and not pod_volumes.is_system_path(path):
                     seen.add(path)
                     yield Data(f"hostPath volume of {_named(item)}", path, in_use=item in here)
 
     def empty_dirs(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
         """Yield the emptyDir volumes that a drain of a node deletes, except in some namespaces."""
         for pod in self._evicted(name, but):
-            for volume in _mounted(pod, "emptyDir"):
-                path = (
-                    f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~empty-dir/{volume['name']}"
-                )
-                yield Data(f"emptyDir '{volume['name']}' of {_named(pod)}", path)
+            for volume in pod_volumes.written(pod["spec"]):
+                if volume.type == pod_volumes.EMPTY_DIR:
+                    path = pod_volumes.empty_dir_path(pod, volume)
+                    yield Data(f"emptyDir '{volume.name}' of {_named(pod)}", path, pod=named(pod))
 
     def lone_pods(self, name: str, but: Collection[str] = ()) -> list[Data]:
         """Return the pods of a node that no controller creates again, except in some namespaces."""
         lone = [pod for pod in self._evicted(name, but) if not _owners(pod)]
-        return [Data(f"{_named(pod)}, which no controller creates again", stops=False) for pod in lone]
+        return [Data(f"{_named(pod)}, which no controller creates again", stops=False, pod=named(pod)) for pod in lone]
 
     def _evicted(self, name: str, but: Collection[str]) -> list[Item]:
         return [
@@ -246,10 +239,6 @@ def how_to_copy(cluster: str, node: Node) -> list[str]:
     return [*start, f"to save a directory: invoke exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"]
 
 
-def _of_the_node(path: str) -> bool:
-    return any(is_below(path, own) or is_below(own, path) for own in _OF_THE_NODE)
-
-
 def _is_system(item: Item) -> bool:
     """Return whether a pod or a workload belongs to the cluster itself, and not to an application."""
     metadata = item["metadata"]
@@ -263,14 +252,4 @@ def _owners(item: Item) -> set[str]:
 
 
 def _named(item: Item) -> str:
-    return f"{item['kind'].lower()} {item['metadata']['namespace']}/{item['metadata']['name']}"
-
-
-def _mounted(item: Item, kind: str, *, read_only: bool = False) -> list[Item]:
-    """Return the volumes of one type that a pod, or a workload's pods, mount for writing; or at all."""
-    spec = item["spec"].get("jobTemplate", item)["spec"]
-    spec = spec.get("template", {"spec": spec})["spec"]
-    containers = [*spec.get("containers", []), *spec.get("initContainers", [])]
-    mounts = [one for each in containers for one in each.get("volumeMounts", [])]
-    names = {one["name"] for one in mounts if read_only or not one.get("readOnly")}
-    return [volume for volume in spec.get("volumes", []) if kind in volume and volume["name"] in names]
+    return f"{item['kind'].lower()} {named(item)}"

@@ -2,55 +2,77 @@
 
 from __future__ import annotations
 
-import io
 import tarfile
-from collections.abc import Sequence
+from collections.abc import Generator, Iterable, Sequence
+from contextlib import closing
 from pathlib import PurePosixPath
 
-from kubedrill.errors import NoAnswer, NotFound
+from kubedrill.errors import KubedrillError, NoAnswer, NotFound
+from kubedrill.providers import files
 from kubedrill.providers.base import Node
 
 MISSING, EMPTY, FILES = "missing", "empty", "files"
-_LOOK = (
-    f'for path; do if [ ! -e "$path" ]; then echo {MISSING}; '
-    # A device counts, too: a `local` volume may be one.
-    f"""elif [ -n "$(find -H "$path" '(' -type f -o -type b ')' -print -quit)" ]; then echo {FILES}; """
-    f"else echo {EMPTY}; fi; done"
-)
+# A block device counts, too: a `local` volume may be one.
+_LOOK = f"""for path; do
+    if [ ! -e "$path" ]; then echo {MISSING}
+    elif [ -n "$(find -H "$path" '(' -type f -o -type b ')' -print -quit)" ]; then echo {FILES}
+    else echo {EMPTY}; fi
+done"""
 _LIST = '[ ! -d "$1" ] || find "$1" -mindepth 1 -maxdepth 1'
+_SECONDS = 60
 
 
-def contents(node: Node, paths: Sequence[str], timeout: float = 60) -> dict[str, str]:
-    """Return for each absolute path whether it is MISSING, EMPTY, or has FILES at any depth.
-
-    If the node is not running, each directory is read completely.
-    """
+def contents(node: Node, paths: Sequence[str], timeout: float = _SECONDS) -> dict[str, str]:
+    """Return for each absolute path whether it is MISSING, EMPTY, or has FILES at any depth."""
     if not paths:
         return {}
     if node.state() == "running":
-        said = node.run(["sh", "-c", _LOOK, "sh", *paths], show=False, timeout=timeout).stdout
-        return dict(zip(paths, said.split(), strict=True))
-    found = {path: _members(node, path) for path in paths}
-    return {
-        path: FILES if any(one.isfile() for one in its) else EMPTY if its else MISSING for path, its in found.items()
-    }
+        output = node.run(["sh", "-c", _LOOK, "sh", *paths], show=False, timeout=timeout).stdout
+        return dict(zip(paths, output.split(), strict=True))
+    by_path = {}
+    for path in paths:
+        with closing(_read_entries(node, path)) as entries:
+            by_path[path] = _classify(entries)
+    return by_path
 
 
 def filled(node: Node, directory: str) -> list[str]:
     """Return the paths of a directory's entries that have files."""
     if node.state() == "running":
-        entries = node.run(["sh", "-c", _LIST, "sh", directory], show=False, timeout=60).stdout.splitlines()
-        return sorted(path for path, content in contents(node, entries).items() if content == FILES)
-    files = [PurePosixPath(one.name).parts for one in _members(node, directory) if one.isfile()]
-    return sorted({f"{directory}/{parts[1]}" for parts in files if len(parts) > 1})
+        output = node.run(["sh", "-c", _LIST, "sh", directory], show=False, timeout=_SECONDS).stdout
+        by_path = contents(node, output.splitlines())
+        return sorted(path for path, content in by_path.items() if content == FILES)
+    paths = set()
+    for entry in _read_entries(node, directory):
+        parts = PurePosixPath(entry.name).parts
+        if _holds_data(entry) and len(parts) > 1:
+            paths.add(f"{directory}/{parts[1]}")
+    return sorted(paths)
 
 
-def _members(node: Node, path: str) -> list[tarfile.TarInfo]:
+def _classify(entries: Iterable[tarfile.TarInfo]) -> str:
+    """Return MISSING, EMPTY or FILES for the entries of a tar. Read no more of them than needed."""
+    content = MISSING
+    for entry in entries:
+        # If the path itself is a link, the tar lacks its target, which may have files.
+        is_link_to_unknown = content == MISSING and entry.issym()
+        if _holds_data(entry) or is_link_to_unknown:
+            return FILES
+        content = EMPTY
+    return content
+
+
+def _holds_data(entry: tarfile.TarInfo) -> bool:
+    return entry.isfile() or entry.islnk() or entry.isblk()
+
+
+def _read_entries(node: Node, path: str) -> Generator[tarfile.TarInfo]:
+    """Yield the entries at and below a path of a node; none if the path is missing."""
     try:
-        tree = node.read_tree(path)
+        yield from files.list_entries(node.stream_tree(path))
     except NoAnswer:
         raise
     except NotFound:
-        return []
-    with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
-        return tar.getmembers()
+        return
+    except tarfile.TarError as error:
+        raise KubedrillError(f"cannot read {path} on {node.name}", evidence=[str(error)]) from error

@@ -20,7 +20,7 @@ from kubedrill.images import push
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.base import KUBERNETES, File, Node
 from kubedrill.providers.nodes import of_role
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 FOLDER = "/etc/kubedrill/registry"
 DATA = "/var/lib/kubedrill/registry"

@@ -27,14 +27,14 @@ from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.balancer import BALANCER_PORT, FIRST_HOST, FIRST_PORT, HOST
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.leaving_data import LeavingData
-from kubedrill.console import Reporter
+from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube import etcd
 from kubedrill.providers import record, speed
 from kubedrill.providers.base import Node, Provider, ProviderHooks
 from kubedrill.providers.nodes import of_role, until_api_serves
-from kubedrill.spec import MAX_WORKERS, ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Reporter
 
 __all__ = ["BALANCER_PORT", "FIRST_HOST", "FIRST_PORT", "HOST", "MAX_CONTROL_PLANES", "add", "remove"]
 

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.host import cache, go_toolchain, processor
@@ -16,6 +15,7 @@ from kubedrill.images import kubernetes_modules, loaded, oci, store
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths, shell
 
 METRICS_SERVER = "metrics-server"
 AGNHOST = "agnhost"

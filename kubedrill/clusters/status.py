@@ -10,13 +10,13 @@ from kubedrill.bootstrap.kubeadm_config import node_name
 from kubedrill.clusters import fault_journals, outage
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.lost_volumes import LostClaim, lost_claims
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.kube import checks, client, metallb
 from kubedrill.kube.client import Kube, NodeSnapshot
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.metadata import half_restored
 from kubedrill.providers.record import describe, resume_command
-from kubedrill.spec import ClusterSpec
 
 # Seconds that the API may take to answer. If nodes are slow, up to six times as long.
 _SECONDS = 5

@@ -6,22 +6,22 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
-from kubedrill import parts
-from kubedrill.console import Reporter
+from kubedrill.config import parts
+from kubedrill.config.node_kinds import VMS
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import capacity, engine_check
 from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.images import build
 from kubedrill.kube import subnets
-from kubedrill.node_kinds import VMS
 from kubedrill.providers import record, way
 from kubedrill.providers.base import Provider
 from kubedrill.providers.docker import engine_host, ports, trial
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.vagrant import virtualbox
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Reporter
 
 _ALLOW = "allow that in Docker's policy, or use another Docker daemon: export DOCKER_HOST=ADDRESS"
 

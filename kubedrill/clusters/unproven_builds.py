@@ -6,12 +6,12 @@ import contextlib
 import json
 from collections.abc import Iterator
 
-from kubedrill import versions
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite
 from kubedrill.images import build, failures, first_clusters, loaded
-from kubedrill.program_name import DEFAULT_CLUSTER
 from kubedrill.providers.docker.refusals import Refused
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
 # Errors that any other build would get, too.
 _OF_THE_HOST = (Refused, MissingPrerequisite, BrokenKubeconfig)

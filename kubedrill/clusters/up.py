@@ -10,7 +10,7 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill import paths, system_errors, versions
+from kubedrill.application.files import Manifest
 from kubedrill.bootstrap import bare_nodes, losses, node_specs
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.existing import find_existing
@@ -18,21 +18,22 @@ from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.clusters import logs, publishing, surroundings, unproven_builds
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
 from kubedrill.clusters.user_manifests import UserManifests
-from kubedrill.console import Reporter
+from kubedrill.config import versions
+from kubedrill.config.node_kinds import CONTAINERS, PODS, VMS
+from kubedrill.config.node_settings import skew_problems
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cpu, facts, proxy
 from kubedrill.images import build
 from kubedrill.images.bundle import Bundle
 from kubedrill.kube import network
 from kubedrill.kube.client import Kube
-from kubedrill.locks import in_turn, only_one
-from kubedrill.manifest_files import Manifest
-from kubedrill.node_kinds import CONTAINERS, PODS, VMS
-from kubedrill.node_settings import skew_problems
 from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec, Node, Provider, ProviderHooks
 from kubedrill.providers.record import Endpoint, Task
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import paths, system_errors
+from kubedrill.system.locks import in_turn, only_one
+from kubedrill.terminal.console import Reporter
 
 
 def up(
@@ -288,15 +289,14 @@ def _equip(
     provider: Provider, cluster: Cluster, existing: dict[str, Node], console: Reporter, unwritten: list[KubedrillError]
 ) -> Cluster:
     """Give new nodes of an existing cluster the registries, images and add-ons of the others. Ends an `add-node`."""
-    from kubedrill.addons import manager
-    from kubedrill.clusters import loaded_images, registry
+    from kubedrill.clusters import addon_manager, loaded_images, registry
 
     before = next(node for node in cluster.nodes if node.name in existing and node.role == "control-plane")
     # An interrupted `add-node` may have left a node that joined, and lacks these settings.
     new = [node for node in cluster.nodes if node.name not in existing or (cluster.adding and node != before)]
     registry.point_like(before, new)
     loaded_images.spread(cluster.spec.name, cluster.nodes, new, console)
-    manager.spread(cluster, console.say)
+    addon_manager.spread(cluster, console.say)
     if not cluster.adding:
         return cluster
     try:

@@ -17,18 +17,27 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill import paths, versions
-from kubedrill.addons import manager
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import run_kubeadm, until_none_runs
+from kubedrill.clusters import (
+    addon_manager,
+    drain,
+    endpoint,
+    feature_gates,
+    lifecycle,
+    load,
+    node_data,
+    outage,
+    status,
+    upgrade_parts,
+)
 from kubedrill.clusters import cluster as clusters
-from kubedrill.clusters import drain, endpoint, feature_gates, lifecycle, load, node_data, outage, status, upgrade_parts
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.upgrade_etcd import EtcdComputers
 from kubedrill.clusters.upgrade_kubelet import CORDONED as CORDONED
 from kubedrill.clusters.upgrade_kubelet import SERVES, Kubelets
 from kubedrill.clusters.upgrade_kubelet import settled as settled
-from kubedrill.console import Reporter
+from kubedrill.config import versions
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import cache
 from kubedrill.images import build, official_packages
@@ -41,8 +50,10 @@ from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.metadata import has_file, require_no_unfinished_restore
 from kubedrill.providers.nodes import of_role, until_api_serves
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Reporter
 
 # Marker file in a node: kubeadm has finished its part for that version.
 DONE = "/var/lib/kubedrill/kubeadm-of-{version}"
@@ -244,7 +255,7 @@ class _Steps:
         own_dns = kubeadm_config.own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
         if self._to_drain():
             drain.protect_dns(self._first, BUDGET)
-        manager.pause(self._cluster)
+        addon_manager.pause(self._cluster)
         for node in self._planes:
             self._balance(node, "ready")  # an interrupted run may have left it out
         for node in (*self._planes, *self._workers):
@@ -255,7 +266,7 @@ class _Steps:
                 self._kubelets.upgrade(node, bundle, alone=not self._to_drain())
             done(node)
         self._etcd.upgrade(bundle.version, lambda node: bundle.install(node, "kubeadm", "kubelet", "kubectl"))
-        manager.resume(self._cluster, self._console.say)
+        addon_manager.resume(self._cluster, self._console.say)
         if self._to_drain():
             drain.unprotect_dns(self._first, BUDGET)
 

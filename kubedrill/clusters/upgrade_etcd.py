@@ -12,14 +12,14 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from kubedrill import versions
-from kubedrill.console import Reporter
+from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.kube.etcd import ETCDCTL
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
-from kubedrill.shell import Result
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Reporter
 
 # Marker file on a computer of etcd: its kubelet has that version, and its member has served since.
 DONE = "/var/lib/kubedrill/kubelet-of-{version}"

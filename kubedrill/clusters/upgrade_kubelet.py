@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from kubedrill.clusters import drain
-from kubedrill.console import Reporter
 from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.images.bundle import Bundle
 from kubedrill.kube.client import ApiUnavailable, Kube, NodeSnapshot, PodSnapshot
@@ -16,7 +15,8 @@ from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import until_api_serves
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Reporter
 
 T = TypeVar("T")
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import yaml
 
-from kubedrill import parts, versions
 from kubedrill.clusters import endpoint
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config import parts, versions
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.build import Built
 from kubedrill.providers.nodes import of_role

@@ -9,7 +9,6 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from kubedrill import paths
 from kubedrill.clusters import logs
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import BuildFailed, CommandFailed, KubedrillError, NotFound, TimedOut
@@ -18,6 +17,7 @@ from kubedrill.images import components, digest, loaded, official_downloads
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths
 
 # Image of each component, with the version as 1.2.3, and the path of the static binary in it.
 _IMAGES = {

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
 from collections.abc import Sequence
 
+from kubedrill.application.files import Manifest
+from kubedrill.application.objects import objects
 from kubedrill.bootstrap import init_phases
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Reporter, several
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.kube import client
-from kubedrill.manifest_files import Manifest
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import of_role
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Reporter, several
 
 # Removed after each use, since manifests may hold Secrets.
 _FOLDER = "/var/lib/kubedrill/apply"
@@ -24,7 +26,7 @@ _TOO_EARLY = re.compile(r"not found|no matches for kind|could not find the reque
 _WEBHOOK = "failed calling webhook"
 # kubectl keeps a copy of each object in an annotation, for which large CRDs are too large.
 _TOO_LARGE = "metadata.annotations: Too long"
-# Seconds of attempts while nodes join; once the cluster is up; and then, if the pods of a webhook have yet to start.
+# Seconds of attempts while nodes join; once the cluster is up; and then, for a webhook or a CRD of theirs.
 _EARLY, _LATE, _STARTING = 10, 10, 180
 
 
@@ -35,6 +37,7 @@ class UserManifests:
         self._console, self._done, self._said = console, not manifests, ""
         self._files = {f"{_FOLDER}/{number:04d}.yaml": one for number, one in enumerate(manifests)}
         self._flags: list[str] = []
+        self._applied = ""
 
     def apply_early(self, first: Node) -> None:
         """Apply the manifests while nodes still join. `finish` repeats what fails, and reports it."""
@@ -54,8 +57,8 @@ class UserManifests:
         first = of_role(cluster.nodes, "control-plane")[0]
         with contextlib.suppress(TimedOut):
             self._apply(first, _ADMIN_CONF, cluster.limit(_LATE))
-        if not self._done and _WEBHOOK in self._said:
-            self._console.say("waiting for a webhook of the manifests")
+        if not self._done and self._awaited():
+            self._console.say(f"waiting for {self._awaited()}")
             with contextlib.suppress(TimedOut):
                 self._apply(first, _ADMIN_CONF, cluster.limit(_STARTING))
         if not self._done:
@@ -66,12 +69,30 @@ class UserManifests:
                 todo=[f"correct them, then: invoke up --name {name} --apply PATH"],
             )
 
+    def _awaited(self) -> str:
+        """Name what the manifests have brought, but the API cannot use yet; '' if there is nothing."""
+        if _WEBHOOK in self._said:
+            return "a webhook of the manifests"
+        for item in objects(list(self._files.values())):
+            is_applied = f"customresourcedefinition.apiextensions.k8s.io/{item.name} " in self._applied
+            if item["kind"] == "CustomResourceDefinition" and is_applied:
+                spec = item["spec"]
+                for version in spec["versions"]:
+                    missing = f'kind "{spec["names"]["kind"]}" in version "{spec["group"]}/{version["name"]}"'
+                    if version.get("served") and missing in self._said:
+                        return f"the CustomResourceDefinition {item.name}"
+        return ""
+
     def _apply(self, node: Node, kubeconfig: str, within: float) -> None:
         if self._done:
             return
         node.write([File(path, one.text, 0o600) for path, one in self._files.items()])
+        attempt = functools.partial(self._attempt, node, kubeconfig)
         try:
-            until(lambda: self._attempt(node, kubeconfig), lambda over: over, within=within, every=0.5, what="kubectl")
+            # On a busy machine the first attempt alone may take longer than the limit.
+            is_over, _ = attempt()
+            if not is_over:
+                until(attempt, lambda over: over, within=within, every=0.5, what="kubectl")
         finally:
             node.run(["rm", "-rf", _FOLDER], check=False, show=False)
         if self._done:
@@ -82,9 +103,10 @@ class UserManifests:
         command = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags, "--filename", _FOLDER]
         result = node.run(command, check=False, timeout=300)
         self._done, self._said = result.status == 0, result.stderr
+        self._applied = result.stdout
         for path, one in self._files.items():
             self._said = self._said.replace(path, one.name)
         if _TOO_LARGE in self._said and not self._flags:
             self._flags = ["--server-side"]
-            return False, self._said
+            return self._attempt(node, kubeconfig)
         return self._done or not (_TOO_EARLY.search(self._said) or client.unanswered(self._said)), self._said

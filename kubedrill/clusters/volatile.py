@@ -6,12 +6,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
-from kubedrill import node_paths
+from kubedrill.application import volumes as pod_volumes
+from kubedrill.config import node_paths
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.nodes import of_role
-from kubedrill.spec import ClusterSpec
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -79,19 +80,15 @@ def paths_of(node: str, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Map
 
 
 def _of_pod(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    about, spec = pod["metadata"], pod["spec"]
-    containers = [*spec.get("containers", ()), *spec.get("initContainers", ())]
-    written = {
-        mount["name"] for one in containers for mount in one.get("volumeMounts", ()) if not mount.get("readOnly")
-    }
-    # A static pod's directory has another UID than its mirror pod in the API.
-    uid = about.get("annotations", {}).get("kubernetes.io/config.mirror") or about["uid"]
-    for volume in spec.get("volumes", ()):
-        owner = f"volume {volume['name']} of pod {about['namespace']}/{about['name']}"
-        if volume["name"] in written and "hostPath" in volume:
-            yield volume["hostPath"]["path"], owner
-        elif volume.get("emptyDir", {}).get("medium") == "Memory":
-            yield f"/var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir/{volume['name']}", owner
+    metadata = pod["metadata"]
+    # A read-only hostPath in memory belongs to a service of the node, which writes it again.
+    written = pod_volumes.written(pod["spec"])
+    for volume in pod_volumes.declared(pod["spec"]):
+        owner = f"volume {volume.name} of pod {metadata['namespace']}/{metadata['name']}"
+        if volume.host_path and volume in written:
+            yield volume.host_path, owner
+        elif volume.in_memory:
+            yield pod_volumes.empty_dir_path(pod, volume), owner
 
 
 def _read(cluster: Cluster) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mapping[str, Any]]] | None:

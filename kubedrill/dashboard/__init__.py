@@ -7,12 +7,12 @@ import sys
 import webbrowser
 from collections.abc import Callable
 
-from kubedrill import paths
 from kubedrill.clusters import cluster
 from kubedrill.dashboard.feed import Feed
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
 from kubedrill.providers.base import Provider
+from kubedrill.system import paths
 
 
 def show(provider: Provider, name: str, port: int, tell: Callable[[str], None], *, browser: bool) -> None:

@@ -15,7 +15,7 @@ from typing import Any
 
 from kubedrill.dashboard.hub import Hub
 from kubedrill.errors import KubedrillError
-from kubedrill.program_name import hinted
+from kubedrill.terminal.program_name import hinted
 
 ADDRESS = "127.0.0.1"
 # Seconds after which something is written to a silent page. The write detects browsers that are gone, such as one on a

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from kubedrill import ipv6
+from kubedrill.config import ipv6
 from kubedrill.faults import targets
 from kubedrill.faults.model import Command, Described, Map, OnNodes, Place, Plan, StateIs, node_name
 from kubedrill.providers.base import KUBERNETES, Computers

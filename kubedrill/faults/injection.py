@@ -2,7 +2,7 @@
 
 What happens when:
 - An error, Ctrl-C, or an injection that fails half-way: the undo runs, then the error continues.
-- SIGTERM, a closed terminal, or output that nobody reads any more: the same as Ctrl-C (see kubedrill/endings.py).
+- SIGTERM, a closed terminal, or output that nobody reads any more: the same as Ctrl-C (see system/endings.py).
 - Ctrl-C while a command of the injection runs in a node: the signal waits until the command has ended, or the command
   would go on beside its undo.
 - Ctrl-C while the undo runs: the signal waits until the undo is complete. So pressing Ctrl-C twice leaves nothing half
@@ -21,7 +21,6 @@ from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from kubedrill import endings
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
 from kubedrill.faults.etcd import renewed
@@ -29,6 +28,7 @@ from kubedrill.faults.model import ClusterUndo, Fault, Plan, plans_of
 from kubedrill.faults.needs import lacking
 from kubedrill.faults.perform import holds, mend, perform, verify
 from kubedrill.providers.base import Computers
+from kubedrill.system import endings
 
 if TYPE_CHECKING:  # callers pass the journal: this module needs only its types
     from kubedrill.faults.journal import Entry, Journal

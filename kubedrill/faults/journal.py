@@ -17,7 +17,7 @@ from typing import Any
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
 from kubedrill.faults.model import Action, Check, ClusterUndo, actions_of, checks_of, to_data, whole_of
-from kubedrill.locks import Owner
+from kubedrill.system.locks import Owner
 
 _SUFFIX = ".json"
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from kubedrill import ipv6
+from kubedrill.config import ipv6
 from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, StateIs, Text, node_name
 
 Direction = Literal["both", "in", "out"]

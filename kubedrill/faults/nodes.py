@@ -116,3 +116,12 @@ def outage(nodes: Sequence[str], inject: Sequence[Power | Together], undo: Seque
     running = tuple(StateIs(node, "running") for node in nodes)
     answer = tuple(Command(node, ("true",)) for node in nodes)
     return Plan(before=running, inject=tuple(inject), undo=tuple(undo), healed=(*running, *answer))
+
+
+def nodes_of(fault: OnNode | OnNodes | PowerOff) -> list[str]:
+    """Return the nodes that a fault affects, by the names that the drill gave."""
+    if isinstance(fault, OnNode):
+        return [named(fault.node)]
+    if isinstance(fault, OnNodes):
+        return [named(place) for place in fault.nodes]
+    return [named(place) for group in fault.groups for place in group]

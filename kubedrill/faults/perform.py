@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from kubedrill.errors import CommandFailed, KubedrillError, NotFound
+from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     ANY_MEMBER,
@@ -20,8 +20,11 @@ from kubedrill.faults.model import (
 from kubedrill.kube import etcd
 from kubedrill.providers import speed
 from kubedrill.providers.base import Computers, Node
-from kubedrill.shell import Result
-from kubedrill.wait import CheckResult, until
+from kubedrill.providers.control_planes import NoControlPlane as NoControlPlane
+from kubedrill.providers.control_planes import is_running, run_on_any
+from kubedrill.providers.control_planes import running_control_planes as running_control_planes
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
 
 # Seconds. Before commands work again, a node that was off must boot, and a control plane that was cut off must find its
 # quorum. This is a limit, not an expectation: when a host had 30 % of the cores, an API server needed more than two
@@ -31,10 +34,6 @@ _WITHIN = 240
 # components that must recover.
 _AGAIN = 1.0
 _DONE = {"kill": "stopped", "stop": "stopped", "start": "running", "pause": "paused", "resume": "running"}
-
-
-class NoControlPlane(KubedrillError):
-    """No control plane, or no node with a member of etcd, is running that could run a command."""
 
 
 def perform(cluster: Computers, action: Action | Together) -> None:
@@ -121,25 +120,13 @@ def holds(cluster: Computers, check: Check) -> CheckResult:
     return result.status == 0, f"{check}: exit status {result.status} {' '.join(result.output.split())[-200:]}".strip()
 
 
-def running_control_planes(cluster: Computers) -> list[Node]:
-    """Return the running control planes.
-
-    Raises:
-        NoControlPlane: no control plane is running.
-    """
-    found = [node for node in cluster.nodes if node.role == "control-plane" and _state(node) == "running"]
-    if not found:
-        raise NoControlPlane("no control plane is running")
-    return found
-
-
 def running_members(cluster: Computers) -> list[Node]:
     """Return the running nodes that have a member of etcd.
 
     Raises:
         NoControlPlane: no such node is running.
     """
-    found = [node for node in etcd.etcd_nodes(cluster.nodes) if _state(node) == "running"]
+    found = [node for node in etcd.etcd_nodes(cluster.nodes) if is_running(node)]
     if not found:
         raise NoControlPlane("no node with a member of etcd is running")
     return found
@@ -156,13 +143,7 @@ def on_a_control_plane(cluster: Computers, command: Command, *, check: bool = Tr
 
 
 def _on_any(nodes: Sequence[Node], command: Command, check: bool) -> Result:
-    *others, last = nodes
-    for node in others:
-        try:
-            return _on(node, command, check=True)
-        except (CommandFailed, NotFound):
-            continue  # the API server of this node may be the broken part
-    return _on(last, command, check)
+    return run_on_any(nodes, command.argv, stdin=command.stdin, timeout=command.timeout, check=check)
 
 
 def _run(cluster: Computers, command: Command, check: bool = True) -> Result:

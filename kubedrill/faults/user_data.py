@@ -2,28 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from kubedrill.clusters import node_data
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.node_data import NoSurvey, Survey
 from kubedrill.faults.errors import FaultRefused
+from kubedrill.kube import namespaces
 from kubedrill.providers.base import Computers
 
 # The namespaces of drills and of their probes.
-OWN = ("drill", "kubedrill")
+OWN = (namespaces.DRILLS, namespaces.PROBES)
 _FRESH = "run the drill on a new cluster: invoke scenario NAME --fresh"
 
 
-def evicted(cluster: Computers, node: str) -> list[str]:
+def evicted(cluster: Computers, node: str, pods: Collection[str] | None = None) -> list[str]:
     """Return what users lose if all pods of a node are evicted: files in emptyDir volumes, pods without a controller.
+
+    Args:
+        pods: NAMESPACE/NAME of each pod that is evicted, if not all are.
 
     Raises:
         KubedrillError: the API does not respond.
     """
     survey = Survey.of(cluster.nodes, cluster.slow)
     found = node_data.existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
-    return [one.what for one in (*found, *survey.lone_pods(node, OWN))]
+    found += survey.lone_pods(node, OWN)
+    return [data.what for data in found if pods is None or data.pod in pods]
 
 
 def stored(cluster: Cluster) -> list[str]:

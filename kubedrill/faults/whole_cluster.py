@@ -12,11 +12,11 @@ from collections.abc import Callable
 from kubedrill.clusters import checkpoints, cluster, lifecycle, scaling
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.node_data import DataInTheWay
-from kubedrill.console import Reporter
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.faults import user_data
 from kubedrill.faults.model import ClusterUndo, PutBack
 from kubedrill.providers.base import Provider
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Reporter
 
 
 def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:

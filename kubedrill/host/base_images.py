@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from kubedrill import shell
 from kubedrill.errors import EngineUnavailable
 from kubedrill.host import docker_socket, processor, proxy, tls
+from kubedrill.system import shell
 
 # Seconds. Behind a firewall that drops packets, Docker itself would wait for a minute.
 _REGISTRY_TIMEOUT = 10

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from kubedrill.locks import file_lock
+from kubedrill.system.locks import file_lock
 
 # Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin with a dot.
 _LOCKED = ".work"

@@ -7,11 +7,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from kubedrill import paths
+from kubedrill.config.node_settings import SIZES
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
-from kubedrill.node_settings import SIZES
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import paths
 
 # Measured: three control planes with stacked etcd use 0.4 to 0.65 GiB each, and a worker without pods of a user 78 MiB.
 # The other values are allowances that nobody has measured yet.

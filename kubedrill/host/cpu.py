@@ -152,6 +152,19 @@ class CpuLog:
         self._notes: list[tuple[float, CpuTime]] = []
         self.note()
 
+    @classmethod
+    def replay(cls, notes: Sequence[tuple[float, CpuTime]]) -> CpuLog:
+        """Return a log that stands still at the last of these saved notes."""
+        time, cpu_time = notes[-1] if notes else (0.0, None)
+        log = cls(lambda: time, lambda: cpu_time, cores=1)
+        log._notes = list(notes)
+        return log
+
+    def notes(self) -> tuple[tuple[float, CpuTime], ...]:
+        """Return the CPU time at each noted second of the run, up to now."""
+        self.note()
+        return tuple(self._notes)
+
     def note(self) -> None:
         """Add the current CPU time to the log."""
         if (seen := self._read()) is not None:

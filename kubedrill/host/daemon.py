@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from kubedrill.errors import EngineUnavailable, TimedOut
-from kubedrill.wait import Clock, until
+from kubedrill.system.wait import Clock, until
 
 
 def wait_for(

@@ -10,10 +10,10 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.errors import EngineUnavailable, MissingPrerequisite
 from kubedrill.host import daemon, docker_socket, facts
-from kubedrill.wait import Clock, until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import Clock, until
 
 SECONDS = 60.0
 # dockerd refuses to start while its pid file names a live process. If containerd's pid file names a live process that

@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill import shell, system_errors
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.versions import OFFICIAL
 from kubedrill.errors import CommandFailed, EngineUnavailable
 from kubedrill.host import apparmor, base_images, docker_socket, engine_check, go_toolchain, prerequisites, setup_vms
 from kubedrill.host import facts as host
@@ -30,8 +31,7 @@ from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.host.finding import Level as Level
 from kubedrill.host.kernel import Feature
-from kubedrill.spec import ClusterSpec
-from kubedrill.versions import OFFICIAL
+from kubedrill.system import shell, system_errors
 
 __all__ = [
     "OFFICIAL",

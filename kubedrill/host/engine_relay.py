@@ -22,10 +22,10 @@ from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from kubedrill import shell
 from kubedrill.errors import EngineUnavailable, TimedOut
 from kubedrill.host import tls as host_tls
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.wait import until
 
 _PIECE, _PILE = 1 << 16, 1 << 20
 _LATER = (ssl.SSLWantReadError, ssl.SSLWantWriteError)

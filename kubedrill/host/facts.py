@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host.capabilities import engine_missing_capabilities, missing_capabilities, pid_from, process_name
 from kubedrill.host.kernel import Feature, kernel_features
+from kubedrill.system import shell
 
 __all__ = [
     "DefaultRoute",

@@ -10,9 +10,9 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host import cache, facts
+from kubedrill.system import paths, shell
 
 _CHANNEL = "conda-forge"
 # conda's names of systems and processors.

@@ -13,9 +13,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from kubedrill import shell, versions
+from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host import facts, go_release, prerequisites
+from kubedrill.system import shell
 
 # Since Go 1.21 a go command can fetch another toolchain as a Go module (https://go.dev/doc/toolchain).
 FETCHES_OTHERS = (1, 21, 0)

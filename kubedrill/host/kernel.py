@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed
+from kubedrill.system import shell
 
 State = Literal["present", "absent", "unknown"]
 Run = Callable[[Sequence[str]], shell.Result]

@@ -9,10 +9,10 @@ import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from kubedrill import paths
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, processor
-from kubedrill.shell import Result
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
 
 # Where the sources of nodes leave their kubectl, below the cache.
 _BUILT = (

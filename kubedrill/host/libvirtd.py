@@ -6,9 +6,9 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.errors import CommandFailed, EngineUnavailable, MissingPrerequisite
 from kubedrill.host import daemon, facts
+from kubedrill.system import paths, shell
 
 URI = "qemu:///system"
 QEMU_CONF = Path("/etc/libvirt/qemu.conf")

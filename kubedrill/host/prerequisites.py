@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.errors import CommandFailed, MissingPrerequisite
+from kubedrill.system import paths, shell
 
 # As a person would type it.
 APT = ("DEBIAN_FRONTEND=noninteractive", "apt-get", "-o", "DPkg::Lock::Timeout=120")

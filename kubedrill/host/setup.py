@@ -12,7 +12,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from kubedrill import shell
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import docker_socket, dockerd, facts, go_toolchain
 from kubedrill.host.capacity import INOTIFY, lower
@@ -21,6 +20,7 @@ from kubedrill.host.dockerd import ensure_engine
 from kubedrill.host.engine_check import CONTEXT, ELSEWHERE, START
 from kubedrill.host.prerequisites import APT, CLIENT, ENGINE, INSTALL, Prerequisite, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
+from kubedrill.system import shell
 
 __all__ = [
     "INOTIFY",

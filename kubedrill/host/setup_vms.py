@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kubedrill import shell
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, libvirtd, prerequisites
 from kubedrill.host.prerequisites import APT, INSTALL, VAGRANT_HOME, Prerequisite, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_VMS as PREREQUISITES
+from kubedrill.system import shell
 
 __all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "drivers", "lacking", "setup", "unavailable"]
 

@@ -12,9 +12,9 @@ from collections.abc import Collection
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from kubedrill import locks, paths, shell
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.wait import until
+from kubedrill.system import locks, paths, shell
+from kubedrill.system.wait import until
 
 _SETTINGS = (
     *("BatchMode=yes", "ExitOnForwardFailure=yes", "ServerAliveInterval=15"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from kubedrill import versions
+from kubedrill.config import versions
 from kubedrill.images import builder, oci, rootfs, sources
 from kubedrill.images.builder import OfSource
 from kubedrill.images.node_image import BINARIES, CNI

@@ -12,9 +12,10 @@ import sys
 import tomllib
 from pathlib import Path
 
-from kubedrill import shell, versions
-from kubedrill.console import Console
+from kubedrill.config import versions
 from kubedrill.host import go_toolchain
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
 
 
 def main(*names: str) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TypeVar
 
-from kubedrill import parts
+from kubedrill.config import parts
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import facts
 from kubedrill.images import bases, failures, rootfs, sources

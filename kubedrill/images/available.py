@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from kubedrill import versions
+from kubedrill.config import versions
 from kubedrill.images import build, kubernetes_modules, official_packages, releases
 from kubedrill.providers.docker.engine import Engine
 

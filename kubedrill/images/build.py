@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from kubedrill import versions
+from kubedrill.config import versions
 from kubedrill.host import go_release, go_toolchain
 from kubedrill.images import (
     bases,

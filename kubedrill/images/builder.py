@@ -7,7 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill import parts, versions
+from kubedrill.config import parts, versions
+from kubedrill.config.parts import COMPILED, DEBIAN, OFFICIAL, Part, Parts
 from kubedrill.errors import BuildFailed
 from kubedrill.host import go_toolchain
 from kubedrill.images import (
@@ -25,7 +26,6 @@ from kubedrill.images import (
 from kubedrill.images import node_image as node
 from kubedrill.images.bundle import Bundle
 from kubedrill.images.failures import FAILURES
-from kubedrill.parts import COMPILED, DEBIAN, OFFICIAL, Part, Parts
 from kubedrill.providers.docker.engine import Engine
 
 # Binary in a store of official parts, because official images of etcd before 3.6.5 lack it.

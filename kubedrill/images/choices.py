@@ -6,7 +6,8 @@ import re
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field, replace
 
-from kubedrill import versions
+from kubedrill.config import versions
+from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import KubedrillError
 from kubedrill.host import go_toolchain
 from kubedrill.images import bases, official_packages, releases, rootfs, sources, store
@@ -14,7 +15,6 @@ from kubedrill.images.builder import Builder
 from kubedrill.images.first_clusters import Suspects
 from kubedrill.images.sources import CONDA_FORGE, MODULES, PACKAGES
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.versions import DEFAULT
 
 AUTO = "auto"
 SOURCES = (AUTO, *sources.NAMES)

@@ -11,10 +11,10 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from kubedrill import shell
-from kubedrill.console import Passing
 from kubedrill.host import facts
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Passing
 
 # Template for `go list`. It prints each package that is not compiled yet, and the number of its dependencies.
 FORM = "{{if .Stale}}{{.ImportPath}} {{len .Deps}}{{end}}"

@@ -8,12 +8,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kubedrill import paths, shell, versions
-from kubedrill.console import Passing
+from kubedrill.config import versions
+from kubedrill.config.versions import PREFIX
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, go_toolchain, processor
 from kubedrill.images import compiling, digest, kubernetes_modules
-from kubedrill.versions import PREFIX
+from kubedrill.system import paths, shell
+from kubedrill.terminal.console import Passing
 
 Say = Callable[[str], None]
 # Components that take most of a cluster's processor time. The others mostly wait.

@@ -8,10 +8,11 @@ import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from kubedrill import parts, paths, shell, versions
+from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, processor
 from kubedrill.images import digest, pinned
+from kubedrill.system import paths, shell
 
 CHANNEL = "conda-forge"
 # kube-apiserver and the other servers; kubeadm, kubelet and kube-proxy; kubectl.

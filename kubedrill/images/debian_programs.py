@@ -6,11 +6,12 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from kubedrill import parts, paths, shell
+from kubedrill.config import parts
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, facts, processor
 from kubedrill.images import digest, pinned, rootfs, workshop
 from kubedrill.providers.files import unpack
+from kubedrill.system import paths, shell
 
 # The release of Debian for which the packages were made.
 RELEASE = "forky"

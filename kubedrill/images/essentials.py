@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from kubedrill import parts
+from kubedrill.config import parts
 from kubedrill.images import components, oci
 
 VOLUMES, POLICIES = "local-path-provisioner", "network-policies"

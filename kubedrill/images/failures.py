@@ -7,9 +7,9 @@ import tarfile
 import textwrap
 import time
 
-from kubedrill import paths, system_errors
 from kubedrill.errors import Busy, CommandFailed, EngineUnavailable, InvalidSpec, KubedrillError
-from kubedrill.program_name import hinted
+from kubedrill.system import paths, system_errors
+from kubedrill.terminal.program_name import hinted
 
 # Besides kubedrill's own errors: a site may send anything, and that is unpacked and parsed.
 FAILURES = (KubedrillError, OSError, ValueError, EOFError, tarfile.TarError)

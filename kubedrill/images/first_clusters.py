@@ -12,8 +12,9 @@ from pathlib import Path
 
 from pydantic import BaseModel
 
-from kubedrill import parts, paths
+from kubedrill.config import parts
 from kubedrill.images.store import Built
+from kubedrill.system import paths
 
 # `settings` of a cluster that has none of the user's own.
 PLAIN = ""

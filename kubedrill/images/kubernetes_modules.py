@@ -7,10 +7,11 @@ import re
 import shutil
 from pathlib import Path
 
-from kubedrill import paths, shell, versions
+from kubedrill.config import versions
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, go_toolchain
 from kubedrill.images import digest
+from kubedrill.system import paths, shell
 
 MODULE = "k8s.io/kubernetes"
 # Older versions of kubeadm give etcd flags that the etcd of images/components no longer has.

@@ -14,11 +14,12 @@ from typing import TYPE_CHECKING
 
 from pydantic import TypeAdapter
 
-from kubedrill import paths, versions
+from kubedrill.config import versions
 from kubedrill.host import processor
 from kubedrill.images import components, saved_build
 from kubedrill.images.saved_build import Description
 from kubedrill.images.store import Built
+from kubedrill.system import paths
 
 if TYPE_CHECKING:
     from kubedrill.providers.docker.engine import Engine

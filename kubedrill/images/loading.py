@@ -19,7 +19,7 @@ from typing import Any
 from filelock import FileLock
 from pydantic import TypeAdapter
 
-from kubedrill import paths, versions
+from kubedrill.config import versions
 from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache
 from kubedrill.images import digest, loaded, saved_build, saving, store
@@ -28,6 +28,7 @@ from kubedrill.images.saved_build import NODE, PROGRAMS, STORE, Description
 from kubedrill.images.saved_location import File, InRegistry
 from kubedrill.providers import files
 from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.system import paths
 
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # tar only warns if the file system refuses an attribute, so any message is a failure. The record comes last.

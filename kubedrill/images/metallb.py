@@ -8,9 +8,9 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.host import go_toolchain, processor
 from kubedrill.images import components, loaded, oci
+from kubedrill.system import paths, shell
 
 COMPONENT = "metallb"
 # File beside the programs of a loaded build.

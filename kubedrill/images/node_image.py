@@ -8,10 +8,11 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kubedrill import parts, paths, versions
 from kubedrill._moved import kept_in
+from kubedrill.config import parts, versions
 from kubedrill.images import digest, rootfs
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import paths
 
 # Components whose programs go to /usr/local/bin (RUNTIME) and /opt/cni/bin (CNI) in every node.
 RUNTIME = ("containerd", "cri-tools")

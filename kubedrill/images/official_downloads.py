@@ -16,15 +16,16 @@ from pathlib import Path
 
 import requests
 
-from kubedrill import parts, paths
+from kubedrill.config import parts
+from kubedrill.config.parts import Part
+from kubedrill.config.versions import OFFICIAL
 from kubedrill.errors import BuildFailed, InvalidSpec
 from kubedrill.host import cache, processor, tls
 from kubedrill.images import digest, pinned
-from kubedrill.parts import Part
 from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.files import tar_of, unpack
-from kubedrill.versions import OFFICIAL
+from kubedrill.system import paths
 
 # Environment variable with the URL of a mirror that replaces all official sites. With https://mirror.example/sites,
 # files of https://dl.k8s.io/release come from https://mirror.example/sites/dl.k8s.io/release.

@@ -7,13 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import requests
 
+from kubedrill.config.versions import OFFICIAL
 from kubedrill.host import tls
 from kubedrill.images import builder, sources
 from kubedrill.images.official_downloads import MIRROR as MIRROR
 from kubedrill.images.official_downloads import mirror as mirror
 from kubedrill.images.official_downloads import sites as sites
 from kubedrill.providers.files import unpack as unpack
-from kubedrill.versions import OFFICIAL
 
 SITES = OFFICIAL
 # Seconds until a site counts as unreachable.

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from kubedrill import paths
 from kubedrill.host import processor
+from kubedrill.system import paths
 
 
 @dataclass(frozen=True)
@@ -27,7 +28,11 @@ class Pin:
         return f"sha256:{sums[0]}" if sums else ""
 
 
+# Each way to build reads the pins of each part.
+_parse = functools.cache(tomllib.loads)
+
+
 def of(origin: str) -> dict[str, Pin]:
     """Return the pins of an origin, by name."""
-    table: dict[str, Any] = tomllib.loads((paths.repository() / "images" / "pinned.toml").read_text())[origin]
+    table: dict[str, Any] = _parse((paths.repository() / "images" / "pinned.toml").read_text())[origin]
     return {name: Pin(one["version"], one.get(processor.of_nodes(), one.get("all", {}))) for name, one in table.items()}

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kubedrill import versions
+from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
 from kubedrill.images import components, digest, node_image, rootfs, store
 from kubedrill.images.build import Built

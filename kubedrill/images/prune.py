@@ -15,13 +15,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from kubedrill import paths
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache, facts
 from kubedrill.images import pod_image, store, workshop
 from kubedrill.providers.docker import engine_host
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.labels import CHECKPOINT
+from kubedrill.system import paths
 
 MIB = 2**20
 _ADDRESS = re.compile(r"(?<![0-9a-f])[0-9a-f]{16}(?![0-9a-f])")

@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill import paths, shell
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import cache
 from kubedrill.images import loaded, new_file
 from kubedrill.providers import files
+from kubedrill.system import paths, shell
 
 # Component in images/components with the programs `registry` and `crane`.
 COMPONENT = "registry"

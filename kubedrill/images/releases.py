@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from kubedrill import versions
+from kubedrill.config import versions
+from kubedrill.config.versions import DEFAULT, PREVIOUS, number
 from kubedrill.images import conda_forge, kubernetes_modules, official_packages
-from kubedrill.versions import DEFAULT, PREVIOUS, number
 
 
 def of_packages(wanted: str) -> str | None:

@@ -8,11 +8,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from kubedrill import paths, shell
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host import base_images, cache, processor
 from kubedrill.images import digest, workshop
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import paths, shell
 
 UBUNTU_SUITE = base_images.UBUNTU.codename
 DEBIAN_SUITE = base_images.DEBIAN.codename

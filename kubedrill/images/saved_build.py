@@ -17,10 +17,10 @@ from typing import IO, Any
 
 from pydantic import BaseModel, Field, ValidationError
 
-from kubedrill import paths
 from kubedrill.errors import KubedrillError
 from kubedrill.host import processor
 from kubedrill.images import digest
+from kubedrill.system import paths
 
 # Raise this number when an older kubedrill would misread a file.
 FORMAT = 1

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill import versions
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import processor
 from kubedrill.images import push, saved_build

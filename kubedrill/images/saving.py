@@ -12,12 +12,12 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from kubedrill import paths
 from kubedrill.errors import BuildFailed, KubedrillError, NotFound
 from kubedrill.host import cache, processor
 from kubedrill.images import build, components, loaded, metallb, new_file, saved_build, store
 from kubedrill.images.saved_location import File, InRegistry
 from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.system import paths
 
 # Components that are compiled at first use. A saved build holds those that are compiled already.
 AT_FIRST_USE = ("kwok", "metallb", "metrics-server", "porcupine", "registry")

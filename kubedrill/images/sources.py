@@ -6,7 +6,8 @@ import itertools
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from kubedrill import parts, versions
+from kubedrill.config import parts, versions
+from kubedrill.config.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, Part, Parts
 from kubedrill.host import processor
 from kubedrill.images import (
     components,
@@ -18,7 +19,6 @@ from kubedrill.images import (
     pinned,
     rootfs,
 )
-from kubedrill.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, Part, Parts
 
 PACKAGES, CONDA_FORGE, MODULES = "packages", "conda-forge", "modules"
 _CONDA = parts.CONDA_FORGE

@@ -15,16 +15,17 @@ from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
-from kubedrill import parts as node_parts
-from kubedrill import paths, versions
 from kubedrill._moved import kept_in
+from kubedrill.config import parts as node_parts
+from kubedrill.config import versions
+from kubedrill.config.parts import Part
 from kubedrill.errors import BuildFailed
 from kubedrill.host import cache, processor
 from kubedrill.images import bootstrap_objects, components, digest, essentials, oci, rootfs, sources, workshop
-from kubedrill.parts import Part
 from kubedrill.providers.docker import engine_host, isolation
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.files import tar_of
+from kubedrill.system import paths
 
 LABEL = "kubedrill.store"
 # File in a finished store with a copy of its record. The record is in the cache of the user who filled the store, and

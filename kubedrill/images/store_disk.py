@@ -9,10 +9,10 @@ from pathlib import Path
 
 from filelock import FileLock
 
-from kubedrill import paths, shell
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, libvirtd
 from kubedrill.images.store import Store
+from kubedrill.system import paths, shell
 
 # Extra space for the file system's own tables, and for blocks that files do not fill.
 _MORE = 1.15

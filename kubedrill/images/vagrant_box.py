@@ -15,10 +15,10 @@ from typing import Literal, get_args
 
 from filelock import FileLock
 
-from kubedrill import paths, shell
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host import cache, facts
 from kubedrill.images import components, digest, node_image, rootfs
+from kubedrill.system import paths, shell
 
 # Size that the disk of a VM can grow to. The file system has this size from the start, so that nothing must grow at
 # boot.

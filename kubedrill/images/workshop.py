@@ -7,13 +7,13 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.errors import BuildFailed, CommandFailed, EngineUnavailable, KubedrillError
 from kubedrill.host import base_images, facts, processor
 from kubedrill.images import digest
 from kubedrill.providers.docker import engine_host, isolation
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.files import tar_of
+from kubedrill.system import shell
 
 # Earlier releases made an image of this name, which `invoke prune` removes.
 IMAGE = "kubedrill/workshop"

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from kubedrill.console import several
 from kubedrill.kube.client import ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
-from kubedrill.wait import CheckResult
+from kubedrill.system.wait import CheckResult
+from kubedrill.terminal.console import several
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane:NoSchedule"
 _NOT_READY = "node.kubernetes.io/not-ready:NoExecute"

@@ -48,6 +48,10 @@ class ApiUnavailable(KubedrillError):
     """The API did not answer, or its answer cannot be used."""
 
 
+class ApiForbidden(ApiUnavailable):
+    """The user lacks the permission for a request."""
+
+
 class Kube:
     """A client of one cluster's API. Every method raises ApiUnavailable if the API does not answer.
 
@@ -242,7 +246,8 @@ def _refused(path: str, answer: Any) -> ApiUnavailable:
     body = answer.data.decode(errors="replace")
     # /readyz prints a line for each of its checks, and marks the failed ones.
     failed = "; ".join(line for line in body.splitlines() if line.startswith("[-]"))
-    return ApiUnavailable(f"{path} returned {answer.status}", evidence=[failed[:300] or body[-300:]])
+    error = ApiForbidden if answer.status == 403 else ApiUnavailable
+    return error(f"{path} returned {answer.status}", evidence=[failed[:300] or body[-300:]])
 
 
 def unready(servers: Mapping[str, Kube]) -> list[str]:

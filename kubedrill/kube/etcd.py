@@ -10,7 +10,7 @@ from typing import Literal
 from kubedrill.errors import NotFound
 from kubedrill.kube.network import etcd_peer
 from kubedrill.providers.base import Computers, Node
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 # Seconds within which an etcd that has just started must have a leader again.
 _QUORUM = 60

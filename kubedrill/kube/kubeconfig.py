@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import functools
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -84,6 +85,7 @@ def without(existing: str, cluster: str, current: str | None = None) -> str:
     return kubeconfig_yaml.write(root) if found else existing
 
 
+@functools.lru_cache(maxsize=16)  # each client of the API begins with it
 def standalone(cluster: str, admin: str, server: str, proxy: str = "") -> str:
     """Return a kubeconfig with this cluster alone. Arguments and errors are those of `merge`."""
     return merge("", cluster, admin, server, proxy=proxy)

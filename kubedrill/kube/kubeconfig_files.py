@@ -16,10 +16,10 @@ from pathlib import Path
 
 from yaml.nodes import MappingNode
 
-from kubedrill import paths
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube import kubeconfig_yaml
 from kubedrill.kube.kubeconfig_lock import held, temporary_prefix
+from kubedrill.system import paths
 
 # A temporary file older than this many seconds was left by a killed process: writing one takes milliseconds.
 _LEFT_OVER = 60.0

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kubedrill.errors import Busy, TimedOut
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 if TYPE_CHECKING:
     import filelock

@@ -13,7 +13,7 @@ import re
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from kubedrill.config_file import only_document
+from kubedrill.config.config_file import only_document
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
 

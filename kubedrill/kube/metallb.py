@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from kubedrill.ipv6 import address as address6
+from kubedrill.config.ipv6 import address as address6
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import to_yaml
 

@@ -12,7 +12,7 @@ from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube import checks, refusals
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnapshot, PodSnapshot
 from kubedrill.providers.base import Node
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 # Seconds for one look at a rollout. kubectl waits for its end by itself.
 _LOOK = 5
@@ -22,7 +22,6 @@ _REFUSED = "FailedCreate"
 _NEW_NODE = ("TriggeredScaleUp", "Nominated")
 # Reasons of Events by which a kubelet tells why it creates no container. The pod's status has no reason then.
 _NO_CONTAINER = ("FailedCreatePodSandBox", "FailedMount", "NetworkNotReady")
-_NO_IMAGE = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 # What controllers write before the API server's own words.
 _BEGINNING = re.compile(
     r"^(\(combined from similar events\): )?(Error creating: |create Pod .*? failed error: )?"
@@ -104,8 +103,9 @@ class MissingPods:
         pod = min(pods, key=lambda pod: bool(pod.node))
         late = time.time() - self.since >= self.starting
         if pod.node:
-            todo = [f"see: kubectl --namespace {pod.namespace} describe pod {pod.name}"]
-            kind = Hopeless if self.foreign and late and pod.why.startswith(_NO_IMAGE) else KubedrillError
+            command = f"kubectl --namespace {pod.namespace} describe pod {pod.name}"
+            todo = [refusals.ReadOnlyHint(f"see: {command}")]
+            kind = Hopeless if self.foreign and late and pod.lacks == "image" else KubedrillError
             return kind(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
         why = f"no node takes the pod {pod.name}: {_END.sub('', pod.why)}"
         if self.foreign:

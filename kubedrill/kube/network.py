@@ -7,14 +7,19 @@ import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
 from kubedrill.kube.subnets import POOL as POOL
 from kubedrill.kube.subnets import free_subnet as free_subnet
-from kubedrill.spec import ClusterSpec
+
+if TYPE_CHECKING or not hasattr(yaml, "CSafeDumper"):
+    from yaml import SafeDumper
+else:
+    from yaml import CSafeDumper as SafeDumper
 
 API_PORT = 6443
 FLANNEL_NAMESPACE = "kube-flannel"
@@ -184,7 +189,7 @@ def to_yaml(documents: Iterable[object]) -> str:
     return yaml.dump_all(documents, Dumper=_Plain, sort_keys=False, width=1000)
 
 
-class _Plain(yaml.SafeDumper):
+class _Plain(SafeDumper):
     """A YAML writer that uses no anchors: Kubernetes can read them, but people cannot."""
 
     def ignore_aliases(self, data: object) -> bool:

@@ -7,10 +7,43 @@ https://kubernetes.io/docs/reference/using-api/api-concepts/
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, Literal
 
 Object = Mapping[str, Any]
+Lack = Literal["node", "image", "configuration", ""]
+
+# The reasons of the scheduler and the kubelet that waiting alone does not end.
+_LACKS: Mapping[str, Lack] = {
+    "Unschedulable": "node",
+    "ErrImagePull": "image",
+    "ErrImageNeverPull": "image",
+    "ImagePullBackOff": "image",
+    "InvalidImageName": "image",
+    "CreateContainerConfigError": "configuration",
+}
+
+
+@dataclass(frozen=True)
+class Obstacle:
+    """Why a Pod does not run. Both fields are '' if nobody gives a reason.
+
+    Args:
+        reason: the API's word for it, such as 'ImagePullBackOff'.
+        why: the API's message, for the user.
+    """
+
+    reason: str = ""
+    why: str = ""
+
+    @property
+    def lacks(self) -> Lack:
+        """What the Pod will never start without; '' if it may start as it is.
+
+        Callers allow some seconds first: a volume, a Secret or a node may be about to appear.
+        """
+        return _LACKS.get(self.reason, "")
 
 
 def moment(written: str | None) -> float:
@@ -72,24 +105,40 @@ def why_waiting(pod: Object) -> str:
 
     The result is '' if nobody gives a reason.
     """
-    if pod.get("status", {}).get("phase") == "Failed":
-        return str(pod["status"].get("message") or "")
-    conditions: list[Object] = pod.get("status", {}).get("conditions") or []
-    placed = next((found for found in conditions if found["type"] == "PodScheduled"), {})
-    if placed.get("status") == "False":
-        return str(placed.get("message") or placed.get("reason") or "")
-    return next(filter(None, map(_why_not_running, containers(pod))), "")
+    return find_obstacle(pod, init_containers=False).why
 
 
-def _why_not_running(container: Object) -> str:
+def find_obstacle(pod: Object, *, init_containers: bool = True) -> Obstacle:
+    """Return the first reason why a Pod does not run: of its node, the scheduler or a container."""
+    status = pod.get("status", {})
+    if status.get("phase") == "Failed":
+        return Obstacle(status.get("reason", ""), status.get("message") or "")
+    for condition in status.get("conditions") or ():
+        if condition["type"] == "PodScheduled" and condition.get("status") == "False":
+            reason = condition.get("reason") or ""
+            return Obstacle(reason, condition.get("message") or reason)
+    states = containers(pod)
+    if init_containers:
+        states = (status.get("initContainerStatuses") or []) + states
+    for container in states:
+        obstacle = _find_container_obstacle(container)
+        if obstacle.why:
+            return obstacle
+    return Obstacle()
+
+
+def _find_container_obstacle(container: Object) -> Obstacle:
     state = container.get("state") or {}
-    waiting, ended = state.get("waiting") or {}, state.get("terminated") or {}
+    waiting = state.get("waiting") or {}
     if waiting.get("message"):
-        return f"{waiting['reason']}: {waiting['message']}"
+        return Obstacle(waiting["reason"], f"{waiting['reason']}: {waiting['message']}")
     # A container that crashes again and again is in this state for a part of each back-off.
+    ended = state.get("terminated") or {}
     if ended.get("exitCode"):
-        return f"{ended.get('reason', 'Error')}: container {container['name']} ended with status {ended['exitCode']}"
-    return ""
+        reason = ended.get("reason", "Error")
+        why = f"{reason}: container {container['name']} ended with status {ended['exitCode']}"
+        return Obstacle(reason, why)
+    return Obstacle()
 
 
 def restarts(pod: Object) -> int:

@@ -34,12 +34,16 @@ _SETTINGS = (
         "allow such pods: "
         "kubectl label --overwrite namespace {namespace} pod-security.kubernetes.io/enforce=privileged",
     ),
-    (
-        r"(?:minimum|maximum) \S+ usage per |limit to request ratio per |must be less than or equal to \S+ limit",
-        "see the limits of the namespace: kubectl --namespace {namespace} describe limitrange",
-    ),
+)
+_LIMIT_RANGE = re.compile(
+    r"(?:minimum|maximum) \S+ usage per |limit to request ratio per "
+    r"|must be less than or equal to \S+ limit"
 )
 _CONFIGURATIONS = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations")
+
+
+class ReadOnlyHint(str):
+    """A hint whose command changes nothing, so that it suits a shared cluster, too."""
 
 
 def todo(api: Kube | None, said: str, namespace: str) -> list[str]:
@@ -57,6 +61,9 @@ def todo(api: Kube | None, said: str, namespace: str) -> list[str]:
     for pattern, change in _SETTINGS:
         if found := re.search(pattern, said):
             return [change.format(namespace=namespace, **found.groupdict())]
+    if _LIMIT_RANGE.search(said):
+        command = f"kubectl --namespace {namespace} describe limitrange"
+        return [ReadOnlyHint(f"see the limits of the namespace: {command}")]
     return []
 
 

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from kubedrill.errors import CommandFailed
 from kubedrill.kube import client
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 # Seconds for all attempts of a call, and between two attempts.
 _WITHIN, _EVERY = 60.0, 1.0

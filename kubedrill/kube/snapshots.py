@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from kubedrill.config.node_settings import ZONE
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
-from kubedrill.node_settings import ZONE
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
@@ -43,7 +43,7 @@ class PodSnapshot:
 
     `owner` is 'DaemonSet/NAME', for example, or 'Node/NAME' for the mirror of a static pod. `started` is when the first
     of the running containers was started, in seconds since 1970; 0 if none is running. `why` is what the scheduler or
-    the kubelet says about a pod that does not run yet.
+    the kubelet says about a pod that does not run yet, and `lacks` what it will never start without.
     """
 
     namespace: str
@@ -60,6 +60,7 @@ class PodSnapshot:
     annotations: Mapping[str, str] = field(default_factory=dict)
     started: float = 0.0
     why: str = ""
+    lacks: objects.Lack = ""
 
 
 @dataclass(frozen=True)
@@ -113,6 +114,7 @@ def pod(item: Object) -> PodSnapshot:
     """Return the snapshot of a Pod, given as the API writes it."""
     metadata, status = item["metadata"], item.get("status", {})
     running = [(found.get("state") or {}).get("running") or {} for found in objects.containers(item)]
+    obstacle = objects.find_obstacle(item, init_containers=False)
     return PodSnapshot(
         namespace=metadata["namespace"],
         name=metadata["name"],
@@ -127,7 +129,8 @@ def pod(item: Object) -> PodSnapshot:
         owner=next((f"{owner['kind']}/{owner['name']}" for owner in metadata.get("ownerReferences", [])), ""),
         annotations=metadata.get("annotations", {}),
         started=min((objects.moment(found["startedAt"]) for found in running if found.get("startedAt")), default=0.0),
-        why=objects.why_waiting(item),
+        why=obstacle.why,
+        lacks=obstacle.lacks,
     )
 
 

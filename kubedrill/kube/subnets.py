@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.spec import ClusterSpec
 
 # Private addresses (RFC 1918) that home routers, Docker itself (172.17 to 172.27 first) and VPNs (10.x) seldom use.
 POOL = IPv4Network("172.28.0.0/14")

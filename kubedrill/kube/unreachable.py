@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
+from kubedrill.kube.selectors import match_selector
 
 _NAMESPACE = "kubernetes.io/metadata.name"
 
@@ -23,18 +24,6 @@ class Client:
 
     namespace: str
     labels: Mapping[str, str]
-
-
-def selects(selector: Object, labels: Mapping[str, str]) -> bool:
-    """Return whether a label selector matches labels. An empty one matches all."""
-
-    def holds(expression: Object) -> bool:
-        values, value = expression.get("values"), labels.get(expression["key"])
-        found = value in values if values else value is not None
-        return found == (expression["operator"] in ("In", "Exists"))
-
-    wanted = (selector.get("matchLabels") or {}).items()
-    return wanted <= labels.items() and all(map(holds, selector.get("matchExpressions") or ()))
 
 
 def serving(pods: Sequence[Object]) -> list[Object]:
@@ -143,11 +132,12 @@ def _ports(pod: Object) -> list[Object]:
 
 
 def _selecting(policies: Sequence[Object], direction: str, labels: Mapping[str, str]) -> list[Object]:
-    return [
-        one
-        for one in policies
-        if direction in one["spec"].get("policyTypes", ()) and selects(one["spec"].get("podSelector") or {}, labels)
-    ]
+    directed = [policy for policy in policies if direction in policy["spec"].get("policyTypes", ())]
+    return [policy for policy in directed if _selects_pods(policy["spec"], labels)]
+
+
+def _selects_pods(holder: Object, labels: Mapping[str, str]) -> bool:
+    return match_selector(holder.get("podSelector") or {}, labels)
 
 
 def _has_port(rule: Object, pod: Object, port: int) -> bool:
@@ -163,7 +153,10 @@ def _has_peer(peers: Sequence[Object] | None, client: Client, namespace: str) ->
 
     def includes(peer: Object) -> bool:
         spaces = peer.get("namespaceSelector")
-        there = client.namespace == namespace if spaces is None else selects(spaces, {_NAMESPACE: client.namespace})
-        return "ipBlock" not in peer and there and selects(peer.get("podSelector") or {}, client.labels)
+        if "ipBlock" in peer or not _selects_pods(peer, client.labels):
+            return False
+        if spaces is None:
+            return client.namespace == namespace
+        return match_selector(spaces, {_NAMESPACE: client.namespace})
 
     return not peers or any(map(includes, peers))

@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any
 
+from kubedrill.kube.selectors import Labels as Labels
+from kubedrill.kube.selectors import match_expression
+
 Item = Mapping[str, Any]
-Labels = Mapping[str, str]
 
 # Annotations of a PersistentVolume whose node's disk is gone: the node's name, or the host directory with the data.
 LOST, KEPT = "kubedrill.io/data-lost-with", "kubedrill.io/data-kept-in"
@@ -84,20 +86,6 @@ def labels_of(nodes: Iterable[Item], names: Iterable[str]) -> dict[str, Labels]:
     return {**{name: {HOSTNAME: name} for name in names}, **known}
 
 
-def matches(expression: Item, labels: Labels) -> bool:
-    """Evaluate one expression of a selector. As in Kubernetes, NotIn holds if the label is missing."""
-    there = expression["key"] in labels
-    match expression["operator"]:
-        case "DoesNotExist":
-            return not there
-        case "In":
-            return there and labels[expression["key"]] in expression["values"]
-        case "NotIn":
-            return not there or labels[expression["key"]] not in expression["values"]
-        case _:  # Exists. Gt and Lt are read like it, which names a node too many rather than too few
-            return there
-
-
 def normal(path: str) -> str:
     """Return an absolute path without repeated or trailing slashes."""
     return posixpath.normpath(f"/{path.lstrip('/')}")
@@ -109,5 +97,5 @@ def is_below(path: str, directory: str) -> bool:
 
 
 def _fits(term: Item, name: str, labels: Labels) -> bool:
-    by_label = all(matches(one, labels) for one in term.get("matchExpressions", []))
-    return by_label and all(matches(one, {"metadata.name": name}) for one in term.get("matchFields", []))
+    by_label = all(match_expression(one, labels) for one in term.get("matchExpressions", []))
+    return by_label and all(match_expression(one, {"metadata.name": name}) for one in term.get("matchFields", []))

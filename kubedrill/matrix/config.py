@@ -10,8 +10,8 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
+from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
-from kubedrill.spec import nearest
 
 Cell = Mapping[str, Any]
 

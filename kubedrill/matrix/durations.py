@@ -7,9 +7,9 @@ import statistics
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from kubedrill.config.spec import load
+from kubedrill.config.versions import minor_of
 from kubedrill.results.history import EMULATED, PACKAGES, Record, kind_of_cluster
-from kubedrill.spec import load
-from kubedrill.versions import minor_of
 
 # With fewer runs than FEWEST, an estimate is better. Runs before the last NEWEST are out of date.
 FEWEST, NEWEST = 3, 10

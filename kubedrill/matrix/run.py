@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Literal
 from xml.etree import ElementTree
 
-from kubedrill import endings, paths, shell
+from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.matrix.plan import Group, Job
-from kubedrill.node_kinds import CONTAINERS, KINDS
 from kubedrill.scenario import settings
-from kubedrill.shell import Ending
+from kubedrill.system import endings, paths, shell
+from kubedrill.system.shell import Ending
 
 Run = Callable[[Sequence[str]], Ending]
 Outcome = Literal["passed", "failed", "inconclusive"]

@@ -19,11 +19,11 @@ from datetime import datetime
 from pathlib import PurePath
 from typing import Any
 
-from kubedrill import stored_words
 from kubedrill.images.store import HELLO
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.probes.url_secrets import without_url
+from kubedrill.results import stored_words
 from kubedrill.results.run import Lane, Sample
 
 LOGS = "/var/log/pods"

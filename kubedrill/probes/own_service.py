@@ -12,13 +12,14 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import urlsplit
 
+from kubedrill.application.requests import GOOD, Request
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy, tls
 from kubedrill.probes.base import Answered, Probe, unanswered_read
 from kubedrill.probes.http import Endpoint, Head, Link, Unanswered, ask_once, parse_head
 from kubedrill.probes.url_secrets import shown as shown
 from kubedrill.results.run import OWN, Lane
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 _SERVICE = re.compile(
     r"(?P<namespace>[a-z0-9-]+)/(?P<name>[a-z0-9-]+)(:(?P<port>[0-9]{1,5}))?(?P<grpc>:grpc)?(?P<path>/\S*)?"
@@ -143,6 +144,23 @@ def of_service(text: str, good: str = "", headers: Iterable[str] = (), host: str
             todo=["write NAMESPACE/NAME:PORT/PATH, such as --service shop/cart:8080/ready"],
         )
     return OwnService(text, "", True, _codes(good), _headers(headers), host)
+
+
+def of_request(
+    request: Request,
+    good: str = "",
+    headers: Iterable[str] = (),
+    host: str = "",
+) -> OwnService:
+    """Return the Service of a request that was derived from its pods, changed by the user's flags.
+
+    Raises:
+        InvalidSpec: one of the texts is not valid.
+    """
+    all_headers = [f"{name}: {value}" for name, value in request.headers]
+    all_headers += headers
+    service = of_service(request.address, good or GOOD, all_headers, host or request.host)
+    return replace(service, secure=request.tls)
 
 
 def place(service: OwnService) -> tuple[str, str]:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, Protocol, runtime_checkable
 
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 if TYPE_CHECKING:
-    from kubedrill.spec import ClusterSpec
+    from kubedrill.config.spec import ClusterSpec
 
 Role = Literal["control-plane", "worker", "etcd", "load-balancer"]
 # Roles of the nodes that Kubernetes knows. It does not know the other computers.
@@ -36,7 +36,7 @@ class NodeSpec:
         mounts: files and directories of the host: (host path, node path, read-only).
         memory: MiB; 0 for a VM of the role's default size, or a container without a limit.
         cpus: cores; 0 means the same.
-        ipv6: whether the node also gets the address that `kubedrill.ipv6.address` returns.
+        ipv6: whether the node also gets the address that `kubedrill.config.ipv6.address` returns.
     """
 
     name: str
@@ -138,6 +138,10 @@ class Node(Protocol):
         Raises:
             NotFound: the path is missing.
         """
+        ...
+
+    def stream_tree(self, path: str) -> Iterator[bytes]:
+        """Yield the tar of `read_tree` in pieces, for a tree that may not fit in memory."""
         ...
 
     def stop(self) -> None:

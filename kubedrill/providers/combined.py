@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 
+from kubedrill.config.node_kinds import CONTAINERS, KINDS, PODS, VMS
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import OF_CONTAINERS, KubedrillError, NotFound
-from kubedrill.node_kinds import CONTAINERS, KINDS, PODS, VMS
 from kubedrill.providers.base import (
     Checkpoint,
     CheckpointStore,
@@ -18,7 +19,6 @@ from kubedrill.providers.base import (
     ProviderHooks,
     Resizable,
 )
-from kubedrill.spec import ClusterSpec
 
 # Metadata key of a network: the provider of the cluster's nodes.
 KIND = "provider"

@@ -24,14 +24,18 @@ def tar_of(files: Mapping[str, tuple[bytes, int]]) -> bytes:
     return buffer.getvalue()
 
 
+def read_pieces(file: Path) -> Iterator[bytes]:
+    """Yield the content of a file in pieces of 1 MiB."""
+    with file.open("rb") as opened:
+        yield from iter(lambda: opened.read(2**20), b"")
+
+
 def tar_stream(source: Path, path: str) -> Iterator[bytes]:
     """Yield a tar of one file of this machine in pieces, so that the file is never in memory as a whole."""
     entry = tarfile.TarInfo(path.lstrip("/"))
     entry.size = source.stat().st_size
     yield entry.tobuf()
-    with source.open("rb") as opened:
-        while piece := opened.read(1 << 20):
-            yield piece
+    yield from read_pieces(source)
     # A tar pads each file to whole blocks, and ends with two empty blocks.
     yield bytes(-entry.size % tarfile.BLOCKSIZE + 2 * tarfile.BLOCKSIZE)
 
@@ -84,6 +88,15 @@ def save_file(pieces: Iterable[bytes], target: Path) -> None:
             if (content := tar.extractfile(entry)) is not None:
                 with target.open("wb") as opened:
                     shutil.copyfileobj(content, opened)
+
+
+def list_entries(pieces: Iterator[bytes]) -> Iterator[tarfile.TarInfo]:
+    """Yield the entries of a tar that comes in pieces. The tar is never in memory as a whole."""
+    with _Pieces(pieces) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
+        for entry in iter(tar.next, None):
+            yield entry
+            # tarfile remembers each entry, also of a stream, and a volume may have millions.
+            tar.members.clear()  # type: ignore[attr-defined]
 
 
 class _Pieces(io.RawIOBase):

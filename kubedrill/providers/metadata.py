@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import NoAnswer, NotFound
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.record import ADDING as ADDING
@@ -13,7 +14,6 @@ from kubedrill.providers.record import UPGRADING as UPGRADING
 from kubedrill.providers.record import WAS_READY as WAS_READY
 from kubedrill.providers.record import change as change
 from kubedrill.providers.record import stored as metadata
-from kubedrill.spec import ClusterSpec
 
 # This file exists in nodes that have joined the cluster.
 JOINED = "/var/lib/kubedrill/joined"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kubedrill.providers.base import ROLES, Node, Role
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 # Port of each control plane's own API server.
 _API = 6443

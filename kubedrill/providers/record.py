@@ -9,10 +9,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
+from kubedrill.config.parts import Parts, from_json, to_json
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import OF_CONTAINERS, KubedrillError
-from kubedrill.parts import Parts, from_json, to_json
 from kubedrill.providers.base import Provider, Resizable
-from kubedrill.spec import ClusterSpec
 
 Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
 

@@ -11,7 +11,7 @@ from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host import computer
 from kubedrill.host.computer import Computer
 from kubedrill.providers.base import Node
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 # A fixed piece of work, which prints how many milliseconds it took. Emulation slows down counting in a shell by about
 # as much as a Go program.

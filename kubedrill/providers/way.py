@@ -8,7 +8,7 @@ import socket
 from urllib.parse import urlsplit
 
 from kubedrill.errors import KubedrillError
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 _SECONDS = 2.0
 # Seconds until a port that has just been published answers.

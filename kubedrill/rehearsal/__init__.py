@@ -1,1 +1,1 @@
-"""Rehearse failures with the user's manifests, and measure what clients of each Service see. Start with `runs.py`."""
+"""Play failures on a user's application, and judge what its clients saw. Start with `steps.py`."""

@@ -4,26 +4,43 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
+from pydantic import TypeAdapter
+
+from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes.own_service import OwnService
-from kubedrill.results import run
+from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.results.run import Cell
 from kubedrill.scenario.request_rules import FAILURES, LATENCY
 from kubedrill.scenario.stop_when import Limit
-from kubedrill.spec import nearest
 
-ALL, DOWNTIME = "all", "downtime"
-# Seconds of the longest outage. Planned events must not fail a request. After a crash, requests go to dead pods until
-# their node is NotReady, whatever the manifests say; but other pods must go on serving.
-DEFAULTS = {"rollout": 0.0, "drain": 0.0, "node-failure": 5.0, "zone-failure": 5.0}
-# A figure is worse than that of the baseline beyond this factor, plus seconds or percentage points. The time until a
-# node is NotReady alone varies by 10 s.
+ALL = "all"
+# Kinds of limits, besides FAILURES and LATENCY. A check either passes or does not.
+DOWNTIME = "downtime"
+CHECK = "check"
+# A figure is worse than the baseline's beyond this factor, plus seconds or percentage points.
 _FACTOR = 1.5
-_MARGIN = {DOWNTIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
+_MARGINS = {DOWNTIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
+# The time until a node is NotReady alone varies by this many seconds.
 _CRASH_MARGIN = 10.0
+
+
+@dataclass(frozen=True)
+class GivenLimit:
+    """A limit of `--within` for one row.
+
+    Args:
+        event: '' if the user named none.
+        value: seconds, or percent for FAILURES.
+    """
+
+    event: str
+    row: str
+    kind: str
+    value: float
 
 
 @dataclass(frozen=True)
@@ -31,64 +48,112 @@ class Limits:
     """What the user accepts.
 
     Args:
-        given: the limits of `--within`, each with its event; '' for all but `dependency`.
         baseline: the cells of an earlier rehearsal.
     """
 
-    given: Sequence[tuple[str, Limit]] = ()
-    baseline: Sequence[Cell] = ()
+    given: tuple[GivenLimit, ...] = ()
+    baseline: tuple[Cell, ...] = ()
 
-    @classmethod
-    def of(cls, texts: Sequence[str], probes: Mapping[str, OwnService], events: Sequence[str], baseline: str) -> Limits:
-        """Return the limits of texts such as 'shop/cart 5s', 'drain shop/cart 1%' and 'all p99 200ms'.
+    def wanted(self, row: str, event: EventKind) -> dict[str, float]:
+        """Return the limits of a cell by their kinds. The user's limits replace the default."""
+        limits = {}
+        # The application does not decide how long a dependency is down.
+        if event.nature is not Nature.DEPENDENCY:
+            limits.update(self._given_for(row, ""))
+        limits.update(self._given_for(row, event.name))
+        if event.default_limit is not None and not judges_failures(limits):
+            limits[DOWNTIME] = event.default_limit
+        return limits
 
-        Raises:
-            InvalidSpec: a text names no Service or no limit, or the baseline is no report of a rehearsal.
-        """
-        given = []
-        for text in texts:
-            words = text.split()
-            event = words.pop(0) if words and words[0] in events else ""
-            name = words.pop(0) if words else ""
-            meant = [one for row, one in probes.items() if name in (ALL, row) or one.is_called(name)]
-            if not meant:
-                raise InvalidSpec(
-                    f"--within: there is no Service or event '{name}'{nearest(name, [*probes, *events, ALL])}",
-                    todo=['write "[EVENT] NAMESPACE/NAME LIMIT", such as "drain shop/cart 5s"'],
-                )
-            limit = Limit.within(f"api {' '.join(words)}")
-            given += [(event, replace(limit, lane=one.lane, kind=limit.kind or DOWNTIME)) for one in meant]
-        return cls(given, _cells(Path(baseline).expanduser()) if baseline else ())
+    def allowed(self, row: str, event: EventKind, kind: str, wanted: float) -> float:
+        """Return a limit of a cell, widened if the baseline has missed it too."""
+        before = self._missed_before(row, event, kind)
+        if before is None or not exceeds(before, kind, wanted):
+            return wanted
+        margin = _MARGINS[kind]
+        if kind == DOWNTIME and event.nature is Nature.CRASH:
+            margin = _CRASH_MARGIN
+        figure = before.at_most if kind == DOWNTIME else _figure(before, kind)
+        return round(_FACTOR * figure + margin, 2)
 
-    def wanted(self, lane: str, event: str) -> dict[str, float]:
-        """Return the limits of a cell by their kinds. Those of the user replace the default."""
-        found: dict[str, float] = {}
-        # How long a dependency is away is not up to the application, so only limits that name this event apply.
-        for when in (event,) if event == "dependency" else ("", event):
-            found |= {one.kind: one.seconds for named, one in self.given if (named, one.lane) == (when, lane)}
-        # A limit for latency alone says nothing about failed requests.
-        if event in DEFAULTS and not found.keys() - {LATENCY}:
-            found[DOWNTIME] = DEFAULTS[event]
-        return found
+    def excuses_check(self, row: str, event: EventKind) -> bool:
+        """Return whether a check failed in the baseline too."""
+        return self._missed_before(row, event, CHECK) is not None
 
-    def excused(self, service: str, event: str) -> dict[str, float]:
-        """Return wider limits for the kinds that the baseline has missed, too."""
-        was = next((one for one in self.baseline if (one.service, one.event) == (service, event)), None)
-        if was is None:
-            return {}
-        figures = {DOWNTIME: was.at_most, FAILURES: 100 * was.failed / max(was.requests, 1), LATENCY: was.p99 or 0}
-        margins = _MARGIN | ({DOWNTIME: _CRASH_MARGIN} if DEFAULTS.get(event) else {})
-        return {kind: round(_FACTOR * figures.get(kind, 0) + margins.get(kind, 0), 2) for kind in was.missed}
+    def _given_for(self, row: str, event: str) -> dict[str, float]:
+        matching = [limit for limit in self.given if (limit.row, limit.event) == (row, event)]
+        return {limit.kind: limit.value for limit in matching}
+
+    def _missed_before(self, row: str, event: EventKind, kind: str) -> Cell | None:
+        """Return the baseline's cell if it has missed a kind of limit for certain."""
+        for cell in self.baseline:
+            # Reports of e010544 list undecided limits as missed.
+            certain = cell.state in ("failed", "known")
+            if (cell.service, cell.event) == (row, event.name) and certain and kind in cell.missed:
+                return cell
+        return None
 
 
-def _cells(file: Path) -> tuple[Cell, ...]:
+def judges_failures(limits: Mapping[str, float]) -> bool:
+    """Return whether one of a cell's limits is about failed requests, and not only latency."""
+    return DOWNTIME in limits or FAILURES in limits
+
+
+def exceeds(cell: Cell, kind: str, limit: float) -> bool:
+    """Return whether the figures of a cell are beyond a limit."""
+    if kind == DOWNTIME and limit == 0:
+        return cell.failed > 0
+    return _figure(cell, kind) > limit
+
+
+def _figure(cell: Cell, kind: str) -> float:
+    if kind == DOWNTIME:
+        return cell.downtime
+    if kind == FAILURES:
+        return 100 * cell.failed / max(cell.requests, 1)
+    return cell.p99 or 0
+
+
+def parse_within(
+    texts: Sequence[str], probes: Mapping[str, OwnService], events: Sequence[str]
+) -> tuple[GivenLimit, ...]:
+    """Return the limits in texts such as 'shop/cart 5s', 'drain shop/cart 1%' or 'all p99 200ms'.
+
+    Raises:
+        InvalidSpec: a text names no Service or no limit.
+    """
+    given = []
+    for text in texts:
+        words = text.split()
+        event = words.pop(0) if words and words[0] in events else ""
+        name = words.pop(0) if words else ""
+        rows = [row for row in probes if name in (ALL, row) or probes[row].is_called(name)]
+        if not rows:
+            guess = nearest(name, [*probes, *events, ALL])
+            raise InvalidSpec(
+                f"--within: there is no Service or event '{name}'{guess}",
+                todo=['write "[EVENT] NAMESPACE/NAME LIMIT", such as "drain shop/cart 5s"'],
+            )
+        # `Limit` reads the name of a probe first, and every run has `api`.
+        limit = Limit.within(" ".join(["api", *words]))
+        for row in rows:
+            given.append(GivenLimit(event, row, limit.kind or DOWNTIME, limit.seconds))
+    return tuple(given)
+
+
+def read_baseline(path: Path) -> tuple[Cell, ...]:
+    """Return the cells in a report.json, or in the directory that holds it.
+
+    Raises:
+        InvalidSpec: the file cannot be read, or is not the report of a rehearsal.
+    """
     todo = ["name the report.json of an earlier rehearsal, which --out keeps"]
+    file = path / "report.json" if path.is_dir() else path
     try:
-        found = run.cells(json.loads((file / "report.json" if file.is_dir() else file).read_bytes())["cells"])
-        for one in found:
-            float(one.at_most + one.failed + one.requests + (one.p99 or 0))
+        report = json.loads(file.read_bytes())
+        return TypeAdapter(tuple[Cell, ...]).validate_python(report["cells"])
     except OSError as error:
-        raise InvalidSpec(f"cannot read the baseline {file}: {error.strerror}", todo=todo) from error
+        what = f"cannot read the baseline {path}: {error.strerror}"
+        raise InvalidSpec(what, todo=todo) from error
     except (ValueError, KeyError, TypeError, RecursionError) as error:
-        raise InvalidSpec(f"{file} has no table of a rehearsal", todo=todo) from error
-    return found
+        raise InvalidSpec(f"{path} has no table of a rehearsal", todo=todo) from error

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any
 
-from kubedrill.checkup import of_files, patch_file, rules
-from kubedrill.checkup.findings import Finding
-from kubedrill.checkup.workloads import Inventory
+from kubedrill.application import defaults
+from kubedrill.application.metadata import named
+from kubedrill.application.objects import Located
+from kubedrill.application.pods import find_containers
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup import component, rules
+from kubedrill.checkup.findings import Disruption, Finding
+from kubedrill.checkup.gate import Gate
 from kubedrill.images import archives
 from kubedrill.kube.objects import Object
-from kubedrill.manifest_objects import Located
+from kubedrill.rehearsal.record import Advice
 
 
 @dataclass(frozen=True)
@@ -22,88 +26,110 @@ class Manifests:
 
     objects: Sequence[Located]
     namespace: str = ""
+    allowed: Sequence[str] = ()
 
     @cached_property
     def placed(self) -> list[Located]:
-        """The objects, each with a name and a namespace. kubectl ignores the namespace of a cluster-wide object."""
-        found = []
-        for one in self.objects:
-            about = {**one["metadata"], "namespace": one["metadata"].get("namespace") or self.namespace or "default"}
-            about["name"] = about.get("name") or f"{about.pop('generateName')}rehearsal"
-            found.append(one.like({**copy.deepcopy(dict(one)), "metadata": about}))
-        return found
+        """The objects, each with a name and a namespace. Cluster-wide kinds ignore the latter."""
+        placed = _copy(self.objects)
+        for item in placed:
+            # A YAML anchor may share the metadata with a pod template.
+            metadata = dict(item["metadata"])
+            item["metadata"] = metadata
+            metadata["namespace"] = metadata.get("namespace") or self.namespace or "default"
+            if not metadata.get("name"):
+                metadata["name"] = f"{metadata.pop('generateName')}rehearsal"
+        return placed
 
     @cached_property
     def inventory(self) -> Inventory:
-        """What the rules of a check-up read."""
-        return of_files.inventory(self.placed)
+        """The model that the rules of a check-up read."""
+        inventory = defaults.inventory(self.placed)
+        Gate(allowed=self.allowed).annotate(inventory)
+        return inventory
 
     @cached_property
     def findings(self) -> list[Finding]:
         """The findings that the user has not accepted."""
-        return [one for one in rules.findings_of(self.inventory) if not one.accepted]
+        return [finding for finding in rules.findings_of(self.inventory) if not finding.accepted]
+
+    @cached_property
+    def advice(self) -> tuple[Advice, ...]:
+        """The findings as cells cite them."""
+        advice = []
+        for finding in self.findings:
+            explains = tuple(filter(finding.explains, Disruption))
+            advice.append(Advice(finding.rule, _cite(finding), self._services(finding), explains))
+        return tuple(advice)
+
+    def _services(self, finding: Finding) -> tuple[str, ...]:
+        """Return the Services that send requests to the subject of a finding."""
+        for workload in self.inventory.serving:
+            if workload.item is finding.subject:
+                return tuple(named(service) for service in workload.services)
+        return ()
+
+    @property
+    def has_fixes(self) -> bool:
+        """Whether a finding has a patch."""
+        return any(finding.patch for finding in self.findings)
 
     @property
     def has_custom_kinds(self) -> bool:
         """Whether the files define kinds, from whose objects an operator may create Services."""
-        return any(one["kind"] == "CustomResourceDefinition" for one in self.objects)
+        return any(item["kind"] == "CustomResourceDefinition" for item in self.objects)
 
     @property
     def may_use_control_planes(self) -> bool:
         """Whether a pod could get past the taint of a control plane."""
-        text = repr([*map(dict, self.objects)])
-        return self.has_custom_kinds or "'tolerations'" in text or "'nodeName'" in text
+        return self.has_custom_kinds or _has_key(self.placed, ("tolerations", "nodeName"))
 
     def images(self) -> list[str]:
-        """Return the images of all containers."""
-        return list(dict.fromkeys(container["image"] for one in self.objects for container in _containers(one)))
+        """Return the images of all containers, each once."""
+        images = [container["image"] for container in find_containers(self.placed)]
+        return list(dict.fromkeys(images))
 
     def fixed(self) -> Manifests:
         """Return the objects as kustomize makes them with the component of the check-up."""
-        patches = patch_file.by_object(self.findings)
-        keys = [patch_file.key_of(one) for one in self.placed]
-        # Of a kind such as Service, another API group may have an object of the same name.
-        changed = [
-            one.like(patch_file.merged(one, patches[key]))
-            if key in patches and patches[key]["apiVersion"] == one["apiVersion"]
-            else one
-            for key, one in zip(keys, self.placed, strict=True)
-        ]
-        new = Located()
-        new.file = "the fixes"
-        return Manifests([*changed, *(new.like(dict(patch)) for key, patch in patches.items() if key not in keys)])
+        return replace(self, objects=component.apply(self.objects, self.findings, self.inventory))
 
     def to_apply(self, loaded: Collection[str]) -> list[Located]:
-        """Return the objects for a cluster that has these images. Kubernetes would pull `latest` all the same."""
-        made = [one.like(copy.deepcopy(dict(one))) for one in self.placed]
-        for container in (container for one in made for container in _containers(one)):
+        """Return the objects for a cluster that has these images, by their full names."""
+        objects = _copy(self.placed)
+        for container in find_containers(objects):
+            # Kubernetes would pull the tag `latest` even if the node has it.
             if archives.full_name(container["image"]) in loaded:
                 container["imagePullPolicy"] = "IfNotPresent"
-        return made
+        return objects
 
     def claims(self) -> list[Object]:
-        """Return the PersistentVolumeClaims that StatefulSets will create, by their names alone."""
-        return [
-            stub("v1", "PersistentVolumeClaim", f"{claim['metadata']['name']}-{one.name}-{number}", one.namespace)
-            for one in self.inventory.workloads
-            for claim in one.item["spec"].get("volumeClaimTemplates", ())
-            for number in range(max(one.replicas, one.fewest))
-        ]
+        """Return the PersistentVolumeClaims that StatefulSets will create, as stubs."""
+        claims = []
+        for workload in self.inventory.workloads:
+            for name in workload.claim_names():
+                claims.append(stub("v1", "PersistentVolumeClaim", name, workload.namespace))
+        return claims
 
 
 def stub(api_version: str, kind: str, name: str, namespace: str = "") -> Object:
     """Return as much of an object as kubectl needs to find it."""
-    about = {"name": name, **({"namespace": namespace} if namespace else {})}
-    return {"apiVersion": api_version, "kind": kind, "metadata": about}
+    metadata = {"name": name, "namespace": namespace} if namespace else {"name": name}
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
 
 
-def _containers(value: object) -> Iterator[dict[str, Any]]:
+def _copy(objects: Sequence[Located]) -> list[Located]:
+    return [item.like(copy.deepcopy(dict(item))) for item in objects]
+
+
+def _cite(finding: Finding) -> str:
+    problem = f"{finding.what} ({finding.rule}, {finding.place})"
+    if finding.patch:
+        return f"{problem}; fix: {finding.remedy}"
+    return f"{problem}; {finding.remedy}"
+
+
+def _has_key(value: object, keys: Collection[str]) -> bool:
+    """Return whether one of these keys stands at any depth of a value."""
     if isinstance(value, dict):
-        for key, inner in value.items():
-            if key in ("containers", "initContainers") and isinstance(inner, list):
-                yield from (one for one in inner if isinstance(one, dict) and isinstance(one.get("image"), str))
-            else:
-                yield from _containers(inner)
-    elif isinstance(value, list):
-        for inner in value:
-            yield from _containers(inner)
+        return any(key in keys or _has_key(inner, keys) for key, inner in value.items())
+    return isinstance(value, list) and any(_has_key(entry, keys) for entry in value)

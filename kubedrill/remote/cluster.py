@@ -9,14 +9,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill import paths
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.spec import MAX_NAME, ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.host import kubectl
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import Role, State
 from kubedrill.remote.login import Login
-from kubedrill.spec import MAX_NAME, ClusterSpec
+from kubedrill.system import paths
 
 # Seconds that a foreign API may take to answer.
 _SECONDS = 10
@@ -79,7 +79,7 @@ class ForeignNode:
     def _refuse(self, *_: Any, **__: Any) -> Any:
         raise self.refusal()
 
-    run = write = send = journal = console = read_tree = shell_argv = attach = _refuse
+    run = write = send = journal = console = read_tree = stream_tree = shell_argv = attach = _refuse
     stop = start = kill = pause = resume = remove = _refuse
 
 

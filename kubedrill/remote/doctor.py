@@ -6,7 +6,6 @@ import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from kubedrill.console import several
 from kubedrill.host.doctor import Finding
 from kubedrill.kube import objects, snapshots
 from kubedrill.kube.objects import Object
@@ -14,6 +13,7 @@ from kubedrill.remote import obstacles, rights
 from kubedrill.remote.platform import platforms
 from kubedrill.remote.rights import Kubectl, Right, Rule
 from kubedrill.remote.safeguards import is_control_plane, refusals, unready
+from kubedrill.terminal.console import several
 
 # Nodes that a line names.
 _NAMED = 3

@@ -11,12 +11,12 @@ from typing import Any
 
 from kubedrill.errors import Busy, CommandFailed, KubedrillError
 from kubedrill.kube.network import to_yaml
-from kubedrill.locks import Owner
 from kubedrill.remote import rights, switch
 from kubedrill.remote.objects import OWNER
 from kubedrill.remote.rights import Kubectl
-from kubedrill.shell import Result, pasteable
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.locks import Owner
+from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.wait import CheckResult, until
 
 # The pod always has this name, so there is never more than one: kubedrill breaks one node at a time. The name cannot
 # change: Roles that administrators have applied let the pod watch itself by it.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from kubedrill.console import several
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.doctor import Finding
 from kubedrill.host.kubectl import has_constraints
 from kubedrill.kube import snapshots
@@ -17,7 +17,7 @@ from kubedrill.remote.doctor import list_nodes
 from kubedrill.remote.platform import platforms
 from kubedrill.remote.rights import Kubectl, Right, Rule
 from kubedrill.remote.safeguards import hosts, name_of
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import several
 
 _ALL = ("get", "list", "create", "delete")
 # What a user needs who brings labs up. Whoever makes a Role must have its rights: here, to watch pods.

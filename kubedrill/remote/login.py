@@ -14,13 +14,13 @@ from pathlib import Path
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from kubedrill import shell
+from kubedrill.config.spec import nearest
 from kubedrill.errors import BrokenKubeconfig, KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
 from kubedrill.kube import kubeconfig, kubeconfig_files, kubeconfig_yaml
-from kubedrill.shell import Result
-from kubedrill.spec import nearest
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 # Keys whose value is a path. A relative path begins in the folder of its kubeconfig.
 _PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")

@@ -5,19 +5,19 @@ from __future__ import annotations
 import base64
 import os
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from kubedrill import shell
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.providers.base import File, Node
 from kubedrill.remote.cluster import ForeignCluster, ForeignNode
 from kubedrill.remote.hand import NodeShell
 from kubedrill.remote.login import Login
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 
 @dataclass(frozen=True)
@@ -54,6 +54,10 @@ class RemoteNode(ForeignNode):
         where = PurePosixPath(path)
         line = f"tar -C {shlex.quote(str(where.parent))} -c {shlex.quote(where.name)} | base64"
         return base64.b64decode(self.run(["sh", "-c", line], show=False).stdout)
+
+    def stream_tree(self, path: str) -> Iterator[bytes]:
+        """Yield the tar of `read_tree` in one piece: it is the output of one command."""
+        yield self.read_tree(path)
 
     def _put(self, path: str, content: bytes, mode: int) -> None:
         folder, file = shlex.quote(str(PurePosixPath(path).parent)), shlex.quote(path)

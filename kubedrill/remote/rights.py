@@ -11,7 +11,7 @@ from typing import Any, Protocol
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import manifest
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 # Namespace of the privileged pod through which kubedrill breaks a node.
 NODES = "kubedrill-nodes"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.host import facts
 from kubedrill.kube import snapshots
 from kubedrill.kube.objects import Object
 from kubedrill.kube.snapshots import NodeSnapshot
-from kubedrill.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.remote.platform import CONTROL_PLANE, platforms
 
 

@@ -8,12 +8,13 @@ from dataclasses import dataclass
 from kubedrill.report.formatting import milliseconds
 from kubedrill.results import notes
 from kubedrill.results.run import Cell, Run
-from kubedrill.terminal_text import markdown as plain
+from kubedrill.terminal.terminal_text import markdown as plain
 
-_WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS"}
+_WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
 LEGEND = (
     "down: the longest outage, with the bounds that the samples allow; p99: latency of successful requests; "
-    "not hit: no fault reached its pods; suffers: it depends on another Service; known: no worse than the baseline"
+    "not hit: no fault reached its pods; suffers: it depends on another Service; known: no worse than the baseline; "
+    "no limit: requests failed, and --within sets no limit for that"
 )
 
 

@@ -19,10 +19,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from kubedrill import stored_words
+from kubedrill.config.versions import minor_of
 from kubedrill.host.cpu import DISTURBED
+from kubedrill.results import stored_words
 from kubedrill.results.history import Record
-from kubedrill.versions import minor_of
 
 EARLIER, FEWEST = 30, 10
 LATELY = timedelta(days=7)

@@ -6,11 +6,11 @@ import re
 from collections.abc import Iterator
 from xml.etree import ElementTree
 
-from kubedrill.program_name import hinted
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain
 from kubedrill.results.run import Run, Step
+from kubedrill.terminal.program_name import hinted
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
 FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")

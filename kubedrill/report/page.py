@@ -12,14 +12,13 @@ from typing import TYPE_CHECKING
 from markupsafe import Markup
 from plotly.offline import get_plotlyjs
 
-from kubedrill import stored_words
-from kubedrill.parts import fingerprint
-from kubedrill.program_name import hinted
+from kubedrill.config.parts import fingerprint
 from kubedrill.report import cells, figures, formatting
 from kubedrill.report.latency import latency
 from kubedrill.report.timeline import extent, timeline
-from kubedrill.results import notes
+from kubedrill.results import notes, stored_words
 from kubedrill.results.run import FaultSpan, Run, Sample, Step
+from kubedrill.terminal.program_name import hinted
 
 if TYPE_CHECKING:
     from jinja2 import Environment, Template

@@ -13,10 +13,10 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
-from kubedrill import paths
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Taken
 from kubedrill.results.run import Run, Step
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import paths
 
 SCHEMA = 1
 # If a lane was not sampled for more seconds, its longest gap is not known. Busy computers delay requests by less.

@@ -14,8 +14,8 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from kubedrill.locks import Owner
 from kubedrill.results.run import Lane, Step
+from kubedrill.system.locks import Owner
 
 FILE = "live.json"
 # live.json has this many of the newest lines of the story. The report has all of them.

@@ -1,40 +1,83 @@
-"""Say beside a verdict which requests failed, even if every limit was kept. Pure."""
+"""Put notes beside a verdict, such as the requests that failed although every limit was kept. Pure.
+
+A run's reason ends with its notes. Change notes only with these functions, which keep
+`Run.bare_reason` in step.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from kubedrill.results.run import OWN, LaneFigures, Run
 
 # The drill that only measures: all its lanes are its result.
 MEASURE = "measure"
-_FAILED = "failed requests in the whole run: "
 
 
 def failed(figures: LaneFigures) -> str:
     """Return how many requests of a lane had no good response, and its longest outage."""
-    return f"{figures.failed + figures.unknown} of {figures.samples}, longest outage {figures.longest:.2f} s"
-
-
-def noted(run: Run) -> Run:
-    """Return a run whose reason ends with its notes. The note of failed requests is written anew.
-
-    It names the user's services, and lanes whose limit allows failed requests. A requirement that stands in the reason
-    tells of its lane itself.
-    """
-    titles = {lane.name: lane.title for lane in run.lanes}
-    limited = {one.rule.get("lane") for one in run.requirements}
-    missed = {one.rule.get("lane") for one in run.requirements if not one.ok and one.text in run.reason}
-    lanes = [
-        f"{titles.get(one.lane, one.lane) if one.lane.startswith(OWN) else one.lane} ({failed(one)})"
-        for one in run.figures
-        if one.failed + one.unknown and one.lane not in missed
-        if one.lane in limited or one.lane.startswith(OWN) or run.drill == MEASURE
-    ]
-    notes = [one for one in run.notes if not one.startswith(_FAILED)] + ([_FAILED + ", ".join(lanes)] if lanes else [])
-    return replace(run, reason="; ".join([run.reason, *notes]), notes=tuple(notes))
+    bad = figures.failed + figures.unknown
+    return f"{bad} of {figures.samples}, longest outage {figures.longest:.2f} s"
 
 
 def bare(run: Run) -> str:
     """Return the reason of a run without its notes."""
-    return run.reason.removesuffix("".join(f"; {one}" for one in run.notes))
+    return run.bare_reason if run.notes else run.reason
+
+
+def add_notes(run: Run, more: Sequence[str]) -> Run:
+    """Return a run with further notes."""
+    return _compose(run, bare(run), [*run.notes, *more])
+
+
+def noted(run: Run) -> Run:
+    """Return a run with its notes behind its reason, and with a new note on failed requests.
+
+    Args:
+        run: its reason is bare, as the verdict gave it.
+    """
+    note = _describe_failed_requests(run)
+    notes = _other_notes(run)
+    if note:
+        notes.append(note)
+    return _compose(replace(run, failed_requests=note), run.reason, notes)
+
+
+def drop_failed_requests(run: Run) -> Run:
+    """Return a run without the note on failed requests, for a report that shows them in a table."""
+    return _compose(replace(run, failed_requests=""), bare(run), _other_notes(run))
+
+
+def _other_notes(run: Run) -> list[str]:
+    return [note for note in run.notes if note != run.failed_requests]
+
+
+def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
+    return replace(
+        run,
+        reason="; ".join([reason, *notes]),
+        bare_reason=reason if notes else "",
+        notes=tuple(notes),
+    )
+
+
+def _describe_failed_requests(run: Run) -> str:
+    """Return the note on failed requests; '' if none failed that the user cares about.
+
+    The note names the user's services, and lanes with a limit, unless the reason names them.
+    """
+    titles = {lane.name: lane.title for lane in run.lanes}
+    limited = {requirement.rule.get("lane") for requirement in run.requirements}
+    parts = []
+    for figures in run.figures:
+        lane = figures.lane
+        if lane in run.lanes_in_reason or not (figures.failed or figures.unknown):
+            continue
+        if lane.startswith(OWN):
+            parts.append(f"{titles.get(lane, lane)} ({failed(figures)})")
+        elif lane in limited or run.drill == MEASURE:
+            parts.append(f"{lane} ({failed(figures)})")
+    if not parts:
+        return ""
+    return f"failed requests in the whole run: {', '.join(parts)}"

@@ -7,13 +7,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.errors import KubedrillError
 from kubedrill.host import processor
 from kubedrill.images import loaded
 from kubedrill.results import linearizability
 from kubedrill.results.availability import Restored
 from kubedrill.results.linearizability import Judgement, Operation
+from kubedrill.system import shell
 
 COMPONENT = "porcupine"
 PROGRAM = "linearizable"

@@ -8,22 +8,24 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal
 
-from kubedrill.parts import Parts, from_plain
+from kubedrill.config.parts import Parts, from_plain
 
 SCHEMA = 1
 
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]
-CellState = Literal["ok", "failed", "undecided", "known", "suffers", "not hit", "not played"]
+CellState = Literal["ok", "failed", "undecided", "known", "suffers", "no limit", "not hit", "not played"]
 Cause = Literal["", "busy", "other"]
 # The beginning of the name of each lane that samples a service of the user's.
 OWN = "own-"
 # Keys that only the report of a rehearsal has.
 _TABLES = ("cells", "with_fixes")
+# Keys that are left out of a report if they are empty.
+_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -235,10 +237,11 @@ class Cell:
 
     Args:
         service: NAMESPACE/NAME; or the name of a check, which has no figures.
-        state: `suffers` is for a dependency that hurts, although no limit is missed.
+        state: `suffers` is for a dependency that hurts, although no limit is missed. `no limit` is for failed
+            requests that nothing judged.
         downtime: the longest outage, which lasted from `at_least` to `at_most`.
         p99: of the latency of successful requests; None without any.
-        missed: the kinds of limits that were missed, or that a baseline excuses.
+        missed: the kinds of limits that were missed for certain, also if a baseline excuses that.
         rules: those of the check-up whose findings may explain the cell.
         notes: these findings with their fixes, and what else the figures do not tell.
     """
@@ -266,6 +269,9 @@ class Run:
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples prevent a verdict,
             otherwise 'other'. Empty for runs that passed or failed, and in reports of older versions.
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
+        bare_reason: `reason` without the notes, if there are any. Read it with `notes.bare`.
+        failed_requests: the note on failed requests, if `notes` has one.
+        lanes_in_reason: lanes whose missed or undecided requirements the reason names.
         parts: what the nodes were made of. Empty if an older release made the cluster or the report.
         cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
     """
@@ -294,12 +300,15 @@ class Run:
     parts: Parts = ()
     cells: tuple[Cell, ...] = ()
     with_fixes: tuple[Cell, ...] = ()
+    bare_reason: str = ""
+    failed_requests: str = ""
+    lanes_in_reason: tuple[str, ...] = ()
 
 
 def save(run: Run, folder: Path) -> Path:
     """Write a run to report.json in a folder, and return that file's path."""
     file = folder / "report.json"
-    content = {key: value for key, value in asdict(run).items() if value or key not in _TABLES}
+    content = {key: value for key, value in asdict(run).items() if value or key not in _OPTIONAL}
     file.write_text(json.dumps({"schema": SCHEMA, **content}, indent=1) + "\n")
     return file
 
@@ -325,6 +334,7 @@ def load(folder: Path) -> Run:
     for key in _TABLES:
         content[key] = cells(content.get(key, ()))
     content["notes"] = tuple(content.get("notes", ()))
+    content["lanes_in_reason"] = tuple(content.get("lanes_in_reason", ()))
     content["parts"] = from_plain(content.get("parts", ()))
     content["requirements"] = tuple(map(_requirement, content["requirements"]))
     content["figures"] = tuple(
@@ -335,7 +345,27 @@ def load(folder: Path) -> Run:
         )
         for item in content["figures"]
     )
-    return Run(**content)
+    run = Run(**content)
+    return run if "bare_reason" in content else _migrate_sentences(run)
+
+
+def _migrate_sentences(run: Run) -> Run:
+    """Add the values that reports of older versions have only in the words of reason and notes."""
+    reason = run.reason.removesuffix("".join(f"; {note}" for note in run.notes))
+    lanes = []
+    for requirement in run.requirements:
+        if not requirement.ok and "lane" in requirement.rule and requirement.text in reason:
+            lanes.append(requirement.rule["lane"])
+    failed_requests = ""
+    for note in run.notes:
+        if note.startswith("failed requests in the whole run: "):
+            failed_requests = note
+    return replace(
+        run,
+        bare_reason=reason if run.notes else "",
+        failed_requests=failed_requests,
+        lanes_in_reason=tuple(lanes),
+    )
 
 
 def cells(saved: Iterable[Mapping[str, Any]]) -> tuple[Cell, ...]:

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from kubedrill import versions
-from kubedrill.spec import ClusterSpec, load
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec, load
 
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab

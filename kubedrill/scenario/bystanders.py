@@ -5,12 +5,10 @@ from __future__ import annotations
 import math
 
 from kubedrill.faults import user_data
-from kubedrill.kube import metallb, storage
-from kubedrill.kube.network import FLANNEL_NAMESPACE
+from kubedrill.kube import namespaces
 from kubedrill.kube.objects import Object
 from kubedrill.scenario.lab import Lab
 
-_NOT_THE_USERS = (*user_data.OWN, "kube-system", FLANNEL_NAMESPACE, metallb.NAMESPACE, storage.NAMESPACE)
 _UNREACHABLE = "node.kubernetes.io/unreachable"
 
 
@@ -25,7 +23,7 @@ def tainted_off(lab: Lab, node: str, key: str, within: float = math.inf) -> list
     return [
         f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
         for pod in pods
-        if pod["metadata"]["namespace"] not in _NOT_THE_USERS and _tolerated(pod, key) < within
+        if pod["metadata"]["namespace"] not in namespaces.EXPENDABLE_IN_DRILLS and _tolerated(pod, key) < within
     ]
 
 
@@ -53,7 +51,7 @@ def assume_killable(lab: Lab, node: str, seconds: float) -> None:
     """
     if lab.shared or not (going := tainted_off(lab, node, _UNREACHABLE, seconds)):
         return
-    lost = [one for one in lost_by_drain(lab, node) if set(one.replace(",", " ").split()) & set(going)]
+    lost = user_data.evicted(lab.cluster, node, going)
     _assume_nothing(lab, f"the loss of {node}", lost)
 
 

@@ -10,7 +10,6 @@ from typing import Any
 
 from kubedrill.clusters import logs, status
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.client import Kube
@@ -22,6 +21,7 @@ from kubedrill.results.run import Run
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import POD
+from kubedrill.terminal.console import Console
 
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
@@ -114,7 +114,7 @@ class Caretaker:
         for what in first:
             # This may fail: only the removal of the namespace matters.
             with contextlib.suppress(KubedrillError):
-                lab.kubectl("delete", *what, limit, timeout=60)
+                lab.kubectl("delete", *what, "--now", limit, timeout=60)
         try:
             limit = f"--timeout={lab.cluster.limit(60):g}s"
             lab.kubectl("delete", "namespace", *self._ours, "--ignore-not-found", limit, timeout=90)
@@ -123,3 +123,10 @@ class Caretaker:
                 f"the objects of the drill could not be removed: {error.what}; remove them later: "
                 f"kubectl delete namespace {' '.join(self._ours)}"
             )
+
+
+class NoCleanUp(Caretaker):
+    """Caretaker of a cluster that is deleted next, and has nothing of an earlier drill."""
+
+    def clear(self, lab: Lab) -> None:
+        """Leave the drill's objects where they are."""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from kubedrill.kube import unreachable
-from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
 from kubedrill.kube.objects import Object
 from kubedrill.kube.unreachable import Client
 from kubedrill.probes import manifest
@@ -133,4 +133,4 @@ def _named(policies: Sequence[Object]) -> str:
 
 
 def _unreadable(what: str, error: ApiUnavailable) -> str:
-    return f"{what}: forbidden" if error.what.endswith(" 403") else what
+    return f"{what}: forbidden" if isinstance(error, ApiForbidden) else what

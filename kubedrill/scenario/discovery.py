@@ -10,9 +10,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import TypeVar
 
-from kubedrill import paths
 from kubedrill.errors import KubedrillError
 from kubedrill.scenario import COUNTS, Scenario
+from kubedrill.system import paths
 
 T = TypeVar("T")
 

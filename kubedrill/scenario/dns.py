@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from kubedrill.kube.client import PodSnapshot
-from kubedrill.shell import Result
-from kubedrill.wait import CheckResult
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult
 
 SERVICE = "hello"
 

@@ -7,7 +7,6 @@ from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.store import HELLO
 from kubedrill.remote import cluster as foreign
@@ -18,6 +17,7 @@ from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.remote_lab import PARTS, RemoteLab
 from kubedrill.scenario.stop_when import Limit
 from kubedrill.scenario.watching import Watching
+from kubedrill.terminal.console import Console
 
 
 @dataclass(frozen=True)

@@ -5,13 +5,27 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from kubedrill.errors import KubedrillError
-from kubedrill.results.run import LaneFigures
+from kubedrill.host.cpu import CpuLog
+from kubedrill.results.run import LaneFigures, Requirement
 from kubedrill.scenario.monitor import MAX_OVERHEAD, Monitor
+from kubedrill.scenario.requirement_rules import TIMED
 from kubedrill.scenario.run_verdict import Excuse, busy
 
 # A busy CPU does not excuse a delay beyond four times its limit: it was measured to slow the same drills down by two
 # to four times (see `saturated` in host/cpu.py). If the hypervisor takes the CPU away, any delay is possible.
 STRETCHED = 4
+
+
+def may_apply(requirement: Requirement, slow_nodes: Excuse | None, had_no_pod: Callable[[], bool]) -> bool:
+    """Return whether a requirement is a missed time limit that the host could have caused.
+
+    A busy host does not explain an outage of a Service without pods, but slow nodes explain all.
+    """
+    if requirement.ok or requirement.excuse or requirement.kind not in TIMED:
+        return False
+    if requirement.state == "not met" and "lane" in requirement.rule and not slow_nodes:
+        return not had_no_pod()
+    return True
 
 
 def of_nodes(slow: float) -> Excuse | None:
@@ -21,11 +35,11 @@ def of_nodes(slow: float) -> Excuse | None:
     return Excuse(f"nodes are {slow:g} times slower than real hardware, too slow for a verdict on this", "other")
 
 
-def of_cpu(monitor: Monitor, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
+def of_cpu(cores: CpuLog, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
     """Return the excuse of a busy CPU for these delays, each (start, end), beyond a limit in seconds."""
     if at_most and any(end - start > STRETCHED * at_most for start, end in moments):
-        return busy(monitor.cores.taken(moments))
-    return busy(monitor.cores.excuse(moments))
+        return busy(cores.taken(moments))
+    return busy(cores.excuse(moments))
 
 
 def of_samplers(monitor: Monitor, figures: Callable[[str], LaneFigures]) -> Excuse | None:

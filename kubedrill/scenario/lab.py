@@ -7,7 +7,6 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
-from kubedrill import live_line
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
@@ -16,7 +15,7 @@ from kubedrill.faults.injection import going_back, inject
 from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, Target
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
-from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
+from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode, nodes_of
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.targets import NoTarget
@@ -36,12 +35,13 @@ from kubedrill.scenario import dns as resolving
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab_services import Services
 from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.narrator import Narrator
+from kubedrill.scenario.narrator import Narrator, describe
 from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive, Unmet, busy
 from kubedrill.scenario.trial import SHORTEST
-from kubedrill.shell import Result
-from kubedrill.wait import CheckResult, until
+from kubedrill.system import live_line
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
 
 T = TypeVar("T")
 _Part = tuple[float, float] | None
@@ -56,7 +56,6 @@ LOOKS = 0.2
 # Seconds after which a pod without a node begins to count as hopeless on another cluster. Together with the time for
 # which `until` lets a reason stand, that is two rounds of the cluster autoscaler, which announces a new node.
 _AUTOSCALER = 9
-_SAID = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
 
 
 class Lab:
@@ -224,7 +223,7 @@ class Lab:
         """
         self._narrator.enter("baseline")
         self.from_now()
-        baseline.await_cluster(self)
+        baseline.await_cluster(self, self.cluster)
         if inside == "":
             inside = (self.workers() or self.control_planes())[-1].name
         self._narrator.waiting("sampling", "waits until the host is idle and each probe gets a response")
@@ -236,7 +235,20 @@ class Lab:
             self._await_probes()
         began = self.now()
         self.hold(seconds)
-        baseline.require_good(self, began, inside=bool(inside))
+        self.services.watched.begin(self.api)
+        baseline.require_probe_pods(self)
+        if inside and any(service.inside for service in self.monitor.own):
+            self.services.require_responses()
+        baseline.require_good(
+            self,
+            self.monitor,
+            slowness=self.excuse,
+            stolen_cpu=lambda: self._stolen_cpu(began),
+        )
+
+    def _stolen_cpu(self, since: float) -> Excuse | None:
+        """Return the excuse of CPU time that the hypervisor took away since a moment of the run."""
+        return busy(self.monitor.cores.taken([(since, self.now())]))
 
     def _await_probes(self) -> None:
         """Wait until pods sample, if the scheduler has to place them."""
@@ -281,9 +293,10 @@ class Lab:
             done = fault.fault if isinstance(fault, LeftOut) else fault
             lasted = (start, math.inf if healed is None else healed)
             if isinstance(done, _OFF):
-                self.monitor.was_down(done.subject, *lasted)
+                for name in nodes_of(done):
+                    self.monitor.was_down(name, *lasted)
             if isinstance(done, _OFF | PauseNode | _CUT):
-                nodes = [self.node(name).name for name in done.subject.replace(",", " ").split()]
+                nodes = [self.node(name).name for name in nodes_of(done)]
                 self.services.watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
             if isinstance(done, SlowService | ServiceDown):
                 self.services.watched.slowed(done.service)
@@ -356,8 +369,8 @@ class Lab:
         def because() -> KubedrillError | None:
             found = self._missing(early)
             # Before any fault, Kubernetes' reason is news. The wait itself may go on for minutes.
-            if early and found is not None and found.what.partition(":")[0] not in reasons:
-                reasons.add(found.what.partition(":")[0])
+            if early and found is not None and found.what not in reasons:
+                reasons.add(found.what)
                 self._narrator.waiting(what, found.what)
             return found
 
@@ -379,7 +392,7 @@ class Lab:
         except TimedOut as error:
             self._narrator.step(f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}", "fail")
             reason = "; ".join([error.what, *error.evidence, *error.todo])
-            excuse = self.too_slow() or busy(self.monitor.cores.taken([(began, self.now())]))
+            excuse = self.too_slow() or self._stolen_cpu(began)
             raise (Inconclusive(reason, excuse) if early or excuse else Unmet(reason)) from error
         self._narrator.step(what, "wait", predicted, self.now() - self._reference)
         return state
@@ -555,7 +568,7 @@ class Lab:
 
     def excuse(self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0) -> Excuse | None:
         """Return why the host may have caused these delays, each (start, end); None if the cluster caused them."""
-        return self.too_slow() or excuses.of_cpu(self.monitor, moments, at_most)
+        return self.too_slow() or excuses.of_cpu(self.monitor.cores, moments, at_most)
 
     def add_requirement(
         self, one: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0
@@ -566,14 +579,9 @@ class Lab:
             one = rules.excused(one, untested)
         if one.state == "undecided" and (why := self.monitor.unasked(lane)):
             one = rules.excused(one, why)
-        timed = not one.ok and not one.excuse and one.kind in rules.TIMED
-        if timed and one.state == "not met" and lane and not self.too_slow():
-            timed = not self.services.had_no_pod(lane, moments)
-        if timed and (excuse := self.excuse(moments, at_most) or excuses.of_samplers(self.monitor, self.figures)):
+        excusable = excuses.may_apply(one, self.too_slow(), lambda: self.services.had_no_pod(lane, moments))
+        if excusable and (excuse := self.excuse(moments, at_most) or excuses.of_samplers(self.monitor, self.figures)):
             self.excuses.append(f"{one.text}: {one.measured} ({excuse})")
             one = rules.excused(one, excuse.reason, excuse.cause)
         self.requirements.append(one)
-        kind = "fail" if one.state == "not met" else "say"
-        self._narrator.step(
-            f"{_SAID[one.state]}: {one.text} ({'; '.join(filter(None, (one.measured, one.excuse)))})", kind
-        )
+        self._narrator.step(*describe(one))

@@ -5,23 +5,22 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import Protocol
 
+from kubedrill.config.node_settings import ZONE
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.faults.model import Target
 from kubedrill.kube.objects import Object
-from kubedrill.node_settings import ZONE
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
-from kubedrill.results.run import Requirement, Sample
+from kubedrill.results.run import LaneFigures, Requirement, Sample
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.diagnosis import Diagnoser, Diagnosis
+from kubedrill.scenario.monitor import Monitor
+from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.request_rules import LATENCY, RequestLimit
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.watched import Watched
-
-if TYPE_CHECKING:
-    from kubedrill.scenario.lab import Lab
 
 # The probe of older images says so about services of the user's.
 _OLD_PROBE = "is neither http nor dns"
@@ -32,20 +31,42 @@ _FIRST, _SILENT = 30, 4
 _BACK = 120
 
 
+class Reporter(Observer, Protocol):
+    """The part of `Lab` that has the samples, and takes notes and requirements."""
+
+    monitor: Monitor
+
+    def context(self) -> str: ...
+
+    def has_lane(self, name: str) -> bool: ...
+
+    def figures(self, lane: str) -> LaneFigures: ...
+
+    def note(self, text: str) -> None: ...
+
+    def require_downtime(self, lane: str, at_most: float) -> None: ...
+
+    def add_requirement(
+        self, one: Requirement, moments: Sequence[tuple[float, float]] = ..., at_most: float = ...
+    ) -> None: ...
+
+
 class Services:
     """The services of the user's that a run samples.
 
     Attributes:
         untested: probes whose limit the run has not put to the test, each with the reason.
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
+        has_table: whether a table will show which Services were not hit, so that no note has to.
     """
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Reporter) -> None:
         self._lab = lab
         self._diagnoses: dict[str, Diagnosis] = {}
         self.watched = Watched()
         self.untested: dict[str, str] = {}
         self.target = ""
+        self.has_table = False
 
     def aim(self, nodes: Sequence[str]) -> Target | None:
         """Do what `Lab.aim` says. Raise Inconclusive if none of the nodes is of `target`."""
@@ -93,7 +114,7 @@ class Services:
     def conclude(self) -> None:
         """Note what a verdict alone would hide: Services whose pods were not hit, and why a probe had no response."""
         self.watched.look(self._lab.api)
-        for text in self.watched.spared() if self._lab.monitor.names() else ():
+        for text in self.watched.spared(only_unknown=self.has_table) if self._lab.monitor.names() else ():
             self._lab.note(text)
         for lane, samples in self._lab.monitor.samples().items():
             never = len(samples) >= rules.FEWEST and not any(one.outcome == "ok" for one in samples)

@@ -10,7 +10,7 @@ from kubedrill.results import notes
 from kubedrill.scenario import Scenario, workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 NAME = notes.MEASURE
 _UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}

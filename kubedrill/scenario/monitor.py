@@ -11,9 +11,9 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from kubedrill import ipv6
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config import ipv6
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
 from kubedrill.probes import in_pod, manifest
@@ -34,7 +34,7 @@ from kubedrill.results.run import Lane, LaneFigures, Sample, write_samples
 from kubedrill.scenario import engine_cores, pod_time, service_lanes, workload
 from kubedrill.scenario.run_verdict import Inconclusive, busy
 from kubedrill.scenario.trial import REST, SHORTEST, Trial, come_to_rest, interval
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 # Seconds between two requests of a lane, unless there is a reason for fewer requests.
 INTERVAL = SHORTEST

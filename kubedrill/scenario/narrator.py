@@ -4,9 +4,19 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from typing import Literal
 
-from kubedrill.console import Waiting
-from kubedrill.results.run import PHASES, Phase, Step
+from kubedrill.results.run import PHASES, Phase, Requirement, Step
+from kubedrill.terminal.console import Waiting
+
+_STATES = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
+
+
+def describe(requirement: Requirement) -> tuple[str, Literal["say", "fail"]]:
+    """Return the line that tells of a requirement, and its kind."""
+    details = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
+    text = f"{_STATES[requirement.state]}: {requirement.text} ({details})"
+    return text, "fail" if requirement.state == "not met" else "say"
 
 
 class Narrator:

@@ -6,14 +6,15 @@ import itertools
 import os
 import re
 
-from kubedrill import locks, program_name
 from kubedrill.clusters import checkpoints, cluster, down, fault_journals, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
 from kubedrill.faults.journal import Journal
-from kubedrill.locks import only_one
 from kubedrill.scenario import Scenario
+from kubedrill.system import locks
+from kubedrill.system.locks import only_one
+from kubedrill.terminal import program_name
+from kubedrill.terminal.console import Console
 
 _OURS = "drill"
 

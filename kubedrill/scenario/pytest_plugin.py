@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
-from kubedrill.node_kinds import CONTAINERS, KINDS
-from kubedrill.program_name import hinted
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
-from kubedrill.system_errors import explained
+from kubedrill.system.system_errors import explained
+from kubedrill.terminal.program_name import hinted
 
 if TYPE_CHECKING:
-    from kubedrill.console import Console
     from kubedrill.results.run import Run
     from kubedrill.scenario.pool import Pool
     from kubedrill.scenario.watching import Watching
+    from kubedrill.terminal.console import Console
 
 FOLDER = "scenarios"
 # Exit status of pytest if no drill failed, but at least one was inconclusive.
@@ -239,8 +239,8 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     """Prepare the pool of clusters if there are drills to run, and the clean-up after whatever ends this process."""
     if not _has_drills(session):
         return
-    from kubedrill import endings
     from kubedrill.scenario.pool import Pool
+    from kubedrill.system import endings
 
     stack = contextlib.ExitStack()
     stack.enter_context(endings.heeded())

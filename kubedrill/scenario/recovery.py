@@ -12,7 +12,7 @@ from kubedrill.faults.model import Target
 from kubedrill.kube import checks, etcd
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.scenario.lab import Lab, names
-from kubedrill.wait import CheckResult
+from kubedrill.system.wait import CheckResult
 
 _LANES = ("api-read", "api-write")
 # A working API never leaves a lane without an answer for this many seconds. Slow nodes are sampled less often, so their

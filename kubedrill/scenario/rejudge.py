@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,7 +14,7 @@ from kubedrill.probes.write import ledger, load_found
 from kubedrill.results import availability, linearizability, notes, porcupine, run
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Run
+from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, Sample
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.run_verdict import Ending, judge
 
@@ -37,6 +37,28 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     Raises:
         KubedrillError: the folder holds no run that can be read.
     """
+    saved, samples = read(folder)
+    bare = replace(saved, reason=notes.bare(saved))
+    excused, final = _excused(bare)
+    now = recalculate(replace(bare, requirements=tuple(excused)), samples, folder)
+    # The verdict of a rehearsal may be that of another run, whose requirements are not here.
+    if not final and not saved.cells:
+        judged = judge(Ending(saved.ended), now.requirements, [])
+        now = replace(
+            now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause, lanes_in_reason=judged.lanes
+        )
+    now = notes.noted(now)
+    run.save(now, folder)
+    report.write(now, samples, folder)
+    return saved, now
+
+
+def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
+    """Return a saved run, and its samples by lane.
+
+    Raises:
+        KubedrillError: the folder holds no run that can be read.
+    """
     try:
         saved = run.load(folder)
         # A run that ended before a pod's log was read has no samples of the lanes in that pod.
@@ -51,6 +73,11 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
             evidence=[str(error)],
             todo=["see all runs: invoke report --list"],
         ) from error
+    return saved, samples
+
+
+def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Run:
+    """Return a run with the figures and requirements that its samples give. Its verdict stays."""
     last = max((sample.end for lane in samples.values() for sample in lane), default=saved.duration)
     faults = [(span.injected, span.healed if span.healed is not None else last) for span in saved.faults]
     before = {one.lane: one for one in saved.figures}
@@ -61,7 +88,7 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
         end = last if was is None or was.until is None else was.until
         return availability.figures(lane, samples[lane.name], faults, end, overhead=was.overhead if was else 0.0)
 
-    figures = {lane.name: add_up(lane) for lane in lanes}
+    figures = {lane.name: add_up(lane) for lane in saved.lanes if lane.name in samples}
 
     def check(restored: Restored | None) -> WritesCheck:
         found = load_found(folder / "writes-found.json")
@@ -71,20 +98,14 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
         return porcupine.check(linearizability.load(folder), restored, folder, lambda _: None)
 
     titles = {lane.name: lane.title for lane in saved.lanes}
-    excused, final = _excused(replace(saved, reason=notes.bare(saved)))
     requirements = tuple(
-        rules.again(one, titles, figures, check, judge_order, samples) for one in excused if one.kind != rules.ANSWERED
+        rules.again(one, titles, figures, check, judge_order, samples)
+        for one in saved.requirements
+        if one.kind != rules.ANSWERED
     )
     if dead := rules.answered({titles[name]: one for name, one in figures.items()}):
         requirements = (*requirements, dead)
-    now = replace(saved, reason=notes.bare(saved), requirements=requirements, figures=tuple(figures.values()))
-    if not final:
-        judged = judge(Ending(saved.ended), requirements, [])
-        now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause)
-    now = notes.noted(now)
-    run.save(now, folder)
-    report.write(now, samples, folder)
-    return saved, now
+    return replace(saved, requirements=requirements, figures=tuple(figures.values()))
 
 
 def _excused(saved: Run) -> tuple[Sequence[Requirement], bool]:

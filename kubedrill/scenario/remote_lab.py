@@ -13,6 +13,7 @@ from kubedrill.faults.model import Fault, OnNode
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.kube.network import to_yaml
+from kubedrill.kube.refusals import ReadOnlyHint
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.providers.base import Node
 from kubedrill.remote import hand, objects, rights
@@ -30,7 +31,7 @@ from kubedrill.scenario.monitor import POD
 from kubedrill.scenario.remote_monitor import LABEL, RemoteMonitor
 from kubedrill.scenario.runner import Parts
 from kubedrill.scenario.stop_when import Limit
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 # Nodes that pods of a drill prefer: a few are enough.
 _PREFERRED = 10
@@ -118,7 +119,7 @@ class RemoteLab(Lab):
     def _missing(self, early: bool) -> KubedrillError | None:
         """Return why pods are missing. What keeps them away is there for others, so nothing says how to remove it."""
         found = super()._missing(early)
-        if found is None or (found.todo and all(hint.startswith("see") for hint in found.todo)):
+        if found is None or (found.todo and all(isinstance(hint, ReadOnlyHint) for hint in found.todo)):
             return found
         return type(found)(found.what, todo=["others may need it this way: ask the administrator of the cluster"])
 

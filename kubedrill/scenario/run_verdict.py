@@ -65,11 +65,13 @@ class Judged:
 
     Args:
         cause: the kind of reason, as in `Run.cause`.
+        lanes: those whose requirements the reason names, as in `Run.lanes_in_reason`.
     """
 
     verdict: Verdict
     reason: str
     cause: Cause = ""
+    lanes: tuple[str, ...] = ()
 
 
 def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[str]) -> Judged:
@@ -89,17 +91,17 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
         return Judged("inconclusive", "; ".join([*lacks, *doubts]), "other")
     unmet = [one for one in requirements if one.state == "not met"]
     if facts := [one for one in unmet if proven(one)]:
-        return Judged("failed", "; ".join([*lacks, _not_met(facts)]))
+        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), lanes=_lanes_of(facts))
     if any(one.kind == AWAKE for one in requirements):
         return Judged("inconclusive", "; ".join(lacks), "other")
     if ending.error:
         return Judged("failed", "; ".join([*lacks, ending.error]))
     if unmet:
-        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]))
+        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), lanes=_lanes_of(unmet))
     if open_ones := [one for one in requirements if one.state == "undecided"]:
         cause: Cause = "busy" if all(one.undecided == "busy" for one in open_ones) else "other"
         others = [one for one in undecided(open_ones) if one not in lacks]
-        return Judged("inconclusive", "; ".join([*lacks, *others]), cause)
+        return Judged("inconclusive", "; ".join([*lacks, *others]), cause, _lanes_of(open_ones))
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{len(requirements)} requirement{'s' if len(requirements) > 1 else ''} met")
@@ -119,6 +121,11 @@ def verdict(
     if late and judged.verdict == "failed" and not any(map(proven, requirements)):
         return "inconclusive", "; ".join(late)
     return judged.verdict, judged.reason
+
+
+def _lanes_of(requirements: Sequence[Requirement]) -> tuple[str, ...]:
+    rules = [requirement.rule for requirement in requirements]
+    return tuple(rule["lane"] for rule in rules if "lane" in rule)
 
 
 def _not_met(requirements: Sequence[Requirement]) -> str:

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from kubedrill import paths, report, system_errors
+from kubedrill import report
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import whole_cluster
 from kubedrill.faults.errors import FaultRefused, HealFailed
@@ -20,11 +21,10 @@ from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images import loaded
 from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.locks import Owner, only_one
 from kubedrill.results import live, notes
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
-from kubedrill.results.run import ClusterEvent, Run
+from kubedrill.results.run import ClusterEvent, Run, Sample
 from kubedrill.scenario import Scenario, engine_cores, kept_secrets
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
@@ -32,6 +32,9 @@ from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
 from kubedrill.scenario.run_verdict import Ending, Inconclusive, Unmet, busy, judge
 from kubedrill.scenario.watching import Watching
+from kubedrill.system import paths, system_errors
+from kubedrill.system.locks import Owner, only_one
+from kubedrill.terminal.console import Console
 
 _LEGEND = (
     "(down: all outages together; at most: the longest one that the samples allow; p50 before: median latency before "
@@ -65,6 +68,24 @@ class Parts(NamedTuple):
     caretaker: type[Caretaker]
 
 
+@dataclass(frozen=True)
+class Measured:
+    """A run whose faults are undone, and that is not saved yet.
+
+    Args:
+        run: judged by the drill's own requirements. Its reason lacks the notes.
+        doubts: why the samples cannot be trusted.
+        keep: saves the run with its final verdict, and the cluster's logs if it has not passed.
+    """
+
+    run: Run
+    folder: Path
+    samples: Mapping[str, Sequence[Sample]]
+    ending: Ending
+    doubts: tuple[str, ...]
+    keep: Callable[[Run], None]
+
+
 def run(
     drill: Scenario,
     cluster: Cluster,
@@ -92,6 +113,25 @@ def run(
             for its own.
         KeyboardInterrupt: the user stopped the drill. Its faults are undone.
     """
+    with measure(drill, cluster, console, slow=slow, parts=parts, watching=watching) as measured:
+        done = notes.noted(measured.run)
+        measured.keep(done)
+    if summary:
+        _summary(done, measured.folder, console)
+    return done, measured.folder
+
+
+@contextlib.contextmanager
+def measure(
+    drill: Scenario,
+    cluster: Cluster,
+    console: Console,
+    *,
+    slow: bool = False,
+    parts: Parts | None = None,
+    watching: Watching | None = None,
+) -> Iterator[Measured]:
+    """Run a drill as `run` does, but let the block judge and keep it. Then clean up the cluster."""
     with only_one(cluster.spec.name):
         clock = RunClock()
         started = clock.started
@@ -114,10 +154,12 @@ def run(
         about = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
         with live.going_on(folder, about, lambda: _present(narrator, monitor, clock)) as tell:
             tell()
-            done = _run(drill, made.caretaker(cluster, console), lab, narrator, folder, clock, watching or Watching())
-            if summary:
-                _summary(done, folder, console)
-            return done, folder
+            caretaker = made.caretaker(cluster, console)
+            measured = _run(drill, caretaker, lab, narrator, folder, clock, watching or Watching())
+            try:
+                yield measured
+            finally:  # a full disk must not leave the drill's objects in the cluster
+                caretaker.clear(lab)
 
 
 def _run(
@@ -128,7 +170,7 @@ def _run(
     folder: Path,
     clock: RunClock,
     watching: Watching,
-) -> Run:
+) -> Measured:
     cluster, console = caretaker.cluster, caretaker.console
     monitor, journal = lab.monitor, Journal.of(cluster.spec.name)
     watch = cpu.Stopwatch(read=cpu.read)
@@ -164,9 +206,6 @@ def _run(
     if taken.words:
         lab.fact("the host's CPU was", taken.words)
     judged = judge(ending, lab.requirements, doubts)
-    if judged.verdict != "passed":
-        caretaker.keep_logs(folder / "logs")
-        kept_secrets.remove_from_logs(folder / "logs", monitor.own)
     done = Run(
         drill=drill.name,
         title=drill.title,
@@ -189,17 +228,20 @@ def _run(
         targets=lab.targets,
         facts=lab.facts,
         cause=judged.cause,
+        lanes_in_reason=judged.lanes,
         notes=tuple(lab.notes),
     )
-    done = notes.noted(done)
-    try:
-        history.save(done, folder)
-        report.write(done, monitor.samples(), folder)
+
+    def keep(final: Run) -> None:
+        if final.verdict != "passed":
+            caretaker.keep_logs(folder / "logs")
+            kept_secrets.remove_from_logs(folder / "logs", monitor.own)
+        history.save(final, folder)
+        report.write(final, monitor.samples(), folder)
         report.index(runs())
-        caretaker.record(done, taken)
-    finally:  # a full disk must not leave the drill's objects in the cluster
-        caretaker.clear(lab)
-    return done
+        caretaker.record(final, taken)
+
+    return Measured(done, folder, monitor.samples(), ending, tuple(doubts), keep)
 
 
 def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool) -> list[str]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from kubedrill.config.spec import ClusterSpec, key_of, load, nearest
 from kubedrill.errors import InvalidSpec
-from kubedrill.spec import ClusterSpec, key_of, load, nearest
 
 
 def parse(pairs: Sequence[str]) -> dict[str, Any]:

@@ -10,14 +10,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from types import FrameType
 
-from kubedrill import endings
+from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
 from kubedrill.probes.own_service import OwnService, shown
 from kubedrill.scenario.measure import duration
 from kubedrill.scenario.request_rules import FAILURES, LATENCY
 from kubedrill.scenario.run_verdict import Unmet
-from kubedrill.spec import nearest
+from kubedrill.system import endings
 
 # Short names of lanes.
 LANES = {"api": "api-read", "write": "api-write", "watch": "watch", "service": "pod-service", "dns": "pod-dns"}

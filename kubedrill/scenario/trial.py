@@ -11,7 +11,7 @@ from statistics import fmean
 from kubedrill.errors import TimedOut
 from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.base import Probe
-from kubedrill.wait import Clock, until
+from kubedrill.system.wait import Clock, until
 
 # Seconds between two requests of a lane, at least and at most. An outage may have been longer than measured by twice
 # the interval, and drills have limits of 2 and 3 s: less frequent requests could not decide them.

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
+import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
@@ -13,7 +15,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.scenario.diagnosis import pods_of
-from kubedrill.wait import CheckResult
+from kubedrill.system.wait import CheckResult
 
 
 @dataclass
@@ -126,11 +128,15 @@ class Watched:
 
     def was_down(self, lane: str, moments: Sequence[tuple[float, float]]) -> bool:
         """Return whether the nodes of all pods of a lane's Service were down during one of these times."""
+        return bool(overlap(moments, self.down_times(lane)))
+
+    def down_times(self, lane: str) -> list[tuple[float, float]]:
+        """Return the times in which the nodes of all pods of a lane's Service were down."""
         nodes = self._seen[lane].nodes if lane in self._seen else set()
+        times = [(-math.inf, math.inf)] if nodes else []
         for node in nodes:
-            both = [(max(start, at), min(end, to)) for start, end in moments for at, to in self._down.get(node, ())]
-            moments = [(start, end) for start, end in both if start < end]
-        return bool(nodes and moments)
+            times = overlap(times, self._down.get(node, ()))
+        return times
 
     def was_hit(self, lane: str) -> bool:
         """Return whether a fault is known to have hit a pod of a lane's Service."""
@@ -141,7 +147,7 @@ class Watched:
         known = lane in self._seen and self._seen[lane].compared
         return self.aimed and known and not any(one.hit for one in self._seen.values())
 
-    def spared(self) -> list[str]:
+    def spared(self, *, only_unknown: bool = False) -> list[str]:
         """Return a sentence for each Service whose pods no fault is known to have hit."""
         told = []
         for one in self._seen.values():
@@ -150,9 +156,20 @@ class Watched:
                     "it has no selector" if one.found and not one.found["spec"].get("selector") else "cannot list pods"
                 )
                 told.append(f"it is unknown whether a pod of {one.name} was hit ({why})")
-            elif one.pods and not one.hit:
+            elif one.pods and not one.hit and not only_unknown:
                 told.append(f"no pod of {one.name} was hit (none was stopped, evicted or cut off)")
         return list(dict.fromkeys(told))
+
+
+def overlap(first: Sequence[tuple[float, float]], second: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
+    """Return the times that two lists of (start, end) have in common."""
+    common = []
+    for left, right in itertools.product(first, second):
+        start = max(left[0], right[0])
+        end = min(left[1], right[1])
+        if start < end:
+            common.append((start, end))
+    return common
 
 
 def _state(pod: Object) -> tuple[str, int, str]:

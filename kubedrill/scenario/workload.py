@@ -5,18 +5,16 @@ from __future__ import annotations
 import copy
 import math
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from kubedrill.faults.model import Target
 from kubedrill.images.store import HELLO
 from kubedrill.kube import checks, metallb
+from kubedrill.kube.client import PodSnapshot
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import OWNER
 from kubedrill.remote.objects import own_pods
-
-if TYPE_CHECKING:
-    from kubedrill.kube.client import PodSnapshot
-    from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.observer import Observer
 
 NAMESPACE = "drill"
 NODE_PORT = 30080
@@ -27,7 +25,20 @@ ADDRESS = "hello-address"
 REQUESTS = {"cpu": "50m"}
 
 
-def run_hello(lab: Lab, replicas: int, **how: Any) -> tuple[PodSnapshot, ...]:
+class _AddressSampler(Protocol):
+    address: str
+
+
+class Deployer(Observer, Protocol):
+    """The part of `Lab` that runs `hello`."""
+
+    @property
+    def monitor(self) -> _AddressSampler: ...
+
+    def apply(self, *objects: dict[str, Any]) -> None: ...
+
+
+def run_hello(lab: Deployer, replicas: int, **how: Any) -> tuple[PodSnapshot, ...]:
     """Run pods of `hello` behind a Service, whose users the drill measures. Return the pods once they are ready.
 
     Args:
@@ -37,7 +48,7 @@ def run_hello(lab: Lab, replicas: int, **how: Any) -> tuple[PodSnapshot, ...]:
     return await_hello(lab, replicas, within=90)
 
 
-def await_hello(lab: Lab, replicas: int, what: str = "hello is ready", **limits: float) -> tuple[PodSnapshot, ...]:
+def await_hello(lab: Observer, replicas: int, what: str = "hello is ready", **limits: float) -> tuple[PodSnapshot, ...]:
     """Wait until so many pods of `hello` are ready and no other is left, and return them.
 
     Args:
@@ -48,7 +59,7 @@ def await_hello(lab: Lab, replicas: int, what: str = "hello is ready", **limits:
     )
 
 
-def announce_hello(lab: Lab) -> Target | None:
+def announce_hello(lab: Deployer) -> Target | None:
     """Let MetalLB give `hello` an address, which the drill samples if this is called before `Lab.baseline`.
 
     Returns:

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kubedrill import paths, shell
-from kubedrill.shell import Result
+from kubedrill.system import paths, shell
+from kubedrill.system.shell import Result
 
 STEPS = {
     one.get("name"): one for one in yaml.safe_load((paths.repository() / "action.yml").read_text())["runs"]["steps"]

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kubedrill import paths, shell
 from kubedrill.providers.docker import engine_logins
+from kubedrill.system import paths, shell
 
 PAGE = (paths.repository() / "docs" / "pull-requests.md").read_text()
 BLOCKS = re.findall(r"```yaml\n(.*?)```", PAGE, flags=re.DOTALL)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kubedrill import paths
+from kubedrill.system import paths
 
 GITHUB = paths.repository() / ".github"
 WORKFLOWS = {name: yaml.safe_load((GITHUB / "workflows" / name).read_text()) for name in ("nightly.yml", "ci.yml")}

@@ -11,11 +11,11 @@ import pytest
 import yaml
 from filelock import FileLock
 
-from kubedrill import paths, shell
 from kubedrill.cli import main
 from kubedrill.host import go_toolchain
 from kubedrill.images import components
 from kubedrill.images.components import Component
+from kubedrill.system import paths, shell
 
 ROOT = paths.repository()
 WORKFLOWS = sorted((ROOT / ".github" / "workflows").glob("*.yml"))

@@ -13,11 +13,11 @@ import pytest
 import report_demo
 import yaml
 
-from kubedrill import paths, shell
 from kubedrill.results import history as records
 from kubedrill.results import run as history
 from kubedrill.results.history import Record
-from kubedrill.shell import Result
+from kubedrill.system import paths, shell
+from kubedrill.system.shell import Result
 
 GITHUB = paths.repository() / ".github"
 NIGHTLY, CI = (yaml.safe_load((GITHUB / "workflows" / name).read_text()) for name in ("nightly.yml", "ci.yml"))

@@ -7,9 +7,9 @@ import re
 import sys
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.host import facts
 from kubedrill.images import conda_forge
+from kubedrill.system import shell
 
 
 def program(name: str, folder: Path) -> Path:

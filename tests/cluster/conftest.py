@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import spec
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.host import facts
 from kubedrill.kube.client import Kube
 from kubedrill.providers import speed
+from kubedrill.terminal.console import Console
 
 
 @pytest.fixture(scope="session")

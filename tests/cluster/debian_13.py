@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.host import prerequisites
 from kubedrill.host.prerequisites import Prerequisite
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
 
 RELEASE = "trixie"
 _KEYRING = "/usr/share/keyrings/debian-archive*"

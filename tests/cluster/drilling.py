@@ -7,15 +7,15 @@ from collections.abc import Callable
 
 from verdicts import demand
 
-from kubedrill import paths
 from kubedrill.clusters import status
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.faults.journal import Journal
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario.lab import Lab
-from kubedrill.wait import until
+from kubedrill.system import paths
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}
 # These renew certificates, and the kubeconfigs that hold some.

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths
 from kubedrill.images import choices, conda_forge, official_downloads, releases, rootfs, sources
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import paths
 
 # Directories of the cache in which fakes end up.
 _PRIVATE = ("packages", "rootfs", "stores")

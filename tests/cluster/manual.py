@@ -9,7 +9,7 @@ from pathlib import Path
 
 from documented import DOCS
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 APPLICATION = (DOCS / "your-application.md").read_text()
 

@@ -9,7 +9,7 @@ from kubedrill.faults.journal import Journal
 from kubedrill.kube import etcd
 from kubedrill.kube.etcd import ETCDCTL
 from kubedrill.providers.base import Node
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 _KEY = "/kubedrill-test/before"
 

@@ -6,9 +6,9 @@ import io
 import tarfile
 from pathlib import Path
 
-from kubedrill import paths
 from kubedrill.host import cache
 from kubedrill.images import digest, rootfs
+from kubedrill.system import paths
 
 # What the official images have beyond a minimal system. The last three lines are Ubuntu's alone.
 _LIKE_THE_OFFICIAL = """set -e

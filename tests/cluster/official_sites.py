@@ -19,13 +19,14 @@ from official_images import publish_rootfs as publish_rootfs
 from sites_server import Sites as Sites
 from sites_server import served as served
 
-from kubedrill import parts, shell, versions
 from kubedrill.clusters import upstream
+from kubedrill.config import parts, versions
 from kubedrill.host import facts
 from kubedrill.images import components, essentials, metallb, oci, pinned, rootfs, sources, store
 from kubedrill.images.builder import Builder
 from kubedrill.images.push import Reference
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import shell
 
 # Images of registry.k8s.io that are built on distroless/static.
 _DISTROLESS = (*store.CONTROL_PLANE, "etcd", "coredns/coredns")

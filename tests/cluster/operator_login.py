@@ -10,11 +10,11 @@ from pathlib import Path
 import yaml
 from workload import kubectl
 
-from kubedrill import paths
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.kube import kubeconfig
 from kubedrill.kube.network import to_yaml
 from kubedrill.remote.login import Login
+from kubedrill.system import paths
 
 _RBAC = "rbac.authorization.k8s.io"
 

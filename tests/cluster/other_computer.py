@@ -17,10 +17,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.host import engine_relay, kubectl
-from kubedrill.paths import repository
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.paths import repository
+from kubedrill.system.shell import Result
 
 NAME = "kubedrill-mac"
 # What every Mac has, as far as kubedrill and kubectl call it, and Docker's own command.

@@ -18,12 +18,12 @@ from pathlib import Path
 import debian_13
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
 from kubedrill.host.prerequisites import Prerequisite
 from kubedrill.images import digest
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
 
 # runc is this machine's own: that of Debian 13 needs a newer C library than Debian 12 has.
 _PACKAGES = ("docker.io", "docker-cli", "containerd")

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from conda_programs import program
 
-from kubedrill import paths, shell
 from kubedrill.host import cache
 from kubedrill.images import digest, rootfs
+from kubedrill.system import paths, shell
 
 FOLDER = paths.repository() / "tests" / "data" / "shop"
 _PACKAGES = ("nginx", "postgresql", "python3-psycopg2", "redis-server")

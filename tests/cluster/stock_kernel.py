@@ -15,10 +15,10 @@ from pathlib import Path
 import debian_13
 from host.processors import AMD64
 
-from kubedrill import shell
 from kubedrill.host import cache
 from kubedrill.host.prerequisites import Prerequisite
 from kubedrill.images import digest, rootfs
+from kubedrill.system import shell
 
 # The VM serves the files below WWW at URL.
 WWW, URL = "/test/www", "http://127.0.0.1"

@@ -13,14 +13,16 @@ import pytest
 from verdicts import demand
 from workload import kubectl
 
-from kubedrill import paths, shell
-from kubedrill.addons import manager, manifests, metrics_server
+from kubedrill.addons import manager
+from kubedrill.clusters import addon_manifests as manifests
+from kubedrill.clusters import metrics_server
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.faults.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import Scenario, discovery, runner
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

@@ -7,8 +7,8 @@ from drilling import DRILLS, control, function
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.scenario import runner
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {**DRILLS["node-failure"].needs, "loadBalancer": True}

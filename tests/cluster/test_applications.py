@@ -11,11 +11,11 @@ from workload import kubectl
 
 from kubedrill.clusters import applications, checkpoints, cluster, load, node_data, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.images import oci
 from kubedrill.images.store import HELLO
 from kubedrill.kube import storage
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 2}

@@ -6,13 +6,13 @@ import os
 
 import pytest
 
-from kubedrill import spec
+from kubedrill.application.files import Manifest
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.kube.client import Kube
-from kubedrill.manifest_files import Manifest
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPREAD = """

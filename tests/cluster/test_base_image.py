@@ -19,13 +19,14 @@ from pathlib import Path
 import minimal_images
 import pytest
 
-from kubedrill import shell, spec
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.host import base_images
 from kubedrill.images import build, node_image, push, rootfs, workshop
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 PASSWORD = "only-for-the-build"

@@ -10,9 +10,9 @@ from kubedrill.bench import application, compare
 from kubedrill.bench.kind import clusters, config
 from kubedrill.cli.commands import bench
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.terminal.console import Console
 
-pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(8)]
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 
 
 def test_in_turn(place: Platform, console: Console, user_config: Path, tmp_path: Path) -> None:

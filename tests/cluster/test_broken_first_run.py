@@ -18,16 +18,17 @@ import minimal_images
 import official_sites
 import pytest
 
-from kubedrill import parts, shell, spec, versions
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.config import parts, spec, versions
 from kubedrill.errors import BuildFailed, KubedrillError
 from kubedrill.host import base_images
 from kubedrill.images import build, node_image, oci, official_packages, rootfs, store
 from kubedrill.kube.client import Kube
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
 
-pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(20)]
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 VERSION = versions.FIXED[versions.DEFAULT]
 _INSTEAD = re.compile(r"nodes are made from (?P<to>.+?) instead: (?P<why>.+) \(log: (?P<log>.+)\)")
 _BROKEN_APT = {

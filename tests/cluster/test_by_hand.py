@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import spec
 from kubedrill.cli.commands import course, operations
 from kubedrill.clusters import cluster, down, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.errors import KubedrillError
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAME = f"by-hand-{os.getpid()}"

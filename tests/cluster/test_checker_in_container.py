@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from kubedrill import versions
 from kubedrill.clusters.cluster import Platform
+from kubedrill.config import versions
 from kubedrill.images import build, components
 from kubedrill.results import porcupine
 from kubedrill.results.linearizability import NOTHING, Operation, value

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 from workload import kubectl
 
-from kubedrill.checkup import proof, rules, workloads
+from kubedrill.application.workloads import Workload
+from kubedrill.checkup import live, proof, rules
 from kubedrill.checkup.rules import Finding
 from kubedrill.clusters import publishing
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.images.store import HELLO
 from kubedrill.kube.network import to_yaml
 from kubedrill.remote import cluster as foreign
@@ -22,7 +22,8 @@ from kubedrill.remote.login import Login
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, remote_lab, runner, workload
 from kubedrill.scenario.lab import Lab
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 # Slow: a dozen drills.
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
@@ -39,6 +40,7 @@ CONTAINER = {
 }
 READY = {"readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1}}
 LATE = {"lifecycle": {"preStop": {"sleep": {"seconds": 5}}}}
+ALLOWED = {"kubedrill.io/allow": "one-replica,never-evicted,all-at-once,no-readiness"}
 BUDGET: dict[str, Any] = {"maxUnavailable": 1}
 # Each rule with the workload that breaks it: its replicas, its container, its budget, and whether one node has it all.
 BROKEN: dict[str, tuple[int, dict[str, Any], dict[str, Any] | None, bool]] = {
@@ -65,7 +67,7 @@ def objects(replicas: int, container: dict[str, Any], budget: dict[str, Any] | N
     spec = {"replicas": replicas, "selector": {"matchLabels": LABELS}, "template": template}
     made: list[dict[str, Any]] = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}},
-        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": about, "spec": spec},
+        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {**about, "annotations": ALLOWED}, "spec": spec},
         {
             "apiVersion": "v1",
             "kind": "Service",
@@ -79,8 +81,8 @@ def objects(replicas: int, container: dict[str, Any], budget: dict[str, Any] | N
     return made
 
 
-def examined(there: ForeignCluster) -> tuple[list[Finding], list[workloads.Workload]]:
-    found = workloads.read(there.login.kubectl, "shop")
+def examined(there: ForeignCluster) -> tuple[list[Finding], list[Workload]]:
+    found = live.read_workloads(there.login.kubectl, "shop")
     nodes = json.loads(there.login.kubectl("get", "nodes", "--output=json").stdout)["items"]
     return rules.examine(found, sum(map(rules.takes_pods, nodes))), found
 
@@ -175,6 +177,7 @@ def test_a_patch_brings_back_nothing_old(lab: Cluster, there: ForeignCluster, ho
     there.login.kubectl("apply", "--filename=-", stdin=patch)
     after = json.loads(kubectl(lab, "get", *cart, "--output=json").stdout)
     before["spec"]["template"]["spec"]["containers"][0] |= LATE
+    before["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = 35
     assert after["spec"] == before["spec"]
     kubectl(lab, "apply", "--filename=-", stdin=to_yaml(made))
     again = json.loads(kubectl(lab, "get", *cart, "--output=json").stdout)["spec"]

@@ -9,16 +9,17 @@ import pytest
 import yaml
 from workload import kubectl
 
-from kubedrill import inspect, versions
+from kubedrill import inspect
 from kubedrill.cli.commands.inspect import components
 from kubedrill.clusters import logs
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.inspect import Component, explain
 from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 # Both schedulers of the pivot listen on one port; without this flag the second backs off for minutes.

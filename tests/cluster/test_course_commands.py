@@ -12,14 +12,15 @@ from pathlib import Path
 import pytest
 from verdicts import demand
 
-from kubedrill import course, paths, shell
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
-from kubedrill.course import Command
+from kubedrill.course import syllabus as course
+from kubedrill.course.syllabus import Command
 from kubedrill.errors import KubedrillError
 from kubedrill.results import run
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 # A learner's own clusters may have the names of the lessons.
@@ -37,6 +38,16 @@ def own_clusters(place: Platform, console: Console, user_config: Path) -> Iterat
     yield
     for name in NAMES.values():
         down.down(place.provider, name, console)
+
+
+@pytest.fixture(autouse=True)
+def cluster_of_earlier_lessons(command: Command, place: Platform) -> None:
+    """CI runs the course in several turns. One that begins after the lesson `up` needs its cluster."""
+    lessons = {lesson.name: lesson for lesson in course.lessons()}
+    if command in (*lessons["machine"].commands, *lessons["up"].commands):
+        return
+    if NAMES["lab"] not in place.provider.clusters():
+        shell.run(as_typed(lessons["up"].commands[0]), cwd=paths.repository(), timeout=1200)
 
 
 def as_typed(command: Command) -> list[str]:

@@ -14,7 +14,7 @@ from workload import kubectl
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.dashboard.feed import Feed
 from kubedrill.dashboard.hub import Hub
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 1, "workers": 1}

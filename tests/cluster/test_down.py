@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
 from kubedrill.kube import kubeconfig
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 NAME = f"gone-{os.getpid()}"

@@ -11,16 +11,19 @@ import pytest
 from drilling import DRILLS, control, function
 from verdicts import demand
 
+from kubedrill.cli.commands.testing import FIRST_DRILLS
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.faults import DropForward, LeftOut
 from kubedrill.results import linearizability
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.caretaker import NoCleanUp
 from kubedrill.scenario.lab import Lab, names
+from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.rejudge import rejudge
 from kubedrill.scenario.watching import Watching
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 # One cluster that fits all of them: three control planes, and the short grace period of node-failure.
@@ -31,10 +34,13 @@ TOKEN = "opensesame"
 OWN = Watching.of([], ["default/kubernetes:443"], headers=[f'X-Key: "{TOKEN}"'])
 
 
-@pytest.fixture(scope="module")
-def drilled(lab: Cluster, console: Console) -> Drilled:
+@pytest.fixture
+def drilled(request: pytest.FixtureRequest, lab: Cluster, console: Console) -> Drilled:
     """Run a drill on the module's cluster."""
-    return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name == "hello" else None)
+    ends_invoke_test = request.node is request.session.items[-1] and request.node.nodeid.endswith(FIRST_DRILLS[-1])
+    cluster_goes = ends_invoke_test and not request.config.getoption("--on")
+    parts = runner.Parts(Lab, Monitor, NoCleanUp) if cluster_goes else None
+    return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name == "hello" else None, parts=parts)
 
 
 @pytest.mark.parametrize(
@@ -166,7 +172,6 @@ def test_a_stale_read_in_a_saved_run_is_noticed(tmp_path: Path, drilled: Drilled
     assert f"a read that saw '{past.seen}' (cp-1," in again.reason
 
 
-@pytest.mark.minutes(40)
 def test_the_control_plane_runs_on_itself(drilled: Drilled) -> None:
     """The longest one comes last: 10 minutes on a machine with time to spare, 34 were seen on one without."""
     passes(drilled, "selfhosting")

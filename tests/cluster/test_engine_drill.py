@@ -10,7 +10,7 @@ import pytest
 from drilling import DRILLS, fails, function, passes
 
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAME = "cold-restart-engine"

@@ -9,9 +9,9 @@ from drilling import fails, function, passes
 from members import lose_and_replace
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.kube import etcd
 from kubedrill.scenario.lab import Lab
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1}

@@ -11,10 +11,10 @@ from workload import kubectl
 from kubedrill import inspect
 from kubedrill.clusters import lifecycle, scaling, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.faults import targets
 from kubedrill.kube import etcd
 from kubedrill.scenario import runner
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 2, "etcd": "external"}

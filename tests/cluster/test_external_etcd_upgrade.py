@@ -7,12 +7,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from kubedrill import versions
 from kubedrill.clusters import lifecycle, status, upgrade, upgrade_etcd
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.cluster import attach as found
-from kubedrill.console import Console
+from kubedrill.config import versions
 from kubedrill.kube import etcd
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1, "etcd": "external", "kubernetes": versions.PREVIOUS}

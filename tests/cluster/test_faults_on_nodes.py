@@ -13,7 +13,6 @@ import pytest
 from operator_login import by_token
 from workload import in_pod, kubectl, manifest, running
 
-from kubedrill import paths, shell
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import (
     Cordon,
@@ -36,7 +35,6 @@ from kubedrill.faults.perform import perform
 from kubedrill.host.doctor import exit_code
 from kubedrill.images.store import HELLO
 from kubedrill.kube.client import Kube, PodSnapshot
-from kubedrill.locks import Owner
 from kubedrill.providers.base import Node
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import doctor, hand, rights
@@ -44,7 +42,9 @@ from kubedrill.remote.faults import SilenceNode
 from kubedrill.remote.node import RemoteComputers
 from kubedrill.remote.safeguards import refusals
 from kubedrill.remote.switch import SelfHealing
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.locks import Owner
+from kubedrill.system.wait import until
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 2}

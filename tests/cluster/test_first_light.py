@@ -16,10 +16,9 @@ import yaml
 from operator_login import operator
 from workload import bootstrap_list, bootstrapped, in_pod, kubectl, manifest, running
 
-from kubedrill import locks, shell, spec
 from kubedrill.clusters import load, logs, registry, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.errors import Busy, InvalidSpec, NotFound
 from kubedrill.faults.temporary import listed
 from kubedrill.images import components, oci, push, store
@@ -30,7 +29,9 @@ from kubedrill.remote import cluster as foreign
 from kubedrill.scenario import runner
 from kubedrill.scenario.measure import measurement
 from kubedrill.scenario.remote_lab import PARTS
-from kubedrill.wait import until
+from kubedrill.system import locks, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {

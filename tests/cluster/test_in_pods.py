@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 from drilling import passes
 
-from kubedrill import spec
 from kubedrill.clusters import down, lifecycle, load, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.images import build, components, pod_image
 from kubedrill.kube.client import Kube
 from kubedrill.providers import way
 from kubedrill.providers.kubernetes import objects
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

@@ -12,9 +12,10 @@ import other_computer
 import pytest
 import saved_builds
 
-from kubedrill import paths, shell, versions
 from kubedrill.clusters.cluster import Platform
+from kubedrill.config import versions
 from kubedrill.images import build, loaded, loading, saved_build
+from kubedrill.system import paths, shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 NAME = f"test-loaded-{os.getpid()}"

@@ -9,11 +9,11 @@ import pytest
 
 from kubedrill.clusters import lifecycle, status
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import workload
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1}

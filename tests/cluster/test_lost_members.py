@@ -8,10 +8,10 @@ from workload import kubectl
 
 from kubedrill.clusters import cluster, scaling, status
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import FaultRefused, LoseMember, inject
 from kubedrill.faults.journal import Journal
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

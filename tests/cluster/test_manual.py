@@ -16,13 +16,13 @@ from documented import DOCS
 from manual import APPLICATION, commands, followed
 from verdicts import demand
 
-from kubedrill import paths, shell
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.images import components
 from kubedrill.results import run
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 README = (paths.repository() / "README.md").read_text()

@@ -8,11 +8,11 @@ from drilling import fails, function, passes
 from kubedrill.clusters import hollow_parts, status
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.up import up as bring_up
-from kubedrill.console import Console
 from kubedrill.kube.client import Kube
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
-pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(10)]
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 COUNT = 100
 SPEC = {"controlPlanes": 1, "workers": 1, "hollow": COUNT}
 

@@ -15,18 +15,19 @@ import pytest
 from conda_programs import program
 from verdicts import demand
 
-from kubedrill import course, paths, shell
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.course import syllabus as course
 from kubedrill.host import facts
 from kubedrill.images import components, oci
 from kubedrill.images.store import FLANNEL
 from kubedrill.kube import network
 from kubedrill.providers.base import File
 from kubedrill.results import run
+from kubedrill.system import paths, shell
 
 # Slow: etcd is compiled, since minikube gives it flags that the nodes' own may be too old for.
-pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(10)]
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 # minikube knows versions up to the newest at its own release.
 SPEC = {"workers": 1, "kubernetes": "1.34"}
 # Nodes have the image already that the lesson builds and loads.

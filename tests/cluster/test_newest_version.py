@@ -10,15 +10,15 @@ import pytest
 from drilling import DRILLS
 from verdicts import demand
 
-from kubedrill import spec, versions
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import spec, versions
 from kubedrill.images import build
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import runner
+from kubedrill.terminal.console import Console
 
-pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(22)]
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 
 
 @pytest.fixture(scope="module")

@@ -15,19 +15,20 @@ import official_sites
 import pytest
 from workload import kubectl
 
-from kubedrill import parts, paths, shell, spec, versions
 from kubedrill.clusters import down, registry, services, up, upstream
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import parts, spec, versions
 from kubedrill.faults.temporary import listed
 from kubedrill.images import build, components, oci, official_packages, prune, rootfs
 from kubedrill.kube import client, storage
 from kubedrill.kube.client import Kube
 from kubedrill.kube.etcd import ETCDCTL, ETCDUTL
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 # Slow: the fake serves kwok, the registry and MetalLB, which are compiled first.
-pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.minutes(25)]
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 # Known to the stand-in alone: no store has it.
 LATER = "registry.k8s.io/asked-for-later:1"
 # Has the layers of the official images, above the first layer of a newer Debian.

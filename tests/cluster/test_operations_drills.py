@@ -8,8 +8,8 @@ import pytest
 from drilling import fails, function, passes
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.scenario.lab import Lab
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

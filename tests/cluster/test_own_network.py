@@ -12,15 +12,15 @@ import pytest
 import yaml
 from workload import kubectl
 
-from kubedrill import shell
 from kubedrill.clusters import cluster, lifecycle, load, scaling, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import go_toolchain
 from kubedrill.images import components, node_image, oci, rootfs, store
 from kubedrill.images.components import Component
 from kubedrill.scenario.pool import Pool
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
 
 # Slow: flannel's own CNI plugin is compiled.
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -9,10 +9,10 @@ from dataclasses import replace
 import pytest
 from drilling import fails, function, passes
 
+from kubedrill.application.files import Manifest
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.status import cluster_status
 from kubedrill.clusters.user_manifests import UserManifests
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import inject
@@ -20,10 +20,10 @@ from kubedrill.faults.journal import Journal
 from kubedrill.faults.memory import FillMemory
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import to_yaml
-from kubedrill.manifest_files import Manifest
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import Lab
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {
@@ -47,6 +47,11 @@ def test_nodes_are_what_the_configuration_says(lab: Cluster, api: Kube) -> None:
     assert (plane["nodeInfo"]["kubeletVersion"], small["nodeInfo"]["kubeletVersion"]) == ("v1.34.3", "v1.33.4")
     hog = lab.node("worker-1").run(["dd", "if=/dev/zero", "of=/dev/null", "bs=1200M", "count=1"], check=False)
     assert hog.status == 137, "the kernel enforces the limit"
+
+
+def test_coredns_is_in_two_zones(api: Kube) -> None:
+    zones = {node.name: node.zone for node in api.nodes()}
+    assert len({zones[pod.node] for pod in api.pods("kube-system", "k8s-app=kube-dns")}) == 2
 
 
 def test_a_node_without_a_size_is_not_filled(lab: Cluster) -> None:

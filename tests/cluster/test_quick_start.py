@@ -13,8 +13,8 @@ from verdicts import demand
 
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
 from kubedrill.results import run
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 

@@ -2,43 +2,39 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import pytest
 import shop
+from rehearsing import SAMPLES, rehearse, row, with_etcd_of
 from verdicts import demand
 from workload import kubectl
 
-from kubedrill import paths, shell
-from kubedrill.cli.commands.remote import STATUS
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.rehearsal import again
 from kubedrill.results import run as results
-from kubedrill.results.run import Cell, Run
 from kubedrill.scenario import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
-SAMPLES = paths.repository() / "tests" / "data" / "rehearsals"
 WEAK = f"--filename={SAMPLES / 'weak.yaml'}"
+NEVER = '''\
+from kubedrill.api import scenario, workload
+
+@scenario(workers=1)
+def never(lab):
+    """Require the impossible."""
+    workload.run_hello(lab, 2)
+    lab.baseline(2)
+    lab.verify()
+    lab.require("pigs fly", False, "they do not")
+'''
 MOVES = ("rollout", "drain", "node-failure", "zone-failure")
-
-
-def rehearse(out: Path, *words: str) -> Run:
-    said = shell.run([sys.executable, "-m", "kubedrill", "rehearse", f"--out={out}", *words], check=False, timeout=1500)
-    assert (out / "report.json").exists(), said.output
-    run = results.load(out)
-    assert said.status == STATUS[run.verdict]
-    return run
-
-
-def row(cells: tuple[Cell, ...], service: str) -> dict[str, Cell]:
-    return {one.event: one for one in cells if one.service == service}
 
 
 def test_planted_weaknesses_are_found_and_the_fixes_remove_them(place: Platform, tmp_path: Path) -> None:
     before = place.provider.clusters()
-    run = rehearse(tmp_path, WEAK, "--with-fixes")
+    run = rehearse(tmp_path, WEAK, "--with-fixes", "--allow=one-replica:web")
     assert place.provider.clusters() == before
     demand(run, "failed")
     web = row(run.cells, "default/web")
@@ -50,8 +46,9 @@ def test_planted_weaknesses_are_found_and_the_fixes_remove_them(place: Platform,
     assert [row(run.with_fixes, "default/web")[event].state for event in MOVES] == 4 * ["ok"]
 
 
-def test_a_sound_etcd_passes_and_keeps_its_data(tmp_path: Path) -> None:
-    run = rehearse(tmp_path, f"--config={SAMPLES / 'etcd' / 'rehearse.yaml'}")
+def test_a_sound_etcd_passes_and_keeps_its_data(lab: Cluster, tmp_path: Path) -> None:
+    file = with_etcd_of(lab, SAMPLES / "etcd" / "etcd.yaml", tmp_path)
+    run = rehearse(tmp_path, f"--filename={file}", f"--config={SAMPLES / 'etcd' / 'rehearse.yaml'}")
     demand(run, "passed")
     assert [row(run.cells, "default/etcd")[event].state for event in MOVES] == 4 * ["ok"]
     assert [one.state for one in row(run.cells, "--verify").values()] == 5 * ["ok"]
@@ -79,9 +76,9 @@ def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None
     before, words = objects(), (WEAK, f"--name={lab.spec.name}", "--event=rollout")
     demand(rehearse(tmp_path / "first", *words), "failed")
     assert objects() == before
-    again = rehearse(tmp_path / "again", *words, f"--baseline={tmp_path / 'first' / 'report.json'}")
-    demand(again, "passed")
-    assert [one.state for one in again.cells] == ["known"]
+    known = rehearse(tmp_path / "again", *words, f"--baseline={tmp_path / 'first' / 'report.json'}")
+    demand(known, "passed")
+    assert [one.state for one in known.cells] == ["known"]
     kubectl(lab, "create", "service", "clusterip", "web", "--tcp=81")
     refused = rehearse(tmp_path / "refused", *words)
     assert "the cluster has Service web already" in refused.reason
@@ -94,3 +91,17 @@ def test_an_application_that_crashes_fails_with_its_last_words(lab: Cluster, tmp
     run = rehearse(tmp_path / "out", f"--filename={file}", f"--name={lab.spec.name}", "--timeout=15s")
     demand(run, "failed")
     assert "logged: no database" in (tmp_path / "out" / "summary.md").read_text()
+
+
+def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(lab: Cluster, tmp_path: Path) -> None:
+    (tmp_path / "scenarios").mkdir()
+    (tmp_path / "scenarios" / "never.py").write_text(NEVER)
+    file = tmp_path / "a.yaml"
+    file.write_text((SAMPLES / "weak.yaml").read_text().replace("name: web}", "name: other}"))
+    flags = (f"--name={lab.spec.name}", "--event=rollout", "--event=never", "--within=rollout all 1m")
+    run = rehearse(tmp_path / "out", f"--filename={file}", *flags, cwd=tmp_path)
+    demand(run, "failed")
+    assert row(run.cells, "default/other")["rollout"].state == "ok"
+    assert (tmp_path / "out" / "drill-never.html").exists()
+    _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
+    assert (judged_again.verdict, judged_again.reason) == ("failed", run.reason)

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.system import paths, shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 2}

@@ -12,13 +12,13 @@ import pytest
 
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.course import catalogue, exam, practice, steps
+from kubedrill.course.catalogue import Cheat, Question, Repair
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.changes import Script
 from kubedrill.faults.journal import Journal
-from kubedrill.repairs import catalogue, exam, practice, steps
-from kubedrill.repairs.catalogue import Cheat, Question, Repair
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}

@@ -14,8 +14,8 @@ import pytest
 import saved_builds
 import yaml
 
-from kubedrill import paths, shell, versions
 from kubedrill.clusters.cluster import Platform
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import facts
 from kubedrill.images import build, loaded, loading, oci, push, saved_build, saved_location, saving, store
@@ -23,7 +23,8 @@ from kubedrill.images.build import Built
 from kubedrill.images.saved_location import File, InRegistry
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.files import tar_of
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.engine
 SECRET = "hunter2"

@@ -9,11 +9,11 @@ from verdicts import demand
 from kubedrill.cli.commands import drills
 from kubedrill.clusters import cluster, scaling, status
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack
-from kubedrill.locks import Owner
 from kubedrill.scenario import runner
+from kubedrill.system.locks import Owner
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

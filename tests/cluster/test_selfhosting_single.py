@@ -5,11 +5,12 @@ from __future__ import annotations
 import pytest
 from verdicts import demand
 
-from kubedrill import inspect, paths
+from kubedrill import inspect
 from kubedrill.clusters import status
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.scenario import Scenario, discovery, runner
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}

@@ -9,12 +9,12 @@ from workload import bootstrap_list, bootstrapped, in_pod, kubectl, manifest, ru
 
 from kubedrill.clusters import down, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.kube.client import Kube
 from kubedrill.kube.etcd import ETCDCTL, LIST, started
 from kubedrill.kube.loadbalancer import ANYWAY
 from kubedrill.providers.docker.labels import LOST
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 3, "workers": 1, "proxyMode": "nftables", "flannelBackend": "host-gw"}

@@ -17,13 +17,13 @@ import yaml
 from manual import commands, followed
 from workload import kubectl
 
-from kubedrill import spec
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.errors import CommandFailed
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 FIRST, KIND = "the first command", "a kind file"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill import spec
 from kubedrill.clusters import down, status, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.providers import speed
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 

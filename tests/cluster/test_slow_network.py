@@ -8,13 +8,13 @@ import statistics
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill import ipv6
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
+from kubedrill.config import ipv6
 from kubedrill.faults.delay import SlowNetwork
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
 from kubedrill.kube.client import Kube
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1, "ipFamily": "ipv6"}

@@ -16,10 +16,9 @@ import tiny_inputs
 from stock_kernel import URL, WWW, Machine
 from tiny_inputs import NAME, below
 
-from kubedrill import paths
 from kubedrill.images import debian_programs, saving
+from kubedrill.system import paths
 
-# `cluster` puts these tests under CI's deadline.
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 IMAGE = f"registry.test/{NAME}:{tiny_inputs.TAG}"
 # box.sh runs in a chroot on the host, without /sys.

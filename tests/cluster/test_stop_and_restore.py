@@ -10,10 +10,8 @@ from threading import Thread
 import pytest
 from verdicts import demand
 
-from kubedrill import paths
 from kubedrill.clusters import checkpoints, cluster, down, lifecycle, status, up, volatile
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube
@@ -21,7 +19,9 @@ from kubedrill.providers.docker.checkpoints import DockerCheckpoints
 from kubedrill.providers.docker.labels import CLUSTER, HELPS, disk, network
 from kubedrill.scenario import Scenario, discovery, runner, workload
 from kubedrill.scenario.pool import Pool
-from kubedrill.wait import until
+from kubedrill.system import paths
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}

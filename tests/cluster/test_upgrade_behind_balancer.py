@@ -6,17 +6,16 @@ import pytest
 from drilling import DRILLS, function
 from verdicts import demand
 
-from kubedrill import versions
 from kubedrill.clusters import checkpoints, cluster, status
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import versions
 from kubedrill.scenario import runner
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1, "kubernetes": versions.PREVIOUS}
 
 
-@pytest.mark.minutes(25)
 def test_the_drill_passes_and_leaves_the_cluster_as_it_was(lab: Cluster, place: Platform, console: Console) -> None:
     """It takes 12 minutes: each of the control planes waits for its API server, which lives on for 30 s."""
     run, _ = runner.run(DRILLS["upgrade"], lab, console)

@@ -9,19 +9,20 @@ import pytest
 import yaml
 from verdicts import demand
 
-from kubedrill import paths, versions
 from kubedrill.addons import manager
 from kubedrill.cli.commands import drills
 from kubedrill.clusters import checkpoints, cluster, feature_gates, lifecycle, scaling, status, up, upgrade
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import PutBack
 from kubedrill.kube.client import Kube
-from kubedrill.locks import Owner
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario import lab as labs
+from kubedrill.system import paths
+from kubedrill.system.locks import Owner
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 DRILL = next(drill for drill in discovery.drills(paths.repository() / "scenarios") if drill.name == "upgrade")

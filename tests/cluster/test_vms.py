@@ -10,13 +10,13 @@ from verdicts import demand
 
 from kubedrill.clusters import status
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.faults import FillDisk, KernelPanic, PowerCut, SkewClock, inject
 from kubedrill.faults.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import Node
 from kubedrill.scenario import runner
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"workers": 0, "provider": "vagrant"}

@@ -9,14 +9,14 @@ import pytest
 import requests
 from workload import kubectl
 
-from kubedrill import versions
 from kubedrill.clusters import checkpoints, cluster, load, scaling, status, up, upgrade
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import versions
 from kubedrill.images import oci
 from kubedrill.images.store import HELLO
 from kubedrill.providers.docker.provider import STORES
-from kubedrill.wait import until
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
 SPEC = {"workers": 1, "provider": "vagrant", "kubernetes": versions.FIXED[versions.PREVIOUS]}

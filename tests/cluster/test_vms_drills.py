@@ -6,7 +6,7 @@ import pytest
 from drilling import DRILLS, passes
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
 SPEC = {**DRILLS["node-failure"].needs, "controlPlanes": 3, "provider": "vagrant"}

@@ -6,7 +6,7 @@ import pytest
 from drilling import passes
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
 SPEC = {"workers": 1, "provider": "vagrant"}

@@ -10,8 +10,8 @@ import tarfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.images import oci
+from kubedrill.system import shell
 
 # The package, its only binary, and the image have this name. Binaries print it.
 NAME = "tiny"

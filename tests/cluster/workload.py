@@ -11,8 +11,8 @@ from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.docker.provider import STORES
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 LABELS = {"app": "hello"}
 

@@ -8,10 +8,13 @@ from pathlib import Path
 import pytest
 from place import HOST, Place, docker, fake, pods, vagrant
 
+from kubedrill.cli.commands import host
 from kubedrill.clusters.cluster import lab
 from kubedrill.clusters.down import down
-from kubedrill.console import Console
+from kubedrill.config.node_settings import VMS
+from kubedrill.images.build import AUTO
 from kubedrill.providers.base import Node
+from kubedrill.terminal.console import Console
 
 # What takes no second VM and no boot but the first: the short part, a few minutes under software emulation.
 SHORT = ("TestNetwork", "TestRun", "TestFiles")
@@ -38,6 +41,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def place(request: pytest.FixtureRequest) -> Iterator[Place]:
     """A provider under test; its clusters are removed at the end."""
     kind: str = request.param
+    if kind == "vagrant" and request.config.getoption("slice") is not None:
+        # `invoke test --slice` installs and builds only what containers need.
+        host.setup(Console(), VMS)
+        host.build(Console(), None, AUTO, box=True)
     provider, image = KINDS[kind]()
     made = Place(kind, provider, image)
     yield made

@@ -11,10 +11,10 @@ from ipaddress import IPv4Network
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import paths, shell, versions
 from kubedrill.clusters import cluster, load
 from kubedrill.clusters.up import up
-from kubedrill.console import Console
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import facts
 from kubedrill.host.capabilities import engine_missing_capabilities
 from kubedrill.images import build, components, pod_image, rootfs, vagrant_box
@@ -26,8 +26,9 @@ from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.kubernetes.host_cluster import HostCluster
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
 from kubedrill.providers.vagrant.provider import VagrantProvider
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 # The cluster whose pods are nodes.
 HOST = "contract-host"

@@ -11,7 +11,7 @@ from test_provider import TestFiles, TestRun  # noqa: F401 (collected here again
 
 from kubedrill.errors import NotFound
 from kubedrill.providers.base import File, Node
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 # Those that are kept in a container.
 SHELLS = ["pgrep", "--full", "--exact", "bash --norc --noprofile"]

@@ -14,7 +14,7 @@ from tars import tar_names
 from kubedrill.clusters import logs
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 ODD = ["", " ", "two words", "it's", '"quoted"', "$HOME `id` $(id)", "back\\slash", "a\nb", "; exit 7", "*", "-n", "é✓"]
 # Long enough for the slowest call that does end, far less than the 30 s of the command that must be cut short.
@@ -231,7 +231,7 @@ class TestStates:
         assert mark in subject.journal()
         assert subject.console().strip()
         assert logs.text_of(subject.read_tree(f"/var/lib/contract-{end}")) == "kept"
-        assert logs.text_of(subject.read_tree(f"/etc/contract-{end}")) == "kept too"
+        assert logs.text_of(b"".join(subject.stream_tree(f"/etc/contract-{end}"))) == "kept too"
         with pytest.raises(NotFound):
             subject.read_tree("/var/lib/contract-nothing")
 

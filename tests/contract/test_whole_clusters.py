@@ -9,11 +9,11 @@ from place import Place, booted
 
 from kubedrill.clusters import checkpoints, lifecycle, logs
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import CheckpointStore, DiskKeeper, File, NetworkSpec, Node, Resizable
 from kubedrill.providers.metadata import JOINED
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Console
 
 ETC, VAR, NEW = "/etc/contract/kept", "/var/lib/contract/kept", "/etc/contract/new"
 

@@ -10,8 +10,8 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.providers.docker.shells import SHELL
+from kubedrill.system import shell
 
 
 def frame(stream: int, data: bytes) -> bytes:

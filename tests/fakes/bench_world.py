@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.bench import application, measure, user_commands
 from kubedrill.bench.user_commands import Fresh
-from kubedrill.console import Console
 from kubedrill.errors import CommandFailed
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
-from kubedrill.shell import Result
+from kubedrill.system import paths, shell
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 OK = Result(0, "", "")
 

@@ -18,14 +18,14 @@ from programs import phases
 from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import client
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 MACHINE = kubeadm_config.NodeFacts(cgroup=2, etcd_tag=None, dns_tag=None)
 MADE = NodeImages("kubedrill/node:x", {"v1.37.2": "a-store"}, "flannel:x", MACHINE, ("192.0.2.53",))

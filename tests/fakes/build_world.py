@@ -10,7 +10,7 @@ from typing import Any, cast
 
 import pytest
 
-from kubedrill import parts, versions
+from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed, MissingPrerequisite
 from kubedrill.host import go_toolchain, processor
 from kubedrill.images import (

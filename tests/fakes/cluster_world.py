@@ -13,15 +13,15 @@ from fake_provider import FakeEngine, FakeProvider
 from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
 from kubedrill.clusters import applications, cluster, lost_volumes, outage, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import capacity, facts
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.images.store import Store
 from kubedrill.kube import kubeconfig
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 STORE = Store("a-store", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())
 

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from kubedrill.console import Console
 from kubedrill.errors import BuildFailed, KubedrillError, MissingPrerequisite
 from kubedrill.scenario import Scenario, pool, runner
+from kubedrill.terminal.console import Console
 
 HEADER = "from kubedrill.scenario import scenario\n"
 

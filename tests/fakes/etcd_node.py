@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.faults.model import Command
+from kubedrill.system import shell
 
 ONE, TWO, THREE = (f"lab-control-plane-{number}" for number in (1, 2, 3))
 # etcdctl and etcdutl as far as the scripts use them. The last word of --endpoints is who is asked, else oneself.

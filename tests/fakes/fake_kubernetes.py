@@ -14,7 +14,7 @@ from programs import commands, phases
 
 from kubedrill.bootstrap.kubeadm_config import Secrets
 from kubedrill.kube.client import ApiUnavailable, ClusterSnapshot, NodeSnapshot, WorkloadSnapshot
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 KEYS = Secrets("s3cret.token0123456789ab", "deadbeef" * 8)
 ADMIN = """\

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import io
 import tarfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING
 
 import programs
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.providers.base import File, NodeSpec, Role, State
-from kubedrill.shell import Result, pasteable
+from kubedrill.system import shell
+from kubedrill.system.shell import Result, pasteable
 
 if TYPE_CHECKING:  # the provider is made of this module
     from fake_provider import FakeProvider
@@ -182,6 +182,9 @@ class FakeNode:
                 entry.size, entry.mode = len(file.content), file.mode
                 tar.addfile(entry, io.BytesIO(file.content))
         return buffer.getvalue()
+
+    def stream_tree(self, path: str) -> Iterator[bytes]:
+        yield self.read_tree(path)
 
     def stop(self) -> None:
         """Shut it down; harmless where it is stopped."""

@@ -13,12 +13,12 @@ from typing import Any
 from fake_node import FakeNode, Script, Stored, succeeds
 
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.metadata import JOINED, RESTORING
-from kubedrill.spec import ClusterSpec
 
 
 @dataclass(frozen=True)

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 
 def answer(monkeypatch: pytest.MonkeyPatch, answers: Mapping[str, Result | None]) -> None:

@@ -14,9 +14,9 @@ from fake_provider import FakeProvider
 
 from kubedrill.faults import DropForward, Fault, inject, perform
 from kubedrill.faults.journal import Journal
-from kubedrill.locks import Owner
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.locks import Owner
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 OK = Result(0, "", "")
 NO = Result(1, "", "no")

@@ -11,7 +11,7 @@ import yaml
 
 from kubedrill.errors import CommandFailed
 from kubedrill.kube.objects import Object
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 PLANE = {
     "node-role.kubernetes.io/control-plane": "",

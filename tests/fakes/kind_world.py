@@ -9,7 +9,7 @@ from typing import Any
 from kubedrill.bench.kind import config, image
 from kubedrill.errors import NotFound
 from kubedrill.kube.client import ClusterSnapshot, NodeSnapshot, WorkloadSnapshot
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 IMAGE = config.Image("kubedrill/kind-node:1", "3.7.3", "v1.15.0", "flannel:1")
 MISSING = frozenset({"SYS_RESOURCE"})

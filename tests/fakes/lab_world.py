@@ -26,8 +26,8 @@ from kubedrill.scenario import baseline, lab
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 OK = Result(0, "", "")
 NO = Result(3, "inactive\n", "")

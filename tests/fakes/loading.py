@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 from types import ModuleType
 
-from kubedrill import paths
+from kubedrill.system import paths
 
 
 def by_path(name: str, path: Path) -> ModuleType:

@@ -16,13 +16,13 @@ from typing import Any
 import pytest
 from kubeconfigs import login
 
-from kubedrill import shell
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.manifest import READ
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.results import availability
 from kubedrill.results.run import Lane, Outcome
+from kubedrill.system import shell
 
 # Seconds for what must come, however busy the machine is; and for what must not.
 PLENTY = 20.0

@@ -57,7 +57,7 @@ kubectl auth whoami -o=
 kubectl create --dry-run= --validate= -f= -o=
 kubectl create poddisruptionbudget --max-unavailable= --selector=
 kubectl delete --wait= --all --all-namespaces --cascade= --field-selector= --force --grace-period= --ignore-not-found\
- --raw= --selector= --timeout= -f=
+ --now --raw= --selector= --timeout= -f=
 kubectl drain --delete-emptydir-data --dry-run= --force --ignore-daemonsets --pod-selector= --timeout=
 kubectl exec -i
 kubectl get --all-namespaces --field-selector= --ignore-not-found --output= --raw= --selector= -A -l= -o= -f=

@@ -10,7 +10,7 @@ import programs
 from kubedrill.errors import CommandFailed
 from kubedrill.remote.cluster import ForeignCluster, ForeignNode, ForeignSpec
 from kubedrill.remote.login import Login
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 SERVER = "https://shop.example"
 KUBECONFIG = """\

@@ -15,7 +15,6 @@ from fake_provider import FakeProvider
 from lab_world import Clock
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import StopUnit
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot
@@ -23,8 +22,9 @@ from kubedrill.results.run import Lane, LaneFigures, Run, Sample
 from kubedrill.scenario import Scenario, baseline, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario.lab import Lab
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 OK = Result(0, "", "")
 KUBELET = StopUnit("worker-1", "kubelet")

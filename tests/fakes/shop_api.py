@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kubedrill.kube.client import ApiUnavailable
+from kubedrill.kube.client import ApiForbidden
 
 
 def service(name: str = "cart", **spec: Any) -> dict[str, Any]:
@@ -39,6 +39,6 @@ class ShopApi:
     def items(self, path: str, labelSelector: str = "") -> list[dict[str, Any]]:
         *_, namespace, kind = path.split("/")
         if kind in self.forbidden:
-            raise ApiUnavailable(f"{path} returned 403")
+            raise ApiForbidden(f"no access to {path}")
         found = [one for one in self.objects[kind] if one["metadata"]["namespace"] == namespace]
         return [one for one in found if not labelSelector or labelSelector == f"app={one['metadata']['labels']['app']}"]

@@ -6,10 +6,13 @@ from typing import Any
 
 import yaml
 
-from kubedrill.checkup import patch_file, rules, workloads
+from kubedrill.application import workloads
+from kubedrill.checkup import patch_file, rules
 from kubedrill.checkup.findings import Finding
 
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+# The owner of the cart vouches for these changes. test_consent.py has carts without that.
+ALLOWED = {"kubedrill.io/allow": "one-replica,never-evicted,all-at-once"}
 LABELS = {"app": "cart"}
 SERVICE = {
     "apiVersion": "v1",
@@ -26,6 +29,7 @@ BUDGET = {
 }
 SERVER = {
     "name": "web",
+    "image": "web",
     "ports": [{"containerPort": 8080, "name": "web"}],
     "readinessProbe": {"httpGet": {"port": 8080, "path": "/ready"}},
     "lifecycle": {"preStop": {"sleep": {"seconds": 5}}},
@@ -33,11 +37,11 @@ SERVER = {
 
 
 def deployment(replicas: int = 2, kind: str = "Deployment", **spec: Any) -> dict[str, Any]:
-    pod = {"containers": [SERVER, {"name": "log"}], **spec}
+    pod = {"containers": [SERVER, {"name": "log", "image": "log"}], **spec}
     return {
         "apiVersion": "apps/v1",
         "kind": kind,
-        "metadata": {"name": "cart", "namespace": "shop", "uid": "1", "annotations": {APPLIED: "{}"}},
+        "metadata": {"name": "cart", "namespace": "shop", "uid": "1", "annotations": {APPLIED: "{}", **ALLOWED}},
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": LABELS},

@@ -7,7 +7,7 @@ from typing import Any
 
 from fake_node import Call, FakeNode
 
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 Item = dict[str, Any]
 

@@ -11,11 +11,11 @@ import stored_data
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import versions
-from kubedrill.addons import manifests
+from kubedrill.clusters import addon_manifests as manifests
 from kubedrill.clusters import cluster, drain, lifecycle, outage, status, upgrade
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.images.bundle import Bundle
@@ -25,9 +25,9 @@ from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.providers import metadata as kept
 from kubedrill.providers.base import File, NetworkSpec, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 OLD, NEW = versions.kubernetes_minors()[-2:]
 BEFORE, AFTER = versions.kubernetes_version(OLD), versions.kubernetes_version(NEW)

@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec, NodeSpec, State
@@ -19,7 +18,8 @@ from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.providers.vagrant.node import VagrantNode
 from kubedrill.providers.vagrant.provider import VagrantProvider
 from kubedrill.providers.vagrant.ssh import Unreachable
-from kubedrill.shell import Result
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
 
 SUBNET = "172.31.9.0/24"
 

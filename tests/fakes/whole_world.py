@@ -13,10 +13,10 @@ from fake_provider import FakeEngine, FakeProvider
 from kubedrill.clusters import cluster, lifecycle, outage, status, volatile
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.lifecycle import Seen
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ApiUnavailable, ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 SPEC = ClusterSpec(control_planes=3, workers=2)
 NODES: list[tuple[Role, str, int]] = [

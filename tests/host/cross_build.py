@@ -15,11 +15,12 @@ from host import disk, installed, machine
 from host.disk import System
 from host.processors import Processor
 
-from kubedrill import paths, shell, versions
+from kubedrill.config import versions
 from kubedrill.host import cache, capabilities
 from kubedrill.images import build, digest, node_image, rootfs
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
 
 # conda-forge has no Kubernetes for arm64, and the official sites may be out of reach.
 KUBERNETES = versions.newest_minor()

@@ -15,9 +15,9 @@ from pathlib import Path
 
 from host.processors import Processor
 
-from kubedrill import paths, shell
 from kubedrill.host import cache
 from kubedrill.images import digest
+from kubedrill.system import paths, shell
 
 RELEASE, PYTHON = "trixie", "3.13"
 PACKAGES = (

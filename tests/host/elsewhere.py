@@ -12,7 +12,7 @@ from pathlib import Path
 
 import other_computer
 
-from kubedrill import shell
+from kubedrill.system import shell
 
 _AS_USER = ("/usr/bin/setpriv", "--reuid=user", "--regid=user", "--init-groups")
 

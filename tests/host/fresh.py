@@ -13,9 +13,9 @@ from host import disk, machine, outside
 from host.disk import System
 from host.machine import Host
 
-from kubedrill import paths, shell
 from kubedrill.host import cache, go_toolchain
 from kubedrill.images import digest, official_downloads
+from kubedrill.system import paths, shell
 
 _WHEELS = "opt/wheels"
 _GO = "usr/local/go"

@@ -17,9 +17,10 @@ from host import disk, machine
 from host.disk import System
 from host.machine import Host
 
-from kubedrill import __version__, paths, shell
+from kubedrill import __version__
 from kubedrill.host import cache
 from kubedrill.images import digest, loaded, metallb
+from kubedrill.system import paths, shell
 
 # A file of `invoke build --save`, to be used instead of this machine's build.
 VARIABLE = "KUBEDRILL_HOST_BUILD"

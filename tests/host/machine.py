@@ -14,11 +14,11 @@ from pathlib import Path
 
 from host.disk import System
 
-from kubedrill import shell
 from kubedrill.errors import KubedrillError
 from kubedrill.providers import speed
-from kubedrill.shell import Daemon, Result
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.shell import Daemon, Result
+from kubedrill.system.wait import until
 
 # Where the guest sees the shared directory, read-only.
 SHARED = "/mnt"

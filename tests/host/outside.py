@@ -18,10 +18,11 @@ from urllib.parse import urlsplit
 import official_sites
 from host import machine
 
-from kubedrill import parts, shell
+from kubedrill.config import parts
 from kubedrill.host import base_images, go_toolchain
 from kubedrill.images import components, rootfs, sources
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import shell
 
 # The ports as the host sees them. They are fixed, because its disk has them in its settings.
 SITES, ARCHIVE, MODULES = 8001, 8002, 8003

@@ -16,7 +16,7 @@ from host import fresh, installed, outside, using
 from host.disk import System
 from host.machine import Host
 
-from kubedrill import parts, versions
+from kubedrill.config import parts, versions
 from kubedrill.host import base_images
 from kubedrill.images import rootfs, sources
 from kubedrill.providers import speed

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from host.machine import Host
 
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 _FACTS = """
 . /etc/os-release

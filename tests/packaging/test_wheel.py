@@ -14,9 +14,10 @@ from pathlib import Path
 import pytest
 
 import kubedrill
-from kubedrill import paths, shell, versions
+from kubedrill.config import versions
 from kubedrill.images import digest
 from kubedrill.scenario import discovery
+from kubedrill.system import paths, shell
 
 ROOT = paths.repository()
 RELEASED = ROOT / "tests" / "data" / "drills-400d4fa.tar.gz"
@@ -208,7 +209,7 @@ def test_its_versions(environment: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "name", ["py.typed", "report/assets/style.css", "course/lessons.toml", "repairs/prelude.sh", "inspect/lib.sh"]
+    "name", ["py.typed", "report/assets/style.css", "course/lessons.toml", "course/prelude.sh", "inspect/lib.sh"]
 )
 def test_its_data(shipped: Path, name: str) -> None:
     assert (shipped.parent / name).exists()
@@ -216,8 +217,11 @@ def test_its_data(shipped: Path, name: str) -> None:
 
 def test_every_file_beside_the_modules_is_in_it(shipped: Path) -> None:
     """Package data is listed by hand in pyproject.toml; what is forgotten there, only those who install it miss."""
-    here = {file.relative_to(ROOT / "kubedrill") for file in (ROOT / "kubedrill").rglob("*") if file.is_file()}
-    here = {file for file in here if "__pycache__" not in file.parts}
+    # Git knows which files are caches of tools, such as those that ruff leaves beside each ruff.toml.
+    listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
+    names = shell.run(listing, cwd=ROOT / "kubedrill").stdout.splitlines()
+    here = {Path(name) for name in names if Path(name).name != "ruff.toml"}
+    assert Path("application/schemas.json") in here
     there = {file.relative_to(shipped.parent) for file in shipped.parent.rglob("*") if file.is_file()}
     assert here - there == set()
 

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import gc
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+
+
+def pytest_collection_finish() -> None:
+    """Modules and collected tests are never garbage. Searching them again and again is slow."""
+    gc.freeze()
 
 
 @pytest.fixture(scope="session")

@@ -18,12 +18,12 @@ from pathlib import Path
 
 from filelock import FileLock
 
-from kubedrill import paths, shell
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.host import cache, facts
 from kubedrill.images import digest
 from kubedrill.providers import speed
 from kubedrill.providers.vagrant.provider import VagrantProvider
+from kubedrill.system import paths, shell
 
 _SOURCE = Path(__file__).with_name("slow_clock.c")
 _EMULATOR = "qemu-system-x86_64"

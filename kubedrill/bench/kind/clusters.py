@@ -12,24 +12,25 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill import paths, shell, spec
 from kubedrill.bench.figures import Used
 from kubedrill.bench.kind import config, image
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.usage import DISK, MEMORY
-from kubedrill.console import Console
+from kubedrill.config import spec
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.host import facts
 from kubedrill.images import build, components, rootfs
 from kubedrill.kube import checks, client, kubeconfig, network
 from kubedrill.kube.client import Kube
-from kubedrill.locks import only_one
 from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.files import tar_of
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.locks import only_one
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 # Name of kind's cluster and of the network that only this cluster uses. kind's default network ('kind') may be in use.
 NAME = "kubedrill-peer"

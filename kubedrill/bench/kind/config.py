@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.network import to_yaml
-from kubedrill.spec import ClusterSpec
 
 # The label of kind's containers: https://pkg.go.dev/sigs.k8s.io/kind/pkg/cluster/constants
 LABEL = "io.x-k8s.kind.cluster"

@@ -10,13 +10,14 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import IO
 
-from kubedrill import paths, shell, versions
 from kubedrill.bench.kind import storage
+from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
 from kubedrill.host import cache, go_toolchain, processor
 from kubedrill.images import components, digest, essentials, node_image, oci, rootfs, store
 from kubedrill.images.bundle import Bundle
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import paths, shell
 
 COMPONENT, MODULE = "kind", "sigs.k8s.io/kind"
 # The label of the image that stands in for Envoy.

@@ -6,15 +6,16 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from kubedrill import stored_words, versions
 from kubedrill.bench import compare, machine, measure, peer, user_commands
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, percent
 from kubedrill.bench.kind import clusters, image
 from kubedrill.clusters import cluster
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console, fail
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.results import stored_words
+from kubedrill.terminal.console import Console, fail
 
 
 def bench(console: Console, *, runs: int, only: str, json_file: str, against: Sequence[str], beside: str = "") -> int:

@@ -9,13 +9,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.checkup import formats, hazards, patch_file, proof, rules, scope, state, workloads
-from kubedrill.checkup.findings import Finding
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.checkup import formats, live, patch_file, placement, proof, rules, scope, state
+from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
 from kubedrill.checkup.gate import Gate
-from kubedrill.checkup.workloads import Inventory, Workload
 from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import STATUS
-from kubedrill.console import Console
+from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.store import HELLO
 from kubedrill.kube.kubeconfig import PREFIX
@@ -23,7 +23,7 @@ from kubedrill.remote import cluster as foreign
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login
 from kubedrill.scenario import remote_lab, runner
-from kubedrill.spec import nearest
+from kubedrill.terminal.console import Console
 
 
 @dataclass(frozen=True)
@@ -75,11 +75,11 @@ def checkup(
     formats.writer(form)
     login, gate = _login(name, context, kubeconfig), gate or Gate()
     there = _take(login, prove.partition("/")[0] or namespace)
-    unknown = gate.accept(there)
+    unknown = gate.annotate(there)
     everything = rules.findings_of(there)
     findings = [one for one in everything if not one.accepted]
     if prove:
-        target = workloads.find(there.serving, prove)
+        target = live.find_workload(there.serving, prove)
         findings = [one for one in findings if one.subject is target.item]
         proof.victim(target, delete_data=delete_data)
         rights.require(login.kubectl, rights.CHECKUP)
@@ -89,7 +89,7 @@ def checkup(
     kept = patch_file.write(Path(patch), patch_file.text(findings, there)) if patch else None
     moved = [f"{patch} had other content, which is now in {kept}"] if kept else []
     if prove:
-        for line in moved:
+        for line in (*moved, *describe_held_back(findings)):
             console.line(line)
         drill = proof.proof(prove, findings, delete_data=delete_data)
         run, _ = runner.run(drill, foreign.attach(login, image or HELLO, pull_secret), console, parts=remote_lab.PARTS)
@@ -97,7 +97,7 @@ def checkup(
     given = {"--context": context, "--kubeconfig": kubeconfig, "--name": name}
     where = [word for flag, value in given.items() if value for word in (flag, value)]
     commands = _Commands(where, ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])])
-    advice = [*moved, *_advice(findings, commands, patch, namespace), *unknown]
+    advice = [*moved, *_advice(findings, commands, patch, namespace, gate), *unknown]
     checkup_files.show(console, formats.Checked(there, everything, advice, _proofs(findings, there, commands)), form)
     return gate.status(findings)
 
@@ -117,7 +117,7 @@ def _login(name: str, context: str, kubeconfig: str) -> Login:
 
 def _take(login: Login, namespace: str) -> Inventory:
     try:
-        return workloads.take(login.kubectl, namespace)
+        return live.read_inventory(login.kubectl, namespace)
     except CommandFailed as error:
         if "forbidden" not in error.output:
             raise
@@ -145,31 +145,33 @@ def _proofs(findings: Sequence[Finding], there: Inventory, commands: _Commands) 
 
 def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Commands) -> list[str]:
     """Return the commands that show a finding. There are none if they would restart pods that hold data."""
-    if found.rule in ("not-ready", "split-store", "shared-volume", "one-zone") or state.holds(workload):
+    if found.provable is None or state.holds(workload):
         return []
-    if found.rule == "all-at-once" or workload.kind == "DaemonSet":
+    if found.provable is Disruption.ROLLOUT or workload.kind == "DaemonSet":
         restart = ("--namespace", workload.namespace, "rollout", "restart", workload.kind.lower(), workload.name)
         return [commands.ours("measure", "--service", workload.address()), commands.kubectl(*restart)]
     try:
         proof.victim(workload)
     except KubedrillError:  # the drill would refuse
         return []
-    if hazards.pinned(workload, there, hazards.HOST):  # the downtime would last until the drill gives up
+    if placement.why_pinned(workload, there, placement.HOST):  # the downtime would last until the drill gives up
         return []
     return [commands.ours("checkup", "--prove", str(workload))]
 
 
-def _advice(findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str) -> Iterator[str]:
+def _advice(findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str, gate: Gate) -> Iterator[str]:
     counted = [one for one in findings if not one.note]
     patched = any(one.patch for one in counted)
     if patched and patch:
         yield f"the patches are in {patch}: {commands.kubectl('apply', '--filename', patch)}"
     elif patched:
-        narrowed = ("--namespace", namespace) if namespace else ()
+        narrowed = ["--namespace", namespace] if namespace else []
+        narrowed += [f"--allow={text}" for text in gate.allowed]
+        narrowed += [f"--accept={text}" for text in gate.accepted]
         yield f"to write the patches to a file: {commands.ours('checkup', *narrowed, '--patch', 'FILE')}"
     elif patch and counted:
         yield f"no change is safe to make for you, so {patch} is empty"
-    if doubled := [one.workload for one in counted if one.patch and one.rule == "one-replica"]:
+    if doubled := [one.workload for one in counted if one.adds_pods]:
         yield f"the patches set two pods of {', '.join(doubled)}: if you scale these yourself, write them again"
     yield from checkup_files.warnings(findings)
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from kubedrill import manifest_files, manifest_objects
-from kubedrill.checkup import component, formats, of_files, rules
+from kubedrill.application import defaults, objects
+from kubedrill.application.objects import Located
+from kubedrill.checkup import component, formats, rules
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.formats import Checked
-from kubedrill.checkup.gate import Gate
-from kubedrill.console import Console, raw
+from kubedrill.checkup.gate import NEVER, Gate
 from kubedrill.errors import InvalidSpec
-from kubedrill.manifest_objects import Located
+from kubedrill.terminal.console import Console, raw
 
 
 def checkup(console: Console, paths: Sequence[str], *, namespace: str, patch: str, form: str, gate: Gate) -> int:
@@ -22,7 +22,8 @@ def checkup(console: Console, paths: Sequence[str], *, namespace: str, patch: st
         patch: a directory for the kustomize component; '' for none.
 
     Raises:
-        KubedrillError: a file cannot be read or is no manifest, or the directory has other content.
+        KubedrillError: a file cannot be read or is no manifest, has nothing to examine, or the
+            directory has other content.
     """
     formats.writer(form)
     if Path(patch).suffix in (".yaml", ".yml", ".json"):
@@ -30,18 +31,22 @@ def checkup(console: Console, paths: Sequence[str], *, namespace: str, patch: st
             "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
             todo=["for example: --patch fixes"],
         )
-    found = manifest_objects.objects(manifest_files.read(paths), but=of_files.SKIPPED)
-    there = of_files.inventory(found, namespace)
-    if namespace and not there.items and (others := of_files.inventory(found).items):
-        known = sorted({one["metadata"]["namespace"] for one in others})
-        raise InvalidSpec(f"these files have nothing in the namespace {namespace}, but in: {', '.join(known)}")
-    unknown = gate.accept(there)
-    everything = rules.findings_of(there)
+    installation = objects.read(paths, namespace)
+    inventory = defaults.inventory(installation.objects, namespace, installation.omissions)
+    unknown = gate.annotate(inventory)
+    everything = rules.findings_of(inventory)
     findings = [one for one in everything if not one.accepted]
-    if patch and (texts := component.files(findings, there)):
+    if patch and (texts := component.files(findings, inventory)):
         component.write(Path(patch), texts)
-    show(console, Checked(there, everything, [*_advice(findings, patch), *unknown]), form)
-    return gate.status(findings)
+    show(console, Checked(inventory, everything, [*_advice(findings, patch), *unknown]), form)
+    status = gate.status(findings)
+    if status == 0 and not inventory.serving and gate.fail_on != NEVER:
+        where = f" in the namespace {namespace}" if namespace else ""
+        raise InvalidSpec(
+            f"nothing could be examined: these files have no workload behind a Service{where}",
+            todo=["see what was left out", "name all files of the application, and render its charts first"],
+        )
+    return status
 
 
 def show(console: Console, result: Checked, form: str) -> None:
@@ -69,6 +74,8 @@ def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
         yield f"the patches are in {patch}: list it under `components` in your kustomization"
     elif patched:
         yield "to write the patches as a kustomize component, add: --patch DIRECTORY"
+    elif patch and not findings:
+        yield f"there is nothing to fix, so {patch} was not written"
     elif patch:
         yield f"no change is safe to make for you, so {patch} was not written"
     if any(isinstance(one.subject, Located) and one.subject.template for one in patched):

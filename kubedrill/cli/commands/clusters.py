@@ -11,20 +11,24 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from kubedrill import live_line, manifest_files, program_name, shell, spec
 from kubedrill._moved import kept_in
+from kubedrill.application import objects, omissions
 from kubedrill.cli.commands.down import down as down
 from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters import logs as collecting
 from kubedrill.clusters.up import up as bring_up
-from kubedrill.console import Console, raw, several
+from kubedrill.config import spec
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import kubectl
 from kubedrill.kube import kubeconfig as user_config
 from kubedrill.kube import kubeconfig_files
-from kubedrill.program_name import hinted
 from kubedrill.providers.base import Node, Provider
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import live_line, shell
+from kubedrill.terminal import program_name
+from kubedrill.terminal.console import Console, raw, several
+from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.terminal_text import printable
 
 if not TYPE_CHECKING:  # else type checkers would accept any name in this module
     __getattr__ = kept_in("kubedrill.cli.commands.status", status="status")
@@ -46,7 +50,10 @@ def up(
         raise InvalidSpec("--bare creates no API that could take manifests", todo=["leave out --apply or --bare"])
     if [config, *apply].count("-") > 1:
         raise InvalidSpec("standard input can be read only once", todo=["write '-' for one flag alone"])
-    manifests = manifest_files.read(apply)
+    installation = objects.read(apply)
+    manifests = objects.as_manifests(installation.objects)
+    for line in omissions.describe(installation.omissions):
+        console.say(printable(line))
     asked = spec.load(Path(config) if config else None, typed(flags), console.say)
     if "name" not in asked.model_fields_set and (named := os.environ.get(program_name.CLUSTER_VARIABLE)):
         valid = spec.load_mapping({"name": named}, source=f"${program_name.CLUSTER_VARIABLE}").name
@@ -175,7 +182,8 @@ def typed(flags: Mapping[str, Any]) -> dict[str, Any]:
     problems = []
     for key, value in flags.items():
         typed[key] = value
-        if value is not None and key in ("control_planes", "workers", "hollow", "zones"):
+        field = ClusterSpec.model_fields.get(key)
+        if value is not None and field is not None and field.annotation is int:
             try:
                 typed[key] = int(value)
             except ValueError:

@@ -9,20 +9,18 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from kubedrill import course as lessons
-from kubedrill import live_line
 from kubedrill.cli.commands.operations import alone, require_healed
 from kubedrill.clusters import cluster, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.console import Console
-from kubedrill.course import curriculum
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.course import by_hand, catalogue, curriculum, exam, overview, pages, practice, syllabus
+from kubedrill.course.catalogue import Question, Repair
+from kubedrill.course.practice import Practice
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.program_name import DEFAULT_CLUSTER
-from kubedrill.repairs import by_hand, catalogue, exam, overview, pages, practice
-from kubedrill.repairs.catalogue import Question, Repair
-from kubedrill.repairs.practice import Practice
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import CheckResult, until
+from kubedrill.system import live_line
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Console
+from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
 # Seconds. After an outage of the API, kubelets and the scheduler back off for two minutes.
 _RECOVERS = 180
@@ -34,7 +32,7 @@ def course(console: Console, name: str | None, language: str, cluster_name: str 
     Raises:
         InvalidSpec: nothing has that name, or the course is not available in that language.
     """
-    spoken, all_lessons = lessons.language(language), lessons.lessons()
+    spoken, all_lessons = syllabus.language(language), syllabus.lessons()
     labs = {one.name: one for one in catalogue.repairs()}
     known = [*(one.name for one in all_lessons), *labs, *curriculum.domains(), overview.LESSONS]
     if not name:
@@ -49,9 +47,9 @@ def course(console: Console, name: str | None, language: str, cluster_name: str 
     elif name in curriculum.domains():
         lines = overview.domain_page(name, [*labs.values()], practice.solved(), spoken)
     elif name == overview.LESSONS:
-        lines = lessons.contents(all_lessons, spoken)
+        lines = syllabus.contents(all_lessons, spoken)
     else:
-        page = lessons.lesson_page(lessons.for_cluster(lessons.lesson(name), cluster_name), spoken)
+        page = syllabus.lesson_page(syllabus.for_cluster(syllabus.lesson(name), cluster_name), spoken)
         lines = (line if "--name" in line else pages.for_cluster(line, cluster_name) for line in page)
     for line in lines:
         console.line(line)
@@ -69,8 +67,8 @@ def require_one(*flags: bool) -> None:
 
 def begin(console: Console, name: str, lab: str | None, language: str) -> None:
     """Undo the last lab, and break the cluster for another. Without a name, choose one that is not solved yet."""
-    spoken = lessons.language(language)
-    tasks = {one.name: one.labs[0] for one in lessons.lessons() if one.labs}
+    spoken = syllabus.language(language)
+    tasks = {one.name: one.labs[0] for one in syllabus.lessons() if one.labs}
     if lab in curriculum.domains():
         raise InvalidSpec(f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"])
     wanted = catalogue.find(tasks.get(lab, lab)) if lab else None
@@ -139,7 +137,7 @@ def _require_no_exam(name: str) -> None:
 
 def hint(console: Console, name: str, language: str) -> None:
     """Print the next hint of a cluster's lab."""
-    spoken = lessons.language(language)
+    spoken = syllabus.language(language)
     repair, now = _current(name)
     asked = min(now.hints + 1, len(repair.hints) + 1)
     console.line(pages.for_cluster(pages.hint(repair, asked, name, spoken), name))
@@ -148,7 +146,7 @@ def hint(console: Console, name: str, language: str) -> None:
 
 def check(console: Console, name: str, language: str) -> int:
     """Say whether the cluster works, after a lab or `up --bare`; return 0 if it does, else 1."""
-    spoken = lessons.language(language)
+    spoken = syllabus.language(language)
     with alone(console, name) as (place, there):
         if there.installing:
             return _check_installation(console, place, there, spoken)
@@ -186,7 +184,7 @@ def _check_installation(console: Console, place: Platform, there: Cluster, spoke
 
 def solution(console: Console, name: str, lab: str | None, language: str) -> None:
     """Print the solution of a lab: the given one, or that of the cluster, which then does not count as solved."""
-    spoken, repair = lessons.language(language), catalogue.find(lab) if lab else _current(name)[0]
+    spoken, repair = syllabus.language(language), catalogue.find(lab) if lab else _current(name)[0]
     _require_no_exam(name)
     if (now := practice.current(name)) and now.lab == repair.name and not now.solved:
         practice.note(name, replace(now, peeked=True))

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from kubedrill import program_name
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster
 from kubedrill.clusters.down import down as remove
 from kubedrill.clusters.down import everything
-from kubedrill.console import Console
 from kubedrill.errors import NotFound
+from kubedrill.terminal import program_name
+from kubedrill.terminal.console import Console
 
 
 def down(console: Console, name: str | None) -> None:

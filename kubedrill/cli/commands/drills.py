@@ -7,12 +7,11 @@ import webbrowser
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kubedrill import live_line, locks, paths, shell, spec
 from kubedrill import report as reports
 from kubedrill.cli.commands import operations
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults import injection, whole_cluster
 from kubedrill.faults.journal import Journal
@@ -25,12 +24,15 @@ from kubedrill.remote.node import RemoteComputers
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.report import changes, formatting, trends
 from kubedrill.results import history
+from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, caretaker, discovery
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.elsewhere import Elsewhere, require_shared
 from kubedrill.scenario.mistakes import traced
 from kubedrill.scenario.rejudge import rejudge
 from kubedrill.scenario.watching import Watching
+from kubedrill.system import live_line, locks, paths, shell
+from kubedrill.terminal.console import Console
 
 
 def heal(console: Console, name: str) -> None:
@@ -224,12 +226,21 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
             f"there is no report{f' of {drill}' if drill else ''}", todo=["run a drill first: invoke scenario NAME"]
         )
     if again:
-        saved, now = rejudge(found[-1])
+        saved, now = _judge_again(found[-1])
         console.line(f"{now.drill} of {now.started}: was {saved.verdict}, is {now.verdict}: {now.reason}")
     page = reports.index(runs) if index else found[-1] / "index.html"
     console.line(str(page))
     with live_line.suspended():  # a text browser takes the terminal
         webbrowser.open(page.as_uri())
+
+
+def _judge_again(directory: Path) -> tuple[Run, Run]:
+    # Imported late: it needs all of the check-up.
+    from kubedrill.rehearsal import again
+
+    if again.has_record(directory):
+        return again.judge_again(directory)
+    return rejudge(directory)
 
 
 def publish(console: Console) -> None:

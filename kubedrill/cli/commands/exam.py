@@ -7,13 +7,12 @@ import random
 import re
 import time
 
-from kubedrill import course as lessons
-from kubedrill import live_line
 from kubedrill.cli.commands.course import cleared
 from kubedrill.cli.commands.operations import alone
-from kubedrill.console import Console, raw
+from kubedrill.course import exam, exam_pages, pages, practice, syllabus
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.repairs import exam, exam_pages, pages, practice
+from kubedrill.system import live_line
+from kubedrill.terminal.console import Console, raw
 
 
 def require_valid(*, is_exam: bool, check: bool, seed: str, as_json: bool, lab: str | None) -> None:
@@ -32,7 +31,7 @@ def require_valid(*, is_exam: bool, check: bool, seed: str, as_json: bool, lab: 
 
 def begin(console: Console, name: str, seed: str, language: str) -> None:
     """Begin an exam, or show the one that is running."""
-    spoken, given = lessons.language(language), exam.current(name)
+    spoken, given = syllabus.language(language), exam.current(name)
     if given is None or given.result or seed not in ("", given.seed):
         seed = seed or str(random.randrange(1000, 10000))
         labs = exam.choose(seed)
@@ -46,7 +45,7 @@ def begin(console: Console, name: str, seed: str, language: str) -> None:
 
 def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int:
     """End an exam, or show its result again. Return 0 if it is passed, else 1."""
-    spoken = lessons.language(language)
+    spoken = syllabus.language(language)
     with alone(console, name) as (_, there):
         given, now = exam.current(name), practice.current(name)
         if given is None or now is None:

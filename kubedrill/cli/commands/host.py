@@ -12,14 +12,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kubedrill import paths, spec
 from kubedrill._moved import kept_in
 from kubedrill.bench.kind import image
 from kubedrill.bootstrap import node_specs
 from kubedrill.cli.commands.clusters import typed
-from kubedrill.cli.commands.dry_run import show_findings
+from kubedrill.cli.commands.remote_doctor import show_findings
 from kubedrill.clusters import cluster, hollow_nodes, surroundings
-from kubedrill.console import Console
+from kubedrill.config import spec
+from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.errors import EngineUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor as examination
 from kubedrill.host import libvirtd, setup_vms
@@ -28,10 +28,11 @@ from kubedrill.images import available, components, loaded, official_packages, p
 from kubedrill.images import build as building
 from kubedrill.images import pod_image as pods
 from kubedrill.images import prune as pruning
-from kubedrill.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.results import porcupine
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 if not TYPE_CHECKING:  # else type checkers would accept any name in this module
     __getattr__ = kept_in("kubedrill.cli.commands.testing", test="test")

@@ -6,12 +6,15 @@ import json
 from dataclasses import asdict
 
 from kubedrill import dashboard as board
-from kubedrill import inspect, live_line, spec, stored_words
+from kubedrill import inspect
 from kubedrill.cli.commands.course import course as course
 from kubedrill.clusters import cluster, lifecycle, outage
-from kubedrill.console import Console, raw
+from kubedrill.config import spec
+from kubedrill.config.parts import fingerprint
 from kubedrill.errors import InvalidSpec
-from kubedrill.parts import fingerprint
+from kubedrill.results import stored_words
+from kubedrill.system import live_line
+from kubedrill.terminal.console import Console, raw
 
 
 def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:

@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill import node_settings, paths, versions
-from kubedrill.console import Console, raw
+from kubedrill.config import node_settings, versions
+from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
 from kubedrill.host import facts, setup_vms
 from kubedrill.images import components, digest
@@ -19,7 +19,8 @@ from kubedrill.matrix import run as running
 from kubedrill.matrix.plan import SCHEMA, Job, Plan, Skipped
 from kubedrill.results import history
 from kubedrill.scenario import discovery
-from kubedrill.spec import nearest
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console, raw
 
 
 def show(console: Console, *, shard: str, job: str, as_json: bool) -> int:

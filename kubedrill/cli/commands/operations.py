@@ -7,9 +7,8 @@ import time
 from collections.abc import Iterator
 from functools import partial
 
-from kubedrill import locks
-from kubedrill.addons import manager
 from kubedrill.clusters import (
+    addon_manager,
     checkpoints,
     cluster,
     fault_journals,
@@ -24,11 +23,12 @@ from kubedrill.clusters import registry as registries
 from kubedrill.clusters import upgrade as upgrades
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.upstream import binary as upstream_binary
-from kubedrill.console import Console, several
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack
 from kubedrill.providers import record
+from kubedrill.system import locks
+from kubedrill.terminal.console import Console, several
 
 
 def stop(console: Console, name: str) -> None:
@@ -44,7 +44,7 @@ def start(console: Console, name: str) -> None:
     with alone(console, name) as (place, there):
         surroundings.require_usable_engine(place.engine, there.spec)
         did = lifecycle.start_and_wait(there, console)
-        manager.renew(there, console.say)
+        addon_manager.renew(there, console.say)
     console.say(f"{name} {'is up again' if did else 'is already running'}: {_access(there)}")
 
 
@@ -161,7 +161,7 @@ def remove_node(console: Console, node: str, name: str, *, delete_data: bool = F
             require_healed(name)
         left = scaling.remove(place.provider, there, node, console, delete_data=delete_data)
         if left.server != there.server:
-            manager.renew(left, console.say)  # it reached the API through the load balancer
+            addon_manager.renew(left, console.say)  # it reached the API through the load balancer
     console.say(f"removed {node}: {name} has {left.spec.control_planes} control planes and {left.spec.workers} workers")
     if left.server != there.server:
         console.say(f"the API no longer has a load balancer: {left.server}")

@@ -5,9 +5,8 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from kubedrill import paths, versions
 from kubedrill.clusters import cluster
-from kubedrill.console import Console
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import cache
 from kubedrill.images import build, push
@@ -18,6 +17,8 @@ from kubedrill.remote.login import Login
 from kubedrill.scenario import measure as measuring
 from kubedrill.scenario import remote_lab, runner
 from kubedrill.scenario.watching import Watching
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 STATUS = {"passed": 0, "failed": 1, "inconclusive": 3}
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
-from kubedrill import spec, versions
 from kubedrill.cli.commands import host
 from kubedrill.clusters import cluster
-from kubedrill.console import Console
+from kubedrill.config import spec, versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import loaded, loading, saved_location, saving
 from kubedrill.images.saved_build import Description
+from kubedrill.terminal.console import Console
 
 
 def require_without(flag: str, others: Mapping[str, object]) -> None:

@@ -9,9 +9,9 @@ from dataclasses import asdict
 from kubedrill.clusters import cluster, fault_journals
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.status import ANSWERS, ClusterStatus, cluster_status, without_address
-from kubedrill.console import Console, fail, raw
 from kubedrill.errors import KubedrillError
-from kubedrill.program_name import hinted
+from kubedrill.terminal.console import Console, fail, raw
+from kubedrill.terminal.program_name import hinted
 
 
 def status(console: Console, name: str | None, *, as_json: bool) -> int:

@@ -7,17 +7,35 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from kubedrill import paths, shell, spec
 from kubedrill.cli.commands import host
 from kubedrill.clusters import cluster
-from kubedrill.console import Console
+from kubedrill.config import spec
+from kubedrill.config.node_settings import CONTAINERS, VMS
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
+from kubedrill.host import facts
 from kubedrill.images import build as building
-from kubedrill.node_settings import CONTAINERS, VMS
 from kubedrill.results import porcupine
+from kubedrill.system import paths, shell
+from kubedrill.terminal.console import Console, raw
 
 # Tests of drills that run without any flag: one that breaks nothing, and one that kills control planes.
 FIRST_DRILLS = tuple(f"cluster/test_drills.py::test_the_drill_passes[{drill}]" for drill in ("hello", "ha-failover"))
+# Unit tests that only compute, so that a busy CPU cannot fail them. Without any
+# flag they run beside the first drills, which mostly wait.
+BESIDE_DRILLS = (
+    "application",
+    "bench",
+    "checkup",
+    "cli",
+    "config",
+    "host/test_go.py",
+    "images",
+    "matrix",
+    "rehearsal",
+    "report",
+    "repository",
+)
+_QUICK = "not vagrant and not slow"
 # What `invoke test` leaves out, each with its command.
 LEFT_OUT = (
     "These were the first tests. For more:",
@@ -44,7 +62,7 @@ def test(
 ) -> int:
     """Run the unit tests in parallel, then build, and run tests on real clusters one after another.
 
-    If a unit test fails, nothing is built. Without any flag, the only other tests are FIRST_DRILLS.
+    Without any flag, the only tests on clusters are FIRST_DRILLS.
 
     Returns:
         pytest's exit status.
@@ -65,15 +83,18 @@ def test(
     if not unit:
         host.setup(console, VMS if vagrant else CONTAINERS)
     marks = ("vagrant" if vagrant else "not vagrant") + ("" if everything or turn is not None else " and not slow")
-    arguments = [*(["-k", keyword] if keyword else []), "-m", marks]
+    by_keyword = ["-k", keyword] if keyword else []
+    arguments = [*by_keyword, "-m", marks]
     tests = paths.repository() / "tests"
-    first = _NO_TESTS if vagrant else _pytest(tests / "unit", "-n", "logical", "--dist", "worksteal", *arguments)
+    if not (unit or more or everything or vagrant or keyword or turn is not None):
+        return _first_tests(console, tests)
+    first = _NO_TESTS if vagrant else _unit_tests(tests, *arguments)
     if unit or first not in (0, _NO_TESTS):
         return first
-    if not (more or everything or vagrant or keyword or turn is not None):
-        return _first_drills(console, tests)
     host.build(console, None, building.AUTO, box=vagrant)
-    arguments += [f"--slice={turn}"] if turn is not None else []
+    if turn is not None:
+        # The plan chooses the tests, whatever their marks.
+        arguments = [*by_keyword, f"--slice={turn}"]
     others = _pytest(tests, f"--ignore={tests / 'unit'}", *arguments)
     return first if others == _NO_TESTS else others
 
@@ -107,21 +128,46 @@ def _require_checkout() -> None:
         )
 
 
+def _first_tests(console: Console, tests: Path) -> int:
+    """Run all quick unit tests and the first drills, and name the tests that are left out."""
+    later = [tests / "unit" / name for name in BESIDE_DRILLS]
+    status = _unit_tests(tests, *(f"--ignore={path}" for path in later), "-m", _QUICK)
+    if status != 0:
+        return status
+    with shell.beside(["nice", "-n", "19", *_command(*later, "--quiet", "-m", _QUICK)]) as await_result:
+        status = _first_drills(console, tests)
+        if status != 0:
+            return status
+        console.line("The other unit tests, which ran beside the drills:")
+        result = await_result()
+    raw(result.output)
+    if result.status == 0:
+        for line in LEFT_OUT:
+            console.line(line)
+    return result.status
+
+
+def _unit_tests(tests: Path, *arguments: str) -> int:
+    # Many tests wait for a timeout, so one more process keeps the cores busy.
+    processes = f"--numprocesses={facts.cores() + 1}"
+    return _pytest(tests / "unit", processes, "--dist=worksteal", *arguments)
+
+
 def _first_drills(console: Console, tests: Path) -> int:
-    """Build what the first drills need, run them, and name the tests that are left out."""
+    """Build what the first drills need, and run them."""
     place = cluster.lab(console)
     with console.step("what nodes are made of"):
         building.ensure(place.engine, spec.load(None, {}).wanted_kubernetes(), place.missing, console.say)
     if building.compiler_or_none() is not None:
         porcupine.ensure(console.say)
     # Show what the drills say while they run.
-    status = _pytest(*(tests / drill for drill in FIRST_DRILLS), "--capture=no")
-    if status == 0:
-        for line in LEFT_OUT:
-            console.line(line)
-    return status
+    return _pytest(*(tests / drill for drill in FIRST_DRILLS), "--capture=no")
 
 
 def _pytest(*arguments: str | Path) -> int:
     """Run tests on the user's terminal, and return pytest's exit status."""
-    return shell.interactive([sys.executable, "-m", "pytest", f"--rootdir={paths.repository()}", *map(str, arguments)])
+    return shell.interactive(_command(*arguments))
+
+
+def _command(*arguments: str | Path) -> list[str]:
+    return [sys.executable, "-m", "pytest", f"--rootdir={paths.repository()}", *map(str, arguments)]

@@ -1,58 +1,11 @@
 """The tasks with their flags and help. The modules in `commands/` do the work."""
 
-from kubedrill.cli.tasks.clusters import down, exec_, kubeconfig, logs, shell, status, up
-from kubedrill.cli.tasks.drills import heal, matrix, measure, rehearse, report, scenario
-from kubedrill.cli.tasks.host import bench, build, doctor, prune, setup, test
-from kubedrill.cli.tasks.inspect import checkup, components, course, dashboard
-from kubedrill.cli.tasks.operations import (
-    add_node,
-    addons,
-    checkpoint,
-    load,
-    pause,
-    registry,
-    remove_node,
-    restore,
-    resume,
-    start,
-    stop,
-    upgrade,
-)
+# Invoke takes the commands that are attributes of this package. Each one that a module of the
+# package declares is put here, so none can be forgotten.
 
-__all__ = [
-    "add_node",
-    "addons",
-    "bench",
-    "build",
-    "checkpoint",
-    "checkup",
-    "components",
-    "course",
-    "dashboard",
-    "doctor",
-    "down",
-    "exec_",
-    "heal",
-    "kubeconfig",
-    "load",
-    "logs",
-    "matrix",
-    "measure",
-    "pause",
-    "prune",
-    "registry",
-    "rehearse",
-    "remove_node",
-    "report",
-    "restore",
-    "resume",
-    "scenario",
-    "setup",
-    "shell",
-    "start",
-    "status",
-    "stop",
-    "test",
-    "up",
-    "upgrade",
-]
+from kubedrill.cli import catalogue, invoke  # noqa: F401  # `invoke` fits Invoke's parser to them
+
+_COMMANDS = catalogue.collect(__name__, __path__)
+catalogue.require_known_to_hints(_COMMANDS.values())
+globals().update(_COMMANDS)
+__all__ = sorted(_COMMANDS)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from invoke.context import Context
 
-from kubedrill.cli.invoke import (
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group, InvalidDeclaration
+from kubedrill.cli.task import (
     NAME,
     NO_GUESS,
     UNNAMED,
@@ -14,14 +16,20 @@ from kubedrill.cli.invoke import (
     MustName,
     TakesCommand,
     console,
-    friendly,
     task,
 )
 from kubedrill.errors import InvalidSpec
 
+_REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig entry"
+
 
 @task(
+    group=Group.DAILY,
+    rank=1,
+    cluster=Cluster.OWN_CHOICE,
+    effect="create or repair {cluster}, and make it the current context of your kubeconfig",
     klass=MayNameCluster,
+    command_may_follow=True,
     iterable=["apply"],
     help={
         "name": "name of the cluster (default: $KUBEDRILL_NAME, else lab)",
@@ -44,10 +52,20 @@ from kubedrill.errors import InvalidSpec
         "ip_family": "ipv4 (the default), dual or ipv6",
         "apply": "apply this manifest, directory or - as soon as the API serves; repeatable",
     },
+    values={
+        "control_planes": "N",
+        "workers": "N",
+        "hollow": "N",
+        "zones": "N",
+        "kubernetes": "VERSION",
+        "config": "FILE",
+        "etcd": "stacked|external",
+        "ip_family": "ipv4|dual|ipv6",
+        "apply": "PATH",
+    },
 )
-@friendly
 def up(
-    c: Context,
+    _: Context,
     name: str | None = None,
     control_planes: str | None = None,
     workers: str | None = None,
@@ -79,25 +97,47 @@ def up(
         invoke up --workers 3 --zones 3 --apply k8s/
         invoke up --config kind-config.yaml
     """
-    from kubedrill.cli.commands import clusters
+    run_up(**locals())
 
-    flags = {
-        "name": name,
-        "control_planes": control_planes,
-        "workers": workers,
-        "hollow": hollow,
-        "kubernetes": kubernetes,
-        "provider": provider,
-        "etcd": etcd,
-        "zones": zones,
-        "ip_family": ip_family,
-        "load_balancer": load_balancer or None,
-        "host_cluster": {key: word for key, word in (("context", context), ("image", image)) if word} or None,
-    }
+
+def run_up(
+    _: Context,
+    *,
+    config: str | None,
+    source: str,
+    keep: bool,
+    show_commands: bool,
+    context: str | None,
+    image: str | None,
+    bare: bool,
+    delete_data: bool,
+    apply: Sequence[str] | None,
+    **settings: Any,
+) -> None:
+    """Pass on all flags of `up`. One that is not named here sets that field of `ClusterSpec`.
+
+    The default of such a flag must be None or False. Any other would override the user's file.
+
+    Raises:
+        InvalidDeclaration: a flag is neither named here, nor a field.
+    """
+    from kubedrill.cli.commands import clusters
+    from kubedrill.config.spec import ClusterSpec
+
+    given = {}
+    for flag, value in settings.items():
+        if flag not in ClusterSpec.model_fields:
+            problem = f"has the flag '{flag}', which is no field of ClusterSpec"
+            raise InvalidDeclaration("up", f"{problem}, and no parameter of run_up")
+        if value is not None and value is not False:
+            given[flag] = value
+    host_cluster = {"context": context, "image": image}
+    if context or image:
+        given["host_cluster"] = {key: value for key, value in host_cluster.items() if value}
     clusters.up(
         console(show_commands),
         config,
-        flags,
+        given,
         source=source,
         keep=keep,
         bare=bare,
@@ -106,9 +146,15 @@ def up(
     )
 
 
-@task(help={"name": "which cluster (default: all)", "json": "print JSON; also: -o json"}, klass=MayNameCluster)
-@friendly
-def status(c: Context, name: str | None = None, json: bool = False) -> int:
+@task(
+    group=Group.DAILY,
+    rank=2,
+    cluster=Cluster.OWN_CHOICE,
+    effect=READS_ONLY,
+    klass=MayNameCluster,
+    help={"name": "which cluster (default: all)", "json": "print JSON; also: -o json"},
+)
+def status(_: Context, name: str | None = None, json: bool = False) -> int:
     """Show clusters and their nodes.
 
     The exit status is 1 if anything is unhealthy.
@@ -124,15 +170,18 @@ def status(c: Context, name: str | None = None, json: bool = False) -> int:
 
 @task(
     name="exec",
+    group=Group.NODES,
+    rank=1,
+    cluster=Cluster.ONLY_ONE,
+    effect="run in node {node} of {cluster}: {command}",
+    klass=TakesCommand,
     help={
         "node": "lab-worker-1, or worker-1",
         "command": "a command with its flags; in quotes, a command line for bash",
         "name": f"{NAME}; before the command",
     },
-    klass=TakesCommand,
 )
-@friendly
-def exec_(c: Context, node: str, command: str, name: str = UNNAMED) -> int:
+def exec_(_: Context, node: str, command: str, name: str = UNNAMED) -> int:
     """Run a command in a node.
 
     Input, output and exit status pass unchanged.
@@ -146,9 +195,15 @@ def exec_(c: Context, node: str, command: str, name: str = UNNAMED) -> int:
     return clusters.execute(console(), name, node, command)
 
 
-@task(help={"node": "lab-worker-1, or worker-1", "name": NAME}, klass=MustName)
-@friendly
-def shell(c: Context, node: str, name: str = UNNAMED) -> int:
+@task(
+    group=Group.DAILY,
+    rank=4,
+    cluster=Cluster.ONLY_ONE,
+    effect="open a shell in node {node} of {cluster}",
+    klass=MustName,
+    help={"node": "lab-worker-1, or worker-1", "name": NAME},
+)
+def shell(_: Context, node: str, name: str = UNNAMED) -> int:
     """Open a shell in a node.
 
     Examples:
@@ -160,11 +215,15 @@ def shell(c: Context, node: str, name: str = UNNAMED) -> int:
 
 
 @task(
-    help={"name": NAME, "merge": "merge it into your kubeconfig instead, and make it the current context"},
+    group=Group.APPLICATIONS,
+    rank=1,
+    cluster=Cluster.ONLY_ONE,
+    effect=ByFlag(READS_ONLY, merge="add {cluster} to your kubeconfig, as the current context"),
     klass=MayNameCluster,
+    command_may_follow=True,
+    help={"name": NAME, "merge": "merge it into your kubeconfig instead, and make it the current context"},
 )
-@friendly
-def kubeconfig(c: Context, name: str = UNNAMED, merge: bool = False) -> None:
+def kubeconfig(_: Context, name: str = UNNAMED, merge: bool = False) -> None:
     """Print a kubeconfig that contains only this cluster.
 
     Examples:
@@ -177,11 +236,15 @@ def kubeconfig(c: Context, name: str = UNNAMED, merge: bool = False) -> None:
 
 
 @task(
-    help={"name": NAME, "out": "where to write (default: ~/.local/state/kubedrill/logs/NAME-TIME)"},
+    group=Group.NODES,
+    rank=4,
+    cluster=Cluster.ONLY_ONE,
+    effect="write the logs of {cluster} to a directory",
     klass=MayNameCluster,
+    help={"name": NAME, "out": "where to write (default: ~/.local/state/kubedrill/logs/NAME-TIME)"},
+    values={"out": "DIRECTORY"},
 )
-@friendly
-def logs(c: Context, name: str = UNNAMED, out: str | None = None) -> None:
+def logs(_: Context, name: str = UNNAMED, out: str | None = None) -> None:
     """Collect the logs of all nodes in a directory.
 
     It takes journals, pod logs, manifests and kubeadm's output, even of a dead node.
@@ -194,9 +257,17 @@ def logs(c: Context, name: str = UNNAMED, out: str | None = None) -> None:
     clusters.logs(console(), name, out)
 
 
-@task(help={"name": NO_GUESS, "all": "delete all clusters, and everything that interrupted runs left"})
-@friendly
-def down(c: Context, name: str | None = None, all: bool = False) -> None:
+@task(
+    group=Group.DAILY,
+    rank=8,
+    cluster=ByFlag(Cluster.NAMED, all=Cluster.OWN_CHOICE),
+    effect=ByFlag(
+        f"remove {{cluster}} with its {_REMOVED}",
+        all=f"remove all clusters with their {_REMOVED}",
+    ),
+    help={"name": NO_GUESS, "all": "delete all clusters, and everything that interrupted runs left"},
+)
+def down(_: Context, name: str | None = None, all: bool = False) -> None:
     """Delete a cluster with all its data.
 
     Nodes, disks, checkpoints, network and kubeconfig entry are removed.

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from invoke.context import Context
 
-from kubedrill.cli.exit_status import gating
-from kubedrill.cli.invoke import ANY_CLUSTER, DrillNames, Gating, MayNameCluster, console, friendly, task
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.task import ANY_CLUSTER, ANY_CLUSTER_VALUES, DrillNames, Gating, MayNameCluster, console, task
 
 _Texts = Sequence[str] | None
 # Flags that name services of the user's.
@@ -20,9 +20,34 @@ _WATCHING = {
     "header": "header to send to them: 'NAME: VALUE'; repeatable",
     "host": "name to present to them in TLS and in the header Host",
 }
+_WATCHING_VALUES = {"within": "LIMIT", "good": "CODES", "host": "NAME"}
+_DRILLED = "run drills that break {cluster}"
+
+
+def _explain_event() -> str:
+    """Return the help of `rehearse --event`. The events are slow to import."""
+    from kubedrill.rehearsal.events import EVENTS
+
+    return f"play only this: {', '.join(EVENTS)}, or any drill; repeatable"
 
 
 @task(
+    group=Group.DAILY,
+    rank=5,
+    cluster=ByFlag(
+        Cluster.VARIABLE,
+        context=Cluster.NONE,
+        kubeconfig=Cluster.NONE,
+        fresh=Cluster.OWN_CHOICE,
+    ),
+    effect=ByFlag(
+        "run drills that break a running cluster that fits, or a new one",
+        list=READS_ONLY,
+        from_checkpoint="restore {cluster} to the checkpoint '{from_checkpoint}', and run drills that break it",
+        name=_DRILLED,
+        context=_DRILLED,
+        kubeconfig=_DRILLED,
+    ),
     klass=DrillNames,
     iterable=["drill", "setting", *_REPEATED],
     help={
@@ -45,10 +70,19 @@ _WATCHING = {
         "target": "break a worker of this zone, or with this label: zone-b, disk=fast",
         **_WATCHING,
     },
+    values={
+        **ANY_CLUSTER_VALUES,
+        **_WATCHING_VALUES,
+        "drill": "NAME",
+        "setting": "KEY=VALUE",
+        "from_checkpoint": "CHECKPOINT",
+        "stop_when": "LIMIT",
+        "allow": "api|nodes",
+        "target": "ZONE|LABEL",
+    },
 )
-@friendly
 def scenario(
-    c: Context,
+    _: Context,
     drill: list[str],
     setting: list[str],
     all: bool = False,
@@ -111,16 +145,20 @@ def scenario(
 
 
 @task(
+    group=Group.DRILLS,
+    rank=1,
+    cluster=ByFlag(Cluster.ONLY_ONE, context=Cluster.NONE, kubeconfig=Cluster.NONE),
+    effect="start probe pods in {cluster}, measure, and write a report",
+    iterable=_REPEATED,
     help={
         **ANY_CLUSTER,
         "for_": "how long: 90s, 10m, 1h30m; Ctrl-C ends it earlier",
         **_WATCHING,
     },
-    iterable=_REPEATED,
+    values={**ANY_CLUSTER_VALUES, **_WATCHING_VALUES, "for_": "DURATION"},
 )
-@friendly
 def measure(
-    c: Context,
+    _: Context,
     context: str = "",
     kubeconfig: str = "",
     name: str = "",
@@ -158,12 +196,19 @@ def measure(
 
 
 @task(
+    group=Group.APPLICATIONS,
+    rank=5,
+    cluster=Cluster.OWN_CHOICE,
+    effect=ByFlag(
+        "create a cluster, break the application in it, and remove the cluster",
+        name="apply the application to {cluster}, drain and kill its workers, and remove the application",
+    ),
     klass=Gating,
-    iterable=["filename", "image", "event", "service", "within", "header"],
+    iterable=["filename", "image", "event", "service", "within", "header", "allow"],
     help={
         "filename": "file or directory with your manifests; - for standard input; repeatable",
         "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
-        "event": "play only this: rollout, drain, node-failure, zone-failure, dependency, or any drill; repeatable",
+        "event": _explain_event,
         "service": "probe a Service so, not as the kubelet does: shop/web:80/cart, shop/cart:7070:grpc; repeatable",
         "within": "what you accept: 'shop/db 30s', 'drain shop/web 1%', 'all p99 200ms'; repeatable",
         "verify": "your own check, before and after each event; its kubectl reaches the rehearsal's cluster",
@@ -180,11 +225,22 @@ def measure(
         "header": "header to send to all Services: 'NAME: VALUE'; repeatable",
         "host": _WATCHING["host"],
         "interval": "time between two requests of a probe; more spares a heavy application (default: 100ms)",
+        "allow": "add a fix that is safe only for some programs: one-replica:shop/web; repeatable",
+    },
+    values={
+        **_WATCHING_VALUES,
+        "filename": "PATH",
+        "verify": "COMMAND",
+        "allow": "RULE:WORKLOAD",
+        "baseline": "FILE",
+        "out": "DIRECTORY",
+        "config": "FILE",
+        "workers": "N",
+        "timeout": "DURATION",
     },
 )
-@gating
 def rehearse(
-    c: Context,
+    _: Context,
     filename: _Texts = None,
     image: _Texts = None,
     event: _Texts = None,
@@ -204,6 +260,7 @@ def rehearse(
     header: _Texts = None,
     host: str = "",
     interval: str = "",
+    allow: _Texts = None,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -220,22 +277,26 @@ def rehearse(
     lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
-    flags["interval"] = interval
+    flags |= {"interval": interval, "allow": allow}
     return command.rehearse(console(), settings.load(config, flags), name=name, keep=keep, out=out)
 
 
 @task(
+    group=Group.DAILY,
+    rank=6,
+    cluster=Cluster.NONE,
+    effect="write or open the pages of earlier runs",
     help={
         "drill": "newest report of this drill (default: of all drills)",
         "list": "open the index of all runs instead",
         "again": "judge the run again from its saved samples, and update its report",
         "trends": "open the page of all figures over time, and print changes beyond the noise",
         "publish": "make the pages of all runs smaller for a web server: move their shared part to one file",
-    }
+    },
+    values={"drill": "NAME"},
 )
-@friendly
 def report(
-    c: Context, drill: str = "", list: bool = False, again: bool = False, trends: bool = False, publish: bool = False
+    _: Context, drill: str = "", list: bool = False, again: bool = False, trends: bool = False, publish: bool = False
 ) -> None:
     """Open the report of the newest drill.
 
@@ -257,9 +318,19 @@ def report(
     drills.report(console(), drill, index=list, again=again)
 
 
-@task(help={"name": "which cluster (default: all)"}, klass=MayNameCluster)
-@friendly
-def heal(c: Context, name: str = "") -> None:
+@task(
+    group=Group.DRILLS,
+    rank=3,
+    cluster=Cluster.OWN_CHOICE,
+    effect=ByFlag(
+        "undo the faults that are left in any cluster",
+        name="undo the faults that are left in {cluster}",
+    ),
+    klass=MayNameCluster,
+    command_may_follow=True,
+    help={"name": "which cluster (default: all)"},
+)
+def heal(_: Context, name: str = "") -> None:
     """Undo the faults that interrupted drills left.
 
     Examples:
@@ -271,16 +342,20 @@ def heal(c: Context, name: str = "") -> None:
 
 
 @task(
+    group=Group.CONTRIBUTORS,
+    rank=3,
+    cluster=Cluster.NONE,
+    effect=ByFlag(READS_ONLY, run="create clusters, run drills on them, and remove them"),
     help={
         "json": "print jobs, builds and skipped drills as JSON, for CI",
         "run": "run the jobs here, one after another, and print a table of results",
         "shard": "only part K of N parts that take about equally long",
         "job": "name of the only job to show or run",
         "plan": "with --run: run the jobs of this file, which --json printed, perhaps on another machine",
-    }
+    },
+    values={"shard": "K/N", "job": "NAME", "plan": "FILE"},
 )
-@friendly
-def matrix(c: Context, json: bool = False, run: bool = False, shard: str = "", job: str = "", plan: str = "") -> int:
+def matrix(_: Context, json: bool = False, run: bool = False, shard: str = "", job: str = "", plan: str = "") -> int:
     """Show what the nightly run covers, or run it.
 
     Exit status: 0 passed, 1 failed, 3 inconclusive.

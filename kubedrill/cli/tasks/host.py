@@ -4,12 +4,18 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from kubedrill.cli.invoke import console, friendly, task
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.task import console, task
 
 
-@task(help={"provider": "vagrant: also install what VMs need (Vagrant, libvirt, QEMU)"})
-@friendly
-def setup(c: Context, provider: str = "docker") -> None:
+@task(
+    group=Group.MACHINE,
+    rank=2,
+    cluster=Cluster.NONE,
+    effect="install missing packages, raise kernel limits, and start Docker",
+    help={"provider": "vagrant: also install what VMs need (Vagrant, libvirt, QEMU)"},
+)
+def setup(_: Context, provider: str = "docker") -> None:
     """Install and start what kubedrill needs.
 
     It installs only as root on Debian or Ubuntu. Otherwise it prints the commands.
@@ -23,6 +29,15 @@ def setup(c: Context, provider: str = "docker") -> None:
 
 
 @task(
+    group=Group.MACHINE,
+    rank=1,
+    cluster=Cluster.NONE,
+    effect=ByFlag(
+        "check this machine, which may start a container",
+        context=READS_ONLY,
+        kubeconfig=READS_ONLY,
+        rbac=READS_ONLY,
+    ),
     help={
         "control_planes": "control planes of the cluster that you want: 1, 3 or 5",
         "workers": "workers of the cluster that you want",
@@ -34,11 +49,17 @@ def setup(c: Context, provider: str = "docker") -> None:
         "rbac": "with --context: only print the permissions that these drills need, as YAML for kubectl apply -f -",
         "provider": "kubernetes: check whether that cluster can run another cluster's nodes as pods",
         "user": "with --rbac: who gets them: a user, system:serviceaccount:NAMESPACE:NAME or group:NAME (default: you)",
-    }
+    },
+    values={
+        "control_planes": "N",
+        "workers": "N",
+        "kubernetes": "VERSION",
+        "kubeconfig": "FILE",
+        "allow": "api|nodes",
+    },
 )
-@friendly
 def doctor(
-    c: Context,
+    _: Context,
     control_planes: str | None = None,
     workers: str | None = None,
     kubernetes: str | None = None,
@@ -58,25 +79,34 @@ def doctor(
         invoke doctor --control-planes 3
         invoke doctor --context prod
     """
-    from kubedrill.node_kinds import KINDS
+    from kubedrill.config.node_kinds import KINDS
 
     in_pods = provider in KINDS and KINDS[provider].elsewhere
     if context or kubeconfig or allow or rbac or user or in_pods:
-        from kubedrill.cli.commands import dry_run
+        from kubedrill.cli.commands import remote_doctor
 
         if rbac or user:
-            dry_run.print_rbac(context, kubeconfig, allow=allow, user=user, hosting_labs=in_pods)
+            remote_doctor.print_rbac(context, kubeconfig, allow=allow, user=user, hosting_labs=in_pods)
             return 0
         if in_pods:
             size = {"control_planes": control_planes, "workers": workers}
-            return dry_run.examine_host(console(), context, kubeconfig, size, as_json=json)
-        return dry_run.examine(console(), context, kubeconfig, allow=allow, as_json=json)
+            return remote_doctor.examine_host(console(), context, kubeconfig, size, as_json=json)
+        return remote_doctor.examine(console(), context, kubeconfig, allow=allow, as_json=json)
     from kubedrill.cli.commands import host
 
     return host.doctor(console(), control_planes, workers, kubernetes, as_json=json)
 
 
 @task(
+    group=Group.MACHINE,
+    rank=3,
+    cluster=Cluster.NONE,
+    effect=ByFlag(
+        "download and build images",
+        load="check the saved build {load}, and add its node image and image store to Docker",
+        save="download and build images, and save them to {save}",
+        list=READS_ONLY,
+    ),
     help={
         "kubernetes": "version, such as 1.36, 1.34.3 or latest (default: the newest prebuilt one)",
         "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
@@ -88,11 +118,17 @@ def doctor(
         "load": "install a saved build instead of building: FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]",
         "overwrite": "with --save: replace the file or tag if it exists",
         "extras": "also build what is otherwise built at first use, such as MetalLB and metrics-server",
-    }
+    },
+    values={
+        "kubernetes": "VERSION",
+        "image": "TARGET",
+        "pod_image": "TARGET",
+        "save": "TARGET",
+        "load": "TARGET",
+    },
 )
-@friendly
 def build(
-    c: Context,
+    _: Context,
     kubernetes: str | None = None,
     source: str = "auto",
     box: bool = False,
@@ -139,13 +175,17 @@ def build(
 
 
 @task(
+    group=Group.MACHINE,
+    rank=4,
+    cluster=Cluster.NONE,
+    # `--dry` sets this command's own flag --dry-run.
+    effect=ByFlag("remove unused builds", dry_run=READS_ONLY),
     help={
         "all": "also remove what this version uses: the next `invoke up` builds everything again",
         "dry_run": "only list what would be removed",
-    }
+    },
 )
-@friendly
-def prune(c: Context, dry_run: bool = False, all: bool = False) -> int:
+def prune(_: Context, dry_run: bool = False, all: bool = False) -> int:
     """Remove builds that nothing uses any more.
 
     It keeps what this version of kubedrill or any cluster uses.
@@ -159,6 +199,10 @@ def prune(c: Context, dry_run: bool = False, all: bool = False) -> int:
 
 
 @task(
+    group=Group.CONTRIBUTORS,
+    rank=1,
+    cluster=Cluster.NONE,
+    effect="run the tests, and install and build what they need",
     optional=["host"],
     help={
         "unit": "only rules and unit tests, which need no Docker",
@@ -166,13 +210,13 @@ def prune(c: Context, dry_run: bool = False, all: bool = False) -> int:
         "all": "also slow tests",
         "vagrant": "only tests in VMs, which no other run includes",
         "keyword": "only tests that match, like pytest's -k",
-        "slice": "as --more, and slow drills, other ones for each number; CI uses the commit count",
+        "slice": "what CI runs: the main tests, and other ones for each number; CI uses the commit count",
         "host": "only checks in an emulated Debian 13 host with a slowed clock: hours; --host arm64 for that processor",
     },
+    values={"slice": "N", "host": "[amd64|arm64]"},
 )
-@friendly
 def test(
-    c: Context,
+    _: Context,
     unit: bool = False,
     all: bool = False,
     vagrant: bool = False,
@@ -198,6 +242,10 @@ def test(
 
 
 @task(
+    group=Group.CONTRIBUTORS,
+    rank=2,
+    cluster=Cluster.NONE,
+    effect="create, measure and remove clusters, or compare earlier measurements",
     iterable=["compare"],
     help={
         "runs": "how often each figure is measured (default: 3)",
@@ -208,9 +256,9 @@ def test(
         "compare": "file of --json to compare with; given twice, the two files are compared and nothing is measured",
         "peer": "create clusters with kind and kubedrill in turn, from the same binaries, and print ratios",
     },
+    values={"compare": "FILE", "runs": "N", "only": "GROUP", "json": "FILE", "peer": "kind"},
 )
-@friendly
-def bench(c: Context, compare: list[str], runs: int = 3, only: str = "", json: str = "", peer: str = "") -> int:
+def bench(_: Context, compare: list[str], runs: int = 3, only: str = "", json: str = "", peer: str = "") -> int:
     """Measure kubedrill's speed, memory and disk.
 
     Examples:

@@ -6,9 +6,10 @@ from collections.abc import Sequence
 
 from invoke.context import Context
 
-from kubedrill.cli.exit_status import gating
-from kubedrill.cli.invoke import (
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.task import (
     ANY_CLUSTER,
+    ANY_CLUSTER_VALUES,
     NAME,
     UNNAMED,
     Gating,
@@ -16,21 +17,24 @@ from kubedrill.cli.invoke import (
     MayNameLesson,
     MayNameNode,
     console,
-    friendly,
     task,
 )
 
 
 @task(
+    group=Group.DRILLS,
+    rank=2,
+    cluster=Cluster.ONLY_ONE,
+    effect="serve a page about {cluster} on 127.0.0.1",
     klass=MayNameCluster,
+    command_may_follow=True,
     help={
         "name": NAME,
         "port": "port on 127.0.0.1 (default: any free one)",
         "open": "do not open a browser",
     },
 )
-@friendly
-def dashboard(c: Context, name: str = UNNAMED, port: str = "0", open: bool = True) -> None:
+def dashboard(_: Context, name: str = UNNAMED, port: str = "0", open: bool = True) -> None:
     """Show a cluster live in a browser.
 
     The page has nodes, pods, etcd, leases, events and the running drill. Ctrl-C ends it.
@@ -44,6 +48,10 @@ def dashboard(c: Context, name: str = UNNAMED, port: str = "0", open: bool = Tru
 
 
 @task(
+    group=Group.NODES,
+    rank=5,
+    cluster=Cluster.ONLY_ONE,
+    effect=READS_ONLY,
     klass=MayNameNode,
     help={
         "node": "lab-worker-1, or worker-1 (default: all nodes, a line for each component)",
@@ -52,10 +60,10 @@ def dashboard(c: Context, name: str = UNNAMED, port: str = "0", open: bool = Tru
         "json": "print everything as JSON",
         "name": NAME,
     },
+    values={"component": "NAME"},
 )
-@friendly
 def components(
-    c: Context,
+    _: Context,
     name: str = UNNAMED,
     node: str | None = None,
     component: str = "",
@@ -76,11 +84,33 @@ def components(
 
 
 @task(
+    group=Group.DAILY,
+    rank=7,
+    # Lessons begin with `invoke up`, and end with `invoke down`: they must not be about the user's
+    # only cluster.
+    cluster=ByFlag(
+        Cluster.OPTIONAL,
+        break_=Cluster.ONLY_ONE,
+        hint=Cluster.ONLY_ONE,
+        check=Cluster.ONLY_ONE,
+        solution=Cluster.ONLY_ONE,
+        undo=Cluster.ONLY_ONE,
+        exam=Cluster.ONLY_ONE,
+    ),
+    effect=ByFlag(
+        READS_ONLY,
+        break_="undo the last lab of {cluster} and break it for another, and create it first if it is missing",
+        hint="spend a hint of the lab in {cluster}",
+        check="check {cluster} with test pods, and record the result",
+        exam="break {cluster} for an exam unless one is running, and create it first if it is missing",
+        solution="show the solution of a lab, which then does not count as solved",
+        undo="undo the lab in {cluster}",
+    ),
     klass=MayNameLesson,
     help={
         "lesson": "name of a lesson, a lab or a domain, or 'lessons' (default: your progress)",
         "language": "en or zh (default: your locale's, else en)",
-        "break": "undo the last lab, and begin another (default: one that you have not solved)",
+        "break_": "undo the last lab, and begin another (default: one that you have not solved)",
         "hint": "show the next hint",
         "check": "check whether the lab is solved, or with --exam, hand in; exit status 1 if not",
         "solution": "show how to find and fix the cause; the open lab then does not count as solved",
@@ -90,10 +120,10 @@ def components(
         "json": "with --exam --check: print the result as JSON",
         "name": NAME,
     },
+    values={"language": "en|zh"},
 )
-@friendly
 def course(
-    c: Context,
+    _: Context,
     lesson: str | None = None,
     language: str = "",
     break_: bool = False,
@@ -139,6 +169,21 @@ def course(
 
 
 @task(
+    group=Group.APPLICATIONS,
+    rank=4,
+    cluster=ByFlag(
+        Cluster.ONLY_ONE,
+        context=Cluster.NONE,
+        kubeconfig=Cluster.NONE,
+        filename=Cluster.NONE,
+    ),
+    effect=ByFlag(
+        READS_ONLY,
+        prove="cordon a node of {cluster}, and evict the pods of {prove} there",
+        patch="examine {cluster}, and write {patch}",
+    ),
+    klass=Gating,
+    iterable=["filename", "accept", "allow"],
     help={
         **ANY_CLUSTER,
         "namespace": "examine only this namespace; with --filename, objects without one are in it",
@@ -149,13 +194,21 @@ def course(
         "format": "how to print the findings",
         "accept": "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; repeatable",
         "fail_on": "the mildest severity that gives exit status 1: error, warning, note or never",
+        "allow": "patch what is safe only for some programs, for one workload: one-replica:shop/web; repeatable",
     },
-    iterable=["filename", "accept"],
-    klass=Gating,
+    values={
+        **ANY_CLUSTER_VALUES,
+        "patch": "PATH",
+        "prove": "NAMESPACE/NAME",
+        "filename": "PATH",
+        "format": "text|json|sarif|markdown",
+        "accept": "RULE:WORKLOAD",
+        "allow": "RULE:WORKLOAD",
+        "fail_on": "SEVERITY",
+    },
 )
-@gating
 def checkup(
-    c: Context,
+    _: Context,
     context: str = "",
     kubeconfig: str = "",
     name: str = "",
@@ -169,6 +222,7 @@ def checkup(
     format: str = "text",
     accept: Sequence[str] | None = None,
     fail_on: str = "warning",
+    allow: Sequence[str] | None = None,
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
@@ -183,12 +237,14 @@ def checkup(
     from kubedrill.checkup.gate import Gate
     from kubedrill.errors import InvalidSpec
 
-    gate = Gate(accept or (), fail_on)
+    gate = Gate(accept or (), fail_on, allow or ())
     if filename:
         from kubedrill.cli.commands import checkup_files
 
         if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
             todo = ["leave out the flags for clusters", "to measure manifests: invoke rehearse --filename PATH"]
+            if name:
+                todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")
             raise InvalidSpec("--filename examines files, and no cluster", todo=todo)
         return checkup_files.checkup(console(), filename, namespace=namespace, patch=patch, form=format, gate=gate)
     from kubedrill.cli.commands import checkup as command

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from kubedrill.cli.invoke import (
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.task import (
     NAME,
     NO_GUESS,
     UNNAMED,
@@ -12,22 +13,25 @@ from kubedrill.cli.invoke import (
     MayNameCluster,
     MustName,
     console,
-    friendly,
     task,
 )
 
 
 @task(
+    group=Group.DAILY,
+    rank=3,
+    cluster=Cluster.ONLY_ONE,
+    effect="load the image {image} into {cluster}",
+    klass=MustName,
     help={
         "image": "name or ID of an image in Docker, an image archive, or the directory of an OCI layout",
         "as_": "the image's name in the cluster (default: the one that it has)",
         "name": NAME,
         "registry": "push it to the cluster's registry instead; nodes pull it when they need it",
     },
-    klass=MustName,
+    values={"as_": "NAME"},
 )
-@friendly
-def load(c: Context, image: str, name: str = UNNAMED, registry: bool = False, as_: str = "") -> None:
+def load(_: Context, image: str, name: str = UNNAMED, registry: bool = False, as_: str = "") -> None:
     """Load an image into every node.
 
     Examples:
@@ -40,14 +44,18 @@ def load(c: Context, image: str, name: str = UNNAMED, registry: bool = False, as
 
 
 @task(
+    group=Group.APPLICATIONS,
+    rank=2,
+    cluster=Cluster.ONLY_ONE,
+    effect="run a registry in {cluster}",
     help={
         "name": NAME,
         "of": "run a pull-through cache of this registry, named as in images: docker.io",
         "upstream": "URL of the cached registry (default: https:// and its name)",
-    }
+    },
+    values={"of": "REGISTRY", "upstream": "URL"},
 )
-@friendly
-def registry(c: Context, name: str = UNNAMED, of: str = "", upstream: str = "") -> None:
+def registry(_: Context, name: str = UNNAMED, of: str = "", upstream: str = "") -> None:
     """Run a registry, or a pull-through cache, in the cluster.
 
     Nodes try it before any other.
@@ -61,9 +69,15 @@ def registry(c: Context, name: str = UNNAMED, of: str = "", upstream: str = "") 
     operations.run_registry(console(), name, of, upstream)
 
 
-@task(help={"name": NAME}, klass=MayNameCluster)
-@friendly
-def stop(c: Context, name: str = UNNAMED) -> None:
+@task(
+    group=Group.CLUSTERS,
+    rank=1,
+    cluster=Cluster.ONLY_ONE,
+    effect="stop {cluster}",
+    klass=MayNameCluster,
+    help={"name": NAME},
+)
+def stop(_: Context, name: str = UNNAMED) -> None:
     """Stop a cluster, and keep its disks and addresses.
 
     Examples:
@@ -74,9 +88,15 @@ def stop(c: Context, name: str = UNNAMED) -> None:
     operations.stop(console(), name)
 
 
-@task(help={"name": NAME}, klass=MayNameCluster)
-@friendly
-def start(c: Context, name: str = UNNAMED) -> None:
+@task(
+    group=Group.CLUSTERS,
+    rank=2,
+    cluster=Cluster.ONLY_ONE,
+    effect="start {cluster}",
+    klass=MayNameCluster,
+    help={"name": NAME},
+)
+def start(_: Context, name: str = UNNAMED) -> None:
     """Start a stopped cluster.
 
     To create one, use `invoke up`.
@@ -89,9 +109,15 @@ def start(c: Context, name: str = UNNAMED) -> None:
     operations.start(console(), name)
 
 
-@task(help={"name": NAME}, klass=MayNameCluster)
-@friendly
-def pause(c: Context, name: str = UNNAMED) -> None:
+@task(
+    group=Group.CLUSTERS,
+    rank=3,
+    cluster=Cluster.ONLY_ONE,
+    effect="pause {cluster}",
+    klass=MayNameCluster,
+    help={"name": NAME},
+)
+def pause(_: Context, name: str = UNNAMED) -> None:
     """Pause a cluster: it keeps its memory and uses no CPU.
 
     Examples:
@@ -102,9 +128,15 @@ def pause(c: Context, name: str = UNNAMED) -> None:
     operations.pause(console(), name)
 
 
-@task(help={"name": NAME}, klass=MayNameCluster)
-@friendly
-def resume(c: Context, name: str = UNNAMED) -> None:
+@task(
+    group=Group.CLUSTERS,
+    rank=4,
+    cluster=Cluster.ONLY_ONE,
+    effect="resume {cluster}",
+    klass=MayNameCluster,
+    help={"name": NAME},
+)
+def resume(_: Context, name: str = UNNAMED) -> None:
     """Resume a paused cluster.
 
     Examples:
@@ -116,6 +148,14 @@ def resume(c: Context, name: str = UNNAMED) -> None:
 
 
 @task(
+    group=Group.CLUSTERS,
+    rank=5,
+    cluster=ByFlag(Cluster.ONLY_ONE, remove=Cluster.NAMED),
+    effect=ByFlag(
+        "stop {cluster}, save it as a checkpoint, and start it again",
+        remove="remove the checkpoint '{remove}' of {cluster}",
+        list=READS_ONLY,
+    ),
     klass=MayNameCheckpoint,
     help={
         "checkpoint": "name of the new checkpoint",
@@ -123,10 +163,10 @@ def resume(c: Context, name: str = UNNAMED) -> None:
         "remove": "delete this checkpoint; the cluster is never guessed",
         "name": NAME,
     },
+    values={"remove": "CHECKPOINT"},
 )
-@friendly
 def checkpoint(
-    c: Context, checkpoint: str | None = None, list: bool = False, remove: str = "", name: str = UNNAMED
+    _: Context, checkpoint: str | None = None, list: bool = False, remove: str = "", name: str = UNNAMED
 ) -> None:
     """Save a whole cluster as a checkpoint.
 
@@ -142,11 +182,14 @@ def checkpoint(
 
 
 @task(
-    help={"checkpoint": "name of a checkpoint, as `invoke checkpoint --list` shows it", "name": NO_GUESS},
+    group=Group.CLUSTERS,
+    rank=6,
+    cluster=Cluster.NAMED,
+    effect="restore {cluster} to the checkpoint '{checkpoint}', and lose all later changes",
     klass=MustName,
+    help={"checkpoint": "name of a checkpoint, as `invoke checkpoint --list` shows it", "name": NO_GUESS},
 )
-@friendly
-def restore(c: Context, checkpoint: str, name: str = UNNAMED) -> None:
+def restore(_: Context, checkpoint: str, name: str = UNNAMED) -> None:
     """Restore a checkpoint, and lose all later changes.
 
     Examples:
@@ -158,13 +201,16 @@ def restore(c: Context, checkpoint: str, name: str = UNNAMED) -> None:
 
 
 @task(
+    group=Group.NODES,
+    rank=2,
+    cluster=Cluster.ONLY_ONE,
+    effect="add a node to {cluster}",
     help={
         "control_plane": "add a control plane instead of a worker; the second one also adds a load balancer",
         "name": NAME,
-    }
+    },
 )
-@friendly
-def add_node(c: Context, control_plane: bool = False, name: str = UNNAMED) -> None:
+def add_node(_: Context, control_plane: bool = False, name: str = UNNAMED) -> None:
     """Add a node, and wait until it is Ready.
 
     Examples:
@@ -177,15 +223,18 @@ def add_node(c: Context, control_plane: bool = False, name: str = UNNAMED) -> No
 
 
 @task(
+    group=Group.NODES,
+    rank=3,
+    cluster=Cluster.NAMED,
+    effect="drain node {node} of {cluster}, and remove it with its disk",
+    klass=MustName,
     help={
         "node": "the last node of its role: lab-worker-2, or worker-2",
         "name": NO_GUESS,
         "delete_data": "remove it even if pods have data on its disk: PersistentVolumes, hostPath, emptyDir",
     },
-    klass=MustName,
 )
-@friendly
-def remove_node(c: Context, node: str, name: str = UNNAMED, delete_data: bool = False) -> None:
+def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = False) -> None:
     """Drain a node, and delete it with its disk.
 
     It also leaves etcd and the load balancer.
@@ -199,16 +248,20 @@ def remove_node(c: Context, node: str, name: str = UNNAMED, delete_data: bool = 
 
 
 @task(
+    group=Group.CLUSTERS,
+    rank=7,
+    cluster=Cluster.ONLY_ONE,
+    effect="upgrade {cluster} to Kubernetes {to}, draining each node",
+    klass=MustName,
     help={
         "to": "the next minor version of Kubernetes, such as 1.37, or a newer patch version",
         "name": NAME,
         "show_commands": "print every command run in a node, as a person would type it there",
         "delete_data": "drain nodes even if pods have files in emptyDir volumes",
     },
-    klass=MustName,
+    values={"to": "VERSION"},
 )
-@friendly
-def upgrade(c: Context, to: str, name: str = UNNAMED, show_commands: bool = False, delete_data: bool = False) -> None:
+def upgrade(_: Context, to: str, name: str = UNNAMED, show_commands: bool = False, delete_data: bool = False) -> None:
     """Upgrade a cluster to the next Kubernetes version.
 
     It goes node by node. If it is interrupted, run it again.
@@ -221,9 +274,17 @@ def upgrade(c: Context, to: str, name: str = UNNAMED, show_commands: bool = Fals
     operations.upgrade(console(show_commands), to, name, delete_data=delete_data)
 
 
-@task(help={"name": NAME, "remove": "remove the add-on manager"})
-@friendly
-def addons(c: Context, name: str = UNNAMED, remove: bool = False) -> None:
+@task(
+    group=Group.APPLICATIONS,
+    rank=3,
+    cluster=Cluster.ONLY_ONE,
+    effect=ByFlag(
+        "install the add-on manager in {cluster}",
+        remove="remove the add-on manager of {cluster}",
+    ),
+    help={"name": NAME, "remove": "remove the add-on manager"},
+)
+def addons(_: Context, name: str = UNNAMED, remove: bool = False) -> None:
     """Put CoreDNS, kube-proxy and metrics-server under an add-on manager.
 
     Examples:

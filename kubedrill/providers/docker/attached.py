@@ -21,8 +21,8 @@ from typing import Any, TextIO
 from kubedrill.errors import EngineUnavailable, KubedrillError, TimedOut
 from kubedrill.host import docker_socket, engine_check
 from kubedrill.providers.docker.stream import KILLED, STDERR, STDOUT, frames
-from kubedrill.shell import may_read
-from kubedrill.wait import until
+from kubedrill.system.shell import may_read
+from kubedrill.system.wait import until
 
 _PIECE = 1 << 16
 _TIMEOUT = 60.0

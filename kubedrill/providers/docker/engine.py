@@ -22,7 +22,7 @@ from kubedrill.providers.docker.engine_connection import CALL_TIMEOUT
 from kubedrill.providers.docker.engine_errors import stopped_is_not_found, translated
 from kubedrill.providers.docker.engine_images import ImageCalls
 from kubedrill.providers.files import save_file
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 # Label of containers that only build something.
 BUILDER = "kubedrill.builder"
@@ -290,9 +290,13 @@ class Engine(ImageCalls):
         Raises:
             NotFound: the path is missing.
         """
+        return b"".join(self.stream_archive(name, path))
+
+    def stream_archive(self, name: str, path: str) -> Iterator[bytes]:
+        """Yield the tar of `get_archive` in pieces. Docker locks the container meanwhile."""
         with translated():
-            stream, _ = self._api.get_archive(name, path)
-            return b"".join(stream)
+            pieces, _ = self._api.get_archive(name, path)
+            yield from pieces
 
     def logs(self, name: str) -> str:
         """Return what the container's first process printed."""

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from kubedrill import node_paths
+from kubedrill.config import node_paths
 from kubedrill.errors import InvalidSpec
 from kubedrill.providers.docker import engine_host, trial
 from kubedrill.providers.docker.engine import Engine

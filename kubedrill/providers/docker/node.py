@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, NotFound
@@ -19,7 +19,7 @@ from kubedrill.providers.docker.shells import Shells
 from kubedrill.providers.docker.stream import KILLED
 from kubedrill.providers.files import tar_of, tar_stream
 from kubedrill.providers.time_limit import limited, ran_out
-from kubedrill.shell import Result, pasteable
+from kubedrill.system.shell import Result, pasteable
 
 # Seconds. A busy node needs a while to shut down in order. After this time the engine kills it.
 _STOP_SECONDS = 40
@@ -134,6 +134,10 @@ class DockerNode(NamedNode):
     def read_tree(self, path: str) -> bytes:
         """Return a tar of a file or folder in the node. Works on a stopped node too."""
         return self._engine.get_archive(self._name, path)
+
+    def stream_tree(self, path: str) -> Iterator[bytes]:
+        """Yield the tar of `read_tree` in pieces."""
+        return self._engine.stream_archive(self._name, path)
 
     def stop(self) -> None:
         """Shut the node down in order."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
+from kubedrill.config.node_settings import PortMapping
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import ssh_ports
 from kubedrill.host.engine_check import Place
-from kubedrill.node_settings import PortMapping
 from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
-from kubedrill.spec import ClusterSpec
 
 # Metadata key: host ports that the user wants on the loopback address alone, such as '8080/tcp 53/udp'.
 LOOPBACK = "loopback-ports"

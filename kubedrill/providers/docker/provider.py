@@ -10,7 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, cast
 
-from kubedrill import ipv6, node_paths
+from kubedrill.config import ipv6, node_paths
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import ssh_ports
 from kubedrill.providers import speed
@@ -27,8 +28,7 @@ from kubedrill.providers.docker.shells import SHELL, Shells
 from kubedrill.providers.errors import DisksInUse
 from kubedrill.providers.nodes import in_order
 from kubedrill.providers.record import PROXY
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 STORES = "/opt/kubedrill/stores"
 # Metadata key of clusters that were created on a slow computer: how many times slower than real hardware it is.

@@ -16,7 +16,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from kubedrill.providers.docker.stream import KILLED, STDERR, STDOUT, frames
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 # bash reads its commands byte by byte, and so leaves a command's standard input to `head`.
 SHELL = ("bash", "--norc", "--noprofile")

@@ -5,18 +5,18 @@ from __future__ import annotations
 import base64
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path, PurePosixPath
 from typing import cast
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
-from kubedrill.providers.files import tar_of
+from kubedrill.providers.files import read_pieces, tar_of
 from kubedrill.providers.kubernetes.host_cluster import Lab
 from kubedrill.providers.kubernetes.objects import SCRIPT
 from kubedrill.providers.time_limit import limited, ran_out
-from kubedrill.shell import Result, pasteable
+from kubedrill.system import shell
+from kubedrill.system.shell import Result, pasteable
 
 # Exit status of computer.sh if the computer is in another state than the command needs.
 _WRONG_STATE = 213
@@ -91,6 +91,10 @@ class PodNode(NamedNode):
 
     def read_tree(self, path: str) -> bytes:
         """Return a tar of a file or folder in the node. Works on a stopped node too."""
+        return b"".join(self.stream_tree(path))
+
+    def stream_tree(self, path: str) -> Iterator[bytes]:
+        """Yield the tar of `read_tree` in pieces."""
         where = PurePosixPath(path)
         # After a restart of the pod's container, the disk is missing for a moment.
         look = 'mountpoint --quiet /var || exit 9; test -e "$1"'
@@ -104,7 +108,7 @@ class PodNode(NamedNode):
             pack = 'tar --create --directory "$1" "$2" || [ $? = 1 ]'
             read = ["sh", "-c", pack, "sh", str(where.parent), where.name]
             self._pipe(read, sink=Path(sink.name))
-            return Path(sink.name).read_bytes()
+            yield from read_pieces(Path(sink.name))
 
     def stop(self) -> None:
         """Shut the node down in order."""

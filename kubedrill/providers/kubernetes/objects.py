@@ -9,10 +9,11 @@ from ipaddress import IPv4Network
 from typing import Any
 from urllib.parse import urlsplit
 
+from kubedrill.config.quantities import parse_quantity
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.providers.record import PROXY
-from kubedrill.spec import ClusterSpec
 
 Object = dict[str, Any]
 
@@ -33,7 +34,6 @@ _REQUESTS: Mapping[str, tuple[float, int]] = {
 }
 # Karpenter and the cluster-autoscaler would move these pods to save a host, and a node's disk ends with its pod.
 _STAY = {"karpenter.sh/do-not-disrupt": "true", "cluster-autoscaler.kubernetes.io/safe-to-evict": "false"}
-_UNITS = {"": 1.0, "m": 1e-3, "k": 1e3, "M": 1e6, "G": 1e9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30, "Ti": 2**40}
 
 
 def home(cluster: str, namespace: str) -> Object:
@@ -159,13 +159,8 @@ def requests(spec: ClusterSpec) -> tuple[float, float]:
 
 def allocatable(node: Mapping[str, Any]) -> tuple[float, float]:
     """Return the cores and GiB that a node of the host cluster has for pods."""
-
-    def number(quantity: str) -> float:
-        digits = quantity.rstrip("kmKMGTi")
-        return float(digits) * _UNITS[quantity[len(digits) :]]
-
-    found = node["status"]["allocatable"]
-    return number(found["cpu"]), number(found["memory"]) / 2**30
+    resources = node["status"]["allocatable"]
+    return parse_quantity(resources["cpu"]), parse_quantity(resources["memory"]) / 2**30
 
 
 def is_lost(pod: Mapping[str, Any]) -> bool:

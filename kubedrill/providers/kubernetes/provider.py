@@ -14,7 +14,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from kubedrill import paths
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.providers import speed
@@ -25,9 +25,9 @@ from kubedrill.providers.kubernetes.node import PodNode
 from kubedrill.providers.kubernetes.objects import Object
 from kubedrill.providers.nodes import in_order
 from kubedrill.providers.record import PROXY, VERSION
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import CheckResult, until
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
 
 # Metadata key of a lab: its host cluster, as HostCluster.to_json writes it.
 HOST = "host-cluster"

@@ -9,10 +9,9 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound
 from kubedrill.providers.base import File, NamedNode, Observer, State
-from kubedrill.providers.files import tar_of
+from kubedrill.providers.files import read_pieces, tar_of
 from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.providers.vagrant import state
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
@@ -20,8 +19,9 @@ from kubedrill.providers.vagrant.offline_disk import Offline
 from kubedrill.providers.vagrant.spec import BOOT_TIMEOUT, Vm
 from kubedrill.providers.vagrant.ssh import Ssh, Unreachable
 from kubedrill.providers.vagrant.vagrant_cli import Machines
-from kubedrill.shell import Result, pasteable
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.wait import until
 
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd gives one service.
 _STOP_SECONDS = 180
@@ -101,8 +101,13 @@ class VagrantNode(NamedNode):
 
     def read_tree(self, path: str) -> bytes:
         """Return a tar of a file or folder in the node. Works on a stopped node too."""
+        return b"".join(self.stream_tree(path))
+
+    def stream_tree(self, path: str) -> Iterator[bytes]:
+        """Yield the tar of `read_tree` in pieces."""
         if self.state() == "stopped":
-            return self._offline().tree(path)
+            yield from self._offline().stream_tree(path)
+            return
         base = PurePosixPath(path)
         with tempfile.NamedTemporaryFile() as sink, self._answering():
             pack = ["tar", "--create", "--file=-", "--directory", str(base.parent), "--", base.name]
@@ -111,7 +116,7 @@ class VagrantNode(NamedNode):
                 raise NotFound(f"{self.name} has no {path}", evidence=result.stderr.splitlines()[-2:])
             if result.status not in (0, 1):  # 1: a file changed while it was read
                 raise CommandFailed(self._pasteable(pack), result.status, result.stderr, self.name)
-            return Path(sink.name).read_bytes()
+            yield from read_pieces(Path(sink.name))
 
     def stop(self) -> None:
         """Shut the node down in order. If it does not end, switch it off."""

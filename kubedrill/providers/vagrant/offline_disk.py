@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import io
 import tarfile
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path, PurePosixPath
 
-from kubedrill import shell
 from kubedrill.errors import KubedrillError, NotFound
+from kubedrill.providers.files import read_pieces
+from kubedrill.system import shell
 
 # Bytes before the only partition of a box (images/vagrant_box.py).
 OFFSET = 2048 * 512
@@ -35,12 +35,18 @@ class Offline:
             NotFound: the path is missing.
             KubedrillError: the disk cannot be read.
         """
-        with tempfile.TemporaryDirectory(prefix="kubedrill-") as place:
+        return b"".join(self.stream_tree(path))
+
+    def stream_tree(self, path: str) -> Iterator[bytes]:
+        """Yield the tar of `tree` in pieces."""
+        name = PurePosixPath(path).name
+        # Beside the copy of the disk, because /tmp may be in memory.
+        with tempfile.TemporaryDirectory(prefix=".tree-", dir=self._copy.parent) as place:
             self._dump(path, Path(place))
-            buffer = io.BytesIO()
-            with tarfile.open(fileobj=buffer, mode="w") as tar:
-                tar.add(Path(place) / PurePosixPath(path).name, PurePosixPath(path).name)
-            return buffer.getvalue()
+            archive = Path(place, f"{name}.tar")
+            with tarfile.open(archive, mode="w") as tar:
+                tar.add(Path(place, name), name)
+            yield from read_pieces(archive)
 
     def journal(self, options: list[str]) -> str:
         """Return the journal of the VM's services, as journalctl of this machine reads it."""

@@ -9,11 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from kubedrill import paths, shell
+from kubedrill.config.node_settings import SIZES
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import facts, libvirtd
-from kubedrill.locks import file_lock
-from kubedrill.node_settings import SIZES
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer
 from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
@@ -25,8 +24,9 @@ from kubedrill.providers.vagrant.spec import FILE, Driver, Vm, VmCluster, networ
 from kubedrill.providers.vagrant.vagrant_cli import Machines
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.providers.vagrant.virtualbox import VBox
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.locks import file_lock
+from kubedrill.system.wait import until
 
 DRIVER = "vm-driver"
 DRIVERS = ("auto", "kvm", "emulation", "virtualbox")

@@ -12,9 +12,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 # Exit status of ssh itself when it failed (ssh(1), 'EXIT STATUS').
 _BROKEN = 255

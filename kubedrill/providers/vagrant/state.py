@@ -9,8 +9,8 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from kubedrill.errors import KubedrillError
-from kubedrill.locks import file_lock
 from kubedrill.providers.vagrant.spec import FILE, Vm, VmCluster, from_json, to_json
+from kubedrill.system.locks import file_lock
 
 
 def exists(folder: Path) -> bool:

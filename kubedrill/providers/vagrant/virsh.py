@@ -7,11 +7,11 @@ import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host.libvirtd import POOL, URI
 from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
+from kubedrill.system import shell
 
 _SECONDS = 60
 # Seconds to copy a disk of up to 20 GiB.

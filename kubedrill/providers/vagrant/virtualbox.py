@@ -9,10 +9,10 @@ from collections.abc import Callable
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from kubedrill import shell
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
+from kubedrill.system import shell
 
 # Since 6.1.28, host-only networks must lie in the ranges of this file, or without it in the default range.
 # https://www.virtualbox.org/manual/ch06.html#network_hostonly

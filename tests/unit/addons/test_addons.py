@@ -12,7 +12,8 @@ import upgrade_world
 import yaml
 from upgrade_world import World, made
 
-from kubedrill.addons import manager, manifests, metrics_server
+from kubedrill.clusters import addon_manager, metrics_server
+from kubedrill.clusters import addon_manifests as manifests
 from kubedrill.faults import ManageAddOns
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.images.store import metrics_server as metrics_image
@@ -136,14 +137,14 @@ def test_modes(kind: str) -> None:
 def test_a_control_plane_that_came_later_gets_the_manager_too(make: type[World]) -> None:
     """The manager works where the controller manager's lease is held."""
     world = made(make, 3, 1)
-    manager.spread(world.there)
+    addon_manager.spread(world.there)
     assert world.provider.events == [], "there is none"
     world.manage("v1")
     newest = world.provider.node("lab-control-plane-3")
     for path in (manifests.STATIC_POD, f"{manifests.DIRECTORY}/kube-proxy.yaml"):
         del newest.disk[path]
     world.provider.events.clear()
-    manager.spread(world.there)
+    addon_manager.spread(world.there)
     written = {call.argv[2].rpartition(" ")[2]: call.stdin for call in newest.calls if "mkdir" in call.line}
     assert written == {
         f"{manifests.DIRECTORY}/kube-proxy.yaml": "image: kube-proxy:v1",

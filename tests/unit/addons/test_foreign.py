@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 from fake_provider import FakeProvider
 
-from kubedrill.addons import foreign, manifests
+from kubedrill.addons import foreign
+from kubedrill.clusters import addon_manifests as manifests
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import File
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 @pytest.mark.parametrize("removing", [False, True])

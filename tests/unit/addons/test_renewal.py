@@ -7,9 +7,10 @@ import whole_world
 from fake_node import Call, FakeNode
 from whole_world import World
 
-from kubedrill.addons import manager, manifests
+from kubedrill.clusters import addon_manager
+from kubedrill.clusters import addon_manifests as manifests
 from kubedrill.providers.base import File
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 world = whole_world.world  # a fixture
 
@@ -28,7 +29,7 @@ def test_only_expired_certificates_are_renewed_while_no_manager_runs(
     world.provider.script = answer
     for number in (1, 2):
         world.provider.node(f"lab-control-plane-{number}").write([File(manifests.STATIC_POD, "")])
-    monkeypatch.setattr(manager, "pause", lambda _: done.append("pause"))
-    monkeypatch.setattr(manager, "resume", lambda *_: done.append("resume"))
-    manager.renew(world.cluster, lambda _: None)
+    monkeypatch.setattr(addon_manager, "pause", lambda _: done.append("pause"))
+    monkeypatch.setattr(addon_manager, "resume", lambda *_: done.append("resume"))
+    addon_manager.renew(world.cluster, lambda _: None)
     assert done == (["pause", *expired, "resume"] if expired else [])

@@ -11,13 +11,13 @@ import pytest
 import yaml
 from fake_kubernetes import ADMIN
 
-from kubedrill import shell
 from kubedrill.bench import application
 from kubedrill.bench.figures import Cores, Reading
 from kubedrill.errors import TimedOut
 from kubedrill.kube import kubeconfig
 from kubedrill.probes.http import Answer, Endpoint, Unanswered
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 
 @pytest.fixture

@@ -14,9 +14,9 @@ from kubedrill.bench import compare
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Cores, Figure
 from kubedrill.cli.commands import bench as command
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 place = bench_world.place  # a fixture

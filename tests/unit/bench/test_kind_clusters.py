@@ -12,12 +12,12 @@ import fake_shell
 import pytest
 from kind_world import IMAGE, MISSING, FakeEngine, FakeKube
 
-from kubedrill import shell
 from kubedrill.bench.figures import Used
 from kubedrill.bench.kind import clusters, config
-from kubedrill.console import Console
 from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, TimedOut
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 
 class TestClusters:

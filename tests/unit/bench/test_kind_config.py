@@ -9,9 +9,10 @@ import pytest
 import yaml
 from kind_world import IMAGE, MISSING
 
-from kubedrill import paths, shell, spec
 from kubedrill.bench.kind import config
+from kubedrill.config import spec
 from kubedrill.providers.docker import isolation
+from kubedrill.system import paths, shell
 
 
 def asked(control_planes: int = 1, workers: int = 2) -> spec.ClusterSpec:

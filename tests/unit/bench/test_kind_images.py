@@ -14,11 +14,11 @@ import fake_shell
 import pytest
 from kind_world import GO
 
-from kubedrill import paths, shell
 from kubedrill.bench.kind import config, image, storage
 from kubedrill.images import oci
 from kubedrill.images.bundle import Bundle
-from kubedrill.shell import Result
+from kubedrill.system import paths, shell
+from kubedrill.system.shell import Result
 
 KIND = paths.repository() / "images" / "kind"
 # What kind v0.33 writes for Envoy (pkg/cluster/internal/loadbalancer/config.go), shortened.

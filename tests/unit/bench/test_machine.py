@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 import kubedrill
-from kubedrill import paths, shell
 from kubedrill.bench import compare, machine
+from kubedrill.system import paths, shell
 
 
 class TestMachine:

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kubedrill import shell
 from kubedrill.bootstrap import bare_nodes
 from kubedrill.bootstrap.kubeadm_config import NodeFacts, Secrets
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import Addresses
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import shell
 
 ADDRESSES = Addresses(IPv4Network("172.28.0.0/24"))
 FACTS = NodeFacts(cgroup=1, etcd_tag="3.7.3", dns_tag=None)

@@ -14,8 +14,8 @@ from kubedrill.bootstrap import init_phases, join_phases
 from kubedrill.bootstrap.init_phases import BEGIN
 from kubedrill.kube import client, loadbalancer
 from kubedrill.providers.metadata import JOINED
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 run = bringup_world.run  # a fixture
 

@@ -16,8 +16,8 @@ from kubedrill.errors import CommandFailed, KubedrillError, StepFailed
 from kubedrill.kube import client
 from kubedrill.providers.base import NodeSpec
 from kubedrill.providers.metadata import JOINED
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 run = bringup_world.run  # a fixture
 

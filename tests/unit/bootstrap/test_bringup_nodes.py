@@ -15,12 +15,12 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.bootstrap import bringup, context, init_phases, kubeadm_config, node_specs
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ClusterSnapshot
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NodeSpec
 from kubedrill.providers.metadata import JOINED, READY
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.shell import Result
 
 run = bringup_world.run  # a fixture
 

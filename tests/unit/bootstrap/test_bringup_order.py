@@ -14,14 +14,14 @@ from bringup_world import SOON, Run, joins, spec_of
 from fake_kubernetes import ADMIN, PROMOTED, SNAPSHOT, WORD, ends_init
 from fake_node import Call, FakeNode
 
-from kubedrill import shell
 from kubedrill.bootstrap import init_phases, join_phases, kubeadm_config
 from kubedrill.bootstrap.init_phases import BEGIN
 from kubedrill.kube import etcd, retry
 from kubedrill.providers.base import NodeSpec
 from kubedrill.providers.metadata import JOINED
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 run = bringup_world.run  # a fixture
 

@@ -14,16 +14,16 @@ from fake_provider import FakeProvider
 from rendering import ADDRESSES, KEYS
 from scaling_world import World
 
-from kubedrill import shell
 from kubedrill.bootstrap import control_plane_flags, init_phases, kubeadm_config, slow_nodes
 from kubedrill.bootstrap.init_phases import MANIFESTS
 from kubedrill.clusters import endpoint
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import TimedOut
 from kubedrill.kube.network import to_yaml
-from kubedrill.paths import repository
 from kubedrill.providers.base import File, NetworkSpec, NodeSpec
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import shell
+from kubedrill.system.paths import repository
+from kubedrill.system.shell import Result
 
 DATA = repository() / "tests" / "data"
 

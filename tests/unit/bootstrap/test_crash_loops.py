@@ -8,12 +8,12 @@ import pytest
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import shell
 from kubedrill.bootstrap import crash_loops
 from kubedrill.bootstrap.crash_loops import Crash
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 KUBELET = 'E1130 21:10:05.1 352 run.go:72] "command failed" err="failed to parse kubelet flag: unknown flag: --no"'
 TEXT = f"""# kubelet 8

@@ -18,7 +18,7 @@ from kubedrill.bootstrap import external_etcd as etcd_config
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.clusters import lifecycle
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.faults import LoseQuorum, perform, targets
 from kubedrill.faults.etcd import rejoin, restore
@@ -30,9 +30,9 @@ from kubedrill.kube.etcd import ETCDCTL
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.metadata import JOINED
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import CheckResult, until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Console
 
 MACHINE = kubeadm_config.NodeFacts(cgroup=2, etcd_tag="3.7.3", dns_tag=None)
 MADE = NodeImages("kubedrill/node:x", {"v1.37.2": "a-store"}, "flannel:x", MACHINE, ())

@@ -11,10 +11,10 @@ from fake_kubernetes import KEYS
 from kubedrill.bootstrap import external_etcd as etcd_config
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.node_specs import NodeImages
+from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NodeSpec
-from kubedrill.spec import ClusterSpec, load_mapping
 
 MACHINE = kubeadm_config.NodeFacts(cgroup=2, etcd_tag="3.7.3", dns_tag=None)
 MADE = NodeImages("kubedrill/node:x", {"v1.37.2": "a-store"}, "flannel:x", MACHINE, ())

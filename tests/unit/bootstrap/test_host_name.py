@@ -9,12 +9,12 @@ import bringup_world
 import pytest
 from bringup_world import Run, spec_of
 
-from kubedrill import shell
 from kubedrill.bootstrap import bringup, host_name
 from kubedrill.bootstrap.host_name import NAME
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.providers.base import Node
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 run = bringup_world.run  # a fixture
 

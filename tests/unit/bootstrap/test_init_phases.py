@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.bootstrap import init_phases
-from kubedrill.spec import ClusterSpec
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.system import paths, shell
 
 # `kubeadm init --help` of v1.37.2 and v1.36.5 lists these.
 PHASES = {

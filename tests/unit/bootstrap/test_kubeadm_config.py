@@ -12,11 +12,12 @@ import pytest
 import yaml
 from rendering import ADDRESSES, KEYS, V1, V2, Golden
 
-from kubedrill import paths, versions
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm_config import NodeFacts
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.kube import loadbalancer, network
-from kubedrill.spec import ClusterSpec, load_mapping
+from kubedrill.system import paths
 
 ALL = {
     "name": "all",

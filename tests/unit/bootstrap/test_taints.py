@@ -9,7 +9,7 @@ import yaml
 from rendering import ADDRESSES, KEYS, V1
 
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.spec import load_mapping
+from kubedrill.config.spec import load_mapping
 
 USUAL = "node-role.kubernetes.io/control-plane:NoSchedule"
 

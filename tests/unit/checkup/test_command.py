@@ -27,9 +27,9 @@ from shop_objects import (
 )
 
 from kubedrill.cli.commands import checkup as command
-from kubedrill.console import Console
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 Checkup = Callable[..., tuple[int, str]]
 
@@ -98,7 +98,12 @@ def test_the_file_has_only_what_changes(checkup: Checkup, tmp_path: Path) -> Non
         "metadata": {"name": "cart", "namespace": "shop", "$patch": "delete"},
         "spec": {
             "$patch": "replace",
-            "template": {"spec": {"containers": [{"name": "web", "lifecycle": SERVER["lifecycle"]}]}},
+            "template": {
+                "spec": {
+                    "containers": [{"name": "web", "lifecycle": SERVER["lifecycle"]}],
+                    "terminationGracePeriodSeconds": 35,
+                }
+            },
         },
     }
     assert stat.S_IMODE(file.stat().st_mode) == 0o600

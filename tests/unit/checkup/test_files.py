@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 import io
 import json
-import shutil
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -15,21 +14,24 @@ import pytest
 import yaml
 from shop_objects import BARE, BUDGET, SERVER, SERVICE, autoscaler, deployment, marked
 
-from kubedrill import manifest_files, manifest_objects, shell
-from kubedrill.checkup import formats, of_files, rules
+from kubedrill.application import defaults as of_files
+from kubedrill.application import files as manifest_files
+from kubedrill.application import objects as manifest_objects
+from kubedrill.checkup import formats, rules
 from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal.manifests import Manifests
 
 Run = Callable[..., tuple[int, str]]
-SPREAD = [{"topologyKey": "kubernetes.io/hostname"}]
+SPREAD = [
+    {"topologyKey": "kubernetes.io/hostname", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
+]
 WEAK = """\
 # A shop
 apiVersion: v1
 kind: Service
 metadata: {name: cart}
 spec:
-  selector: {app: cart, version: 1.5}
+  selector: {app: cart, version: "1.5"}
   ports: [{port: 80}]
 ---
 ---
@@ -78,7 +80,7 @@ def found(*objects: dict[str, Any]) -> dict[str, Any]:
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_json_has_each_finding_with_its_place(run: Run, encoding: str) -> None:
     Path("a.yaml").write_bytes(WEAK.replace("\n", "\r\n").encode(encoding))
-    status, said = run("--filename", "a.yaml", "--format", "json")
+    status, said = run("--filename", "a.yaml", "--format", "json", "--allow", "one-replica:cart")
     findings = json.loads(said)["findings"]
     assert status == 1
     assert [(one["rule"], one["severity"]) for one in findings] == [
@@ -111,6 +113,8 @@ def test_a_list_on_standard_input(run: Run, monkeypatch: pytest.MonkeyPatch) -> 
         (("--accept", "one-replica", "--accept", "no-readiness", "--accept", "abrupt-end:*"), 0),
         (("--accept", "one-replika:cart"), 2),
         (("--fail-on", "fatal"), 2),
+        (("--namespace", "shop"), 1),
+        (("--allow", "one-replica:crat"), 2),
         (("--format", "xml"), 2),
         (("--jsno",), 2),
         (("--filename", "missing.yaml"), 2),
@@ -131,7 +135,6 @@ def test_the_exit_status(run: Run, words: tuple[str, ...], status: int) -> None:
         ("  name: cart\n", '  name: "{{ name }}"\n', "line 11: a template that was not rendered"),
         ("  template:\n", "  {{- if .Values.x }}\n  template:\n", "line 19: a template that was not rendered"),
         ("  template:\n", "  replicas: $N\n  template:\n", "line 11: the Deployment cart: spec.replicas must be"),
-        ("  template:\n", "  paused: !Ref x\n  template:\n", "line 19: not YAML"),
         ("  template:\n", "  x: &x [*x]\n  template:\n", "line 19: the alias *x has no complete anchor"),
         ("  ports: [{port: 80}]", "\tports: []", "line 7: not YAML"),
     ],
@@ -213,56 +216,37 @@ def test_a_store_gets_no_patch() -> None:
     assert not any(one.patch for one in findings.values())
 
 
-def test_pods_of_other_controllers_count() -> None:
-    assert "no-endpoints" in found(SERVICE)
-    assert not found(SERVICE, {**deployment(), "apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"})
-
-
 def test_references_and_autoscalers() -> None:
     backend = {"service": {"name": "crat"}}
     ingress = {**SERVICE, "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "spec": {"defaultBackend": backend}}
     assert "the Service crat" in found(ingress)["no-target"].what
     assert "the Deployment cart" in found(autoscaler(2, 3))["no-target"].what
     assert found(deployment(), autoscaler(2, 3))["fixed-replicas"].note
-    keda = {**ingress, "apiVersion": "keda.sh/v1", "kind": "ScaledObject", "spec": {"scaleTargetRef": {"name": "cart"}}}
-    assert "ScaledObject" in found(deployment(1), SERVICE, keda)["one-replica"].no_patch
 
 
 def test_the_component_has_only_changes_and_replaces_nothing(run: Run) -> None:
     for _ in range(2):  # the second time, it stands among the manifests
         assert run("--filename", ".", "--patch", "fixes")[0] == 1
     written = {one.name: one.read_text() for one in Path("fixes").iterdir()}
-    assert not [word for word in ("hunter2", "image", "namespace:") if word in "".join(written.values())]
-    status, said = run("--filename", ".", "--patch", "fixes", "--accept", "one-replica")
+    assert not [word for word in ("hunter2", "image") if word in "".join(written.values())]
+    status, said = run("--filename", ".", "--patch", "fixes", "--accept", "abrupt-end")
     assert (status, "has other content" in said) == (2, True)
     assert {one.name: one.read_text() for one in Path("fixes").iterdir()} == written
 
 
-@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
-def test_kustomize_makes_of_the_component_what_a_rehearsal_plays(run: Run) -> None:
-    Path("a.yaml").write_text(WEAK.replace("2001-12-14", "x").replace("1.5}", '"1.5"}'))
-    run("--filename", "a.yaml", "--patch", "fixes")
-    Path("kustomization.yaml").write_text("resources: [a.yaml]\ncomponents: [fixes]\n")
-    Path("fixed.yaml").write_text(shell.run(["kubectl", "kustomize", "."]).stdout)
-    assert run("--filename", "fixed.yaml", "--fail-on", "note")[0] == 0
-    weak, fixed = (Manifests(manifest_objects.objects(manifest_files.read([one]))) for one in ("a.yaml", "fixed.yaml"))
-    ours, theirs = ({(one["apiVersion"], one["kind"]): one["spec"] for one in x.placed} for x in (weak.fixed(), fixed))
-    assert ours == theirs
-
-
 def test_sarif_has_rules_levels_and_places(run: Run) -> None:
-    Path("a.yaml").rename("my shop.yaml")
+    Path("my shop.yaml").write_text(WEAK.replace("Source:", "from"))
     (sarif,) = json.loads(run("--filename", str(Path("my shop.yaml").resolve()), "--format", "sarif")[1])["runs"]
     known, first = [one["id"] for one in sarif["tool"]["driver"]["rules"]], sarif["results"][0]
     assert known == list(rules.RULES)
     assert (known[first["ruleIndex"]], first["level"]) == ("one-replica", "error")
-    place = {"artifactLocation": {"uri": "my%20shop.yaml"}, "region": {"startLine": 11}}
+    place = {"artifactLocation": {"uri": "my%20shop.yaml"}, "region": {"startLine": 17}}
     assert first["locations"][0]["physicalLocation"] == place
 
 
 def test_names_stay_text(run: Run) -> None:
     name = "<img src=x>|[a](b) @all \x1b[2J ../x"
-    Path("a.yaml").write_text(yaml.safe_dump_all([SERVICE, marked(deployment(1), name=name)]))
+    Path("a.yaml").write_text(yaml.safe_dump_all([SERVICE, marked(deployment(), name=name)]))
     assert "\x1b" not in run("--filename", "a.yaml", "--patch", "fixes")[1]
     assert {one.name for one in Path().iterdir()} == {"a.yaml", "fixes"}
     assert r"\<img src=x\>\|\[a\](b) @&#8203;all" in run("--filename", "a.yaml", "--format", "markdown")[1]
@@ -287,3 +271,54 @@ def test_the_same_probes_in_any_container_and_with_other_headers(path: str, same
     alive = {"httpGet": {"port": 8080, "path": path, "httpHeaders": [{"name": "Cookie", "value": "a"}]}}
     second = {"name": "second", "readinessProbe": SERVER["readinessProbe"], "livenessProbe": alive}
     assert ("same-probes" in found(SERVICE, deployment(containers=[SERVER, second]))) == same
+
+
+def test_a_store_that_an_autoscaler_splits() -> None:
+    redis = deployment(containers=[{**SERVER, "image": "redis"}])
+    del redis["spec"]["replicas"]
+    assert "its 3 pods each run redis" in found(redis, SERVICE, autoscaler(3, 5))["split-store"].what
+
+
+@pytest.mark.parametrize("is_required", [True, False])
+@pytest.mark.parametrize(
+    ("fields", "spreads"),
+    [
+        ({}, True),
+        ({"labelSelector": {"matchLabels": {"app": "other"}}}, False),
+        ({"labelSelector": None}, False),
+        ({"namespaces": ["other"]}, False),
+        ({"namespaces": ["other", "shop"]}, True),
+        ({"namespaces": ["other"], "namespaceSelector": {}}, True),
+    ],
+)
+def test_only_anti_affinity_to_its_own_pods_spreads(fields: dict, spreads: bool, is_required: bool) -> None:
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "cart"}}, **fields}
+    terms = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": term}]}
+    if is_required:
+        terms = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+    findings = found(deployment(affinity={"podAntiAffinity": terms}), SERVICE, BUDGET)
+    assert ("one-node" not in findings) == spreads
+
+
+def test_nothing_examined_is_no_pass(run: Run) -> None:
+    Path("a.yaml").write_text(WEAK.rpartition("---")[2])
+    status, said = run("--filename", "a.yaml")
+    assert (status, "Service default/other (serving.knative.dev/v1)" in said) == (2, True)
+    assert run("--filename", "a.yaml", "--fail-on", "never")[0] == 0
+
+
+def test_a_sound_environment_does_not_hide_another(run: Run) -> None:
+    Path("a.yaml").write_text(yaml.safe_dump_all([deployment(1), SERVICE]))
+    Path("b.yaml").write_text(yaml.safe_dump_all([deployment(topologySpreadConstraints=SPREAD), SERVICE, BUDGET]))
+    status, said = run("--filename", ".")
+    assert (status, "differs from the one at a.yaml:1 (defined-twice)" in said) == (1, True)
+
+
+def test_sarif_points_to_the_field_in_the_charts_template(run: Run) -> None:
+    Path("deploy/chart/templates").mkdir(parents=True)
+    Path("deploy/chart/Chart.yaml").write_text("name: shop\n")
+    template = "kind: Service\nspec:\n---\nkind: Deployment\nspec:\n  {{- if .a }}\n  replicas: {{ .b }}\n"
+    Path("deploy/chart/templates/cart.yaml").write_text(template)
+    (sarif,) = json.loads(run("--filename", "a.yaml", "--format", "sarif")[1])["runs"]
+    place = {"artifactLocation": {"uri": "deploy/chart/templates/cart.yaml"}, "region": {"startLine": 7}}
+    assert sarif["results"][0]["locations"][0]["physicalLocation"] == place

@@ -27,7 +27,8 @@ from shop_objects import (
     without,
 )
 
-from kubedrill.checkup import rules, workloads
+from kubedrill.application import workloads
+from kubedrill.checkup import live, rules
 from kubedrill.errors import InvalidSpec, NotFound
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
@@ -84,8 +85,13 @@ BOTH = of_pods(topologySpreadConstraints=[*spread(HOST), *spread(ZONE)])
         (updated({"rollingUpdate": {"maxUnavailable": "100%"}}), ALL, "all-at-once", ROLLING),
         (updated({"rollingUpdate": {"maxUnavailable": 2, "maxSurge": 0}}), ALL, "all-at-once", ROLLING),
         (deployment(containers=[without(SERVER, "readinessProbe")]), ALL, "no-readiness", of_pods(containers=[PROBE])),
-        (deployment(containers=[without(SERVER, "lifecycle")]), ALL, "abrupt-end", of_pods(containers=[HOOK])),
-        (deployment(terminationGracePeriodSeconds=2), ALL, "abrupt-end", of_pods(terminationGracePeriodSeconds=30)),
+        (
+            deployment(containers=[without(SERVER, "lifecycle")]),
+            ALL,
+            "abrupt-end",
+            of_pods(containers=[HOOK], terminationGracePeriodSeconds=35),
+        ),
+        (deployment(terminationGracePeriodSeconds=2), ALL, "abrupt-end", of_pods(terminationGracePeriodSeconds=7)),
         (deployment(), [*ALL, budget({"minAvailable": 1}, name="too", allowed=1)], "two-budgets", {}),
         (deployment(), [SERVICE, BUDGET], "not-ready", {}),
         (deployment(1, kind="StatefulSet"), [SERVICE, *pods("a", owner="cart", kind="StatefulSet")], "one-replica", {}),
@@ -220,11 +226,11 @@ def test_how_users_ask() -> None:
 
 def test_names() -> None:
     there = workloads.of_objects([deployment(), SERVICE])
-    assert workloads.find(there, "shop/cart") is there[0]
+    assert live.find_workload(there, "shop/cart") is there[0]
     with pytest.raises(NotFound, match="did you mean 'shop/cart'"):
-        workloads.find(there, "shop/card")
+        live.find_workload(there, "shop/card")
     with pytest.raises(InvalidSpec):
-        workloads.find(there, "cart")
+        live.find_workload(there, "cart")
 
 
 def test_only_tcp_is_asked() -> None:

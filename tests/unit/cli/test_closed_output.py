@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.cli import invoke
+from kubedrill.system import paths, shell
 
 pytestmark = pytest.mark.signals
 

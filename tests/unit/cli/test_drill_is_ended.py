@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 pytestmark = pytest.mark.signals
 

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.cli import drill_summary
 from kubedrill.cli import invoke as tasking
 from kubedrill.cli.commands import drills as drill_commands
 from kubedrill.cli.drill_summary import Line
-from kubedrill.console import Console
 from kubedrill.scenario import pool, runner
-from kubedrill.shell import Result
+from kubedrill.system import paths, shell
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 pytest_plugins = ["pytester"]
 

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.cli.commands import clusters
 from kubedrill.clusters import cluster, lifecycle
-from kubedrill.console import Console
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
 
 
 class Screen:

@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 from invoke.collection import Collection
 
-from kubedrill import paths, program_name, shell
 from kubedrill.cli import default_cluster, main, tasks
 from kubedrill.cli.commands import clusters
-from kubedrill.console import Console
+from kubedrill.system import paths, shell
+from kubedrill.terminal import program_name
+from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 Ran = list[tuple[str, dict[str, Any]]]

@@ -12,11 +12,11 @@ from faulty_world import BOTH, DEAD
 
 from kubedrill.cli.commands import drills
 from kubedrill.clusters import cluster
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, Fault
 from kubedrill.faults.journal import Journal
 from kubedrill.scenario import caretaker
+from kubedrill.terminal.console import Console
 
 world = cluster_world.world  # a fixture
 

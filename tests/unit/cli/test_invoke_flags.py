@@ -13,9 +13,9 @@ import pytest
 from invoke.collection import Collection
 from invoke.program import Program
 
-from kubedrill import paths
-from kubedrill.cli import default_cluster, dry, main, tasks
-from kubedrill.program_name import TASKS
+from kubedrill.cli import default_cluster, main, tasks
+from kubedrill.system import paths
+from kubedrill.terminal.program_name import TASKS
 
 Ran = list[tuple[str, dict[str, Any]]]
 WORDS = {
@@ -53,10 +53,6 @@ def status_of(*typed: str) -> int:
     except SystemExit as ended:
         return int(ended.code or 0)
     return 0
-
-
-def test_each_command_says_what_it_would_do() -> None:
-    assert sorted(dry.EFFECTS) == sorted(TASKS)
 
 
 @pytest.mark.parametrize("command", TASKS)

@@ -9,10 +9,11 @@ import tomllib
 import pytest
 
 import kubedrill
-from kubedrill import paths, program_name, shell
 from kubedrill.cli import main
-from kubedrill.console import Console, fail
 from kubedrill.errors import KubedrillError
+from kubedrill.system import paths, shell
+from kubedrill.terminal import program_name
+from kubedrill.terminal.console import Console, fail
 
 Capture = pytest.CaptureFixture[str]
 

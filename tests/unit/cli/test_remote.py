@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kubedrill.cli.commands import remote
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
+from kubedrill.terminal.console import Console
 
 FLAGS = {"name": "", "context": "", "kubeconfig": "", "seconds": "10m", "image": "", "pull_secret": ""}
 

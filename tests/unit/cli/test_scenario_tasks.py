@@ -16,12 +16,12 @@ from invoke.collection import Collection
 from invoke.context import Context
 from invoke.program import Program
 
-from kubedrill import paths
 from kubedrill.cli import invoke
 from kubedrill.cli.commands import drills
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario.watching import Watching
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 OFF = {"fresh": False, "keep": False, "slow": False, "show-commands": False}
 

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import os
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.cli.commands import host, testing
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
+from kubedrill.system import paths, shell
+from kubedrill.terminal.console import Console
 
 FLAGS: dict[str, Any] = {"unit": False, "everything": False, "vagrant": False, "keyword": ""}
 UNIT, OTHERS, DRILLS = "unit", "others", "first drills"
+BESIDE = shell.beside
 QUICK = "not vagrant and not slow"
 
 
@@ -24,10 +27,10 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 
     def interactive(argv: list[str]) -> int:
         arguments = argv[argv.index("pytest") + 1 :]
+        kind = OTHERS if any(word.startswith("--ignore=") and word.endswith("unit") for word in arguments) else UNIT
         if "-m" not in arguments:
-            done.append(DRILLS)
+            done.append((kind, arguments[-1]) if kind == OTHERS else DRILLS)
             return 0
-        kind = OTHERS if any(word.startswith("--ignore=") for word in arguments) else UNIT
         done.append((kind, *arguments[arguments.index("-m") + 1 :]))
         return 0
 
@@ -38,6 +41,7 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     monkeypatch.setattr(testing.building, "ensure", lambda *_: done.append("build for the first drills"))
     monkeypatch.setattr(testing.building, "compiler_or_none", lambda: None)
     monkeypatch.setattr(shell, "interactive", interactive)
+    monkeypatch.setattr(shell, "beside", lambda _: BESIDE(["true"]))
     return done
 
 
@@ -53,12 +57,16 @@ def test_without_flags_two_drills_run_and_the_rest_is_named(ran: list[Any], caps
         ({"more": True}, [QUICK]),
         ({"keyword": "word"}, [QUICK]),
         ({"everything": True}, ["not vagrant"]),
-        ({"turn": "7"}, ["not vagrant", "--slice=7"]),
     ],
 )
 def test_with_a_flag_for_more_all_tests_are_looked_at(ran: list[Any], flags: dict[str, Any], marks: list[str]) -> None:
     assert testing.test(Console(), **{**FLAGS, **flags}) == 0
     assert ran == [(UNIT, marks[0]), "build", (OTHERS, *marks)]
+
+
+def test_in_a_slice_the_plan_chooses_and_no_mark(ran: list[Any]) -> None:
+    assert testing.test(Console(), **FLAGS, turn="7") == 0
+    assert ran == [(UNIT, "not vagrant"), "build", (OTHERS, "--slice=7")]
 
 
 def test_those_in_vms_run_alone(ran: list[Any]) -> None:
@@ -134,3 +142,23 @@ def test_a_wrong_request_for_a_host_starts_nothing(ran: list[Any], processor: st
     with pytest.raises(InvalidSpec, match=said):
         testing.in_emulated_host(processor, "", {"unit": unit})
     assert ran == []
+
+
+def test_the_unit_tests_beside_the_drills_count(
+    ran: list[Any], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    first, beside = [], []
+    failing = ["sh", "-c", "echo 1 failed; exit 1"]
+    monkeypatch.setattr(shell, "interactive", lambda argv: first.extend(argv) or 0)
+    monkeypatch.setattr(shell, "beside", lambda argv: beside.extend(argv) or BESIDE(failing))
+    assert testing.test(Console(), **FLAGS) == 1
+    assert capsys.readouterr().out.endswith("1 failed\n")
+    ignored = {word.removeprefix("--ignore=") for word in first if word.startswith("--ignore=")}
+    assert ignored == {word for word in beside if "/unit/" in word and Path(word).exists()}
+
+
+def test_a_command_beside_ends_with_its_block() -> None:
+    with shell.beside(["sleep", "60"]):
+        children = shell.run(["pgrep", "-P", str(os.getpid()), "-fx", "sleep 60"]).stdout
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(children), 0)

@@ -12,9 +12,9 @@ import pytest
 from invoke.collection import Collection
 from invoke.program import Program
 
-from kubedrill import paths, shell
 from kubedrill.cli import main, tasks
 from kubedrill.cli.commands import clusters, drills, inspect, operations, status
+from kubedrill.system import paths, shell
 
 
 @pytest.fixture(autouse=True)

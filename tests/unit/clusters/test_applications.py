@@ -10,11 +10,11 @@ from fake_node import Call, FakeNode
 
 from kubedrill.clusters import applications
 from kubedrill.clusters.applications import ALWAYS
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.images import essentials
 from kubedrill.kube import storage
 from kubedrill.kube.client import ApiUnavailable
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.shell import Result
 
 
 def without(world: World) -> None:

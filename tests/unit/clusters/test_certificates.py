@@ -13,12 +13,12 @@ import yaml
 from fake_node import Call, FakeNode
 from whole_world import World
 
-from kubedrill import shell
 from kubedrill.bootstrap.kubeadm_config import KUBELET_CERTIFICATE
 from kubedrill.clusters import certificates, lifecycle
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
 SERVER = "pki/apiserver.crt"

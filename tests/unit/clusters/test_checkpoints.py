@@ -13,15 +13,15 @@ from whole_world import World, whole_as_of
 
 from kubedrill.cli.commands import drills, operations
 from kubedrill.clusters import checkpoints, down
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults.journal import Journal
-from kubedrill.locks import Owner, only_one
 from kubedrill.providers import metadata
 from kubedrill.providers.base import NetworkSpec, Provider
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.pool import Pool
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.locks import Owner, only_one
+from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
 DRILL = Scenario("small", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2})

@@ -11,10 +11,10 @@ from cluster_world import World
 from fake_kubernetes import ADMIN
 
 from kubedrill.clusters import cluster, down
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, InvalidSpec, KubedrillError, NotFound
 from kubedrill.kube import kubeconfig
 from kubedrill.providers.base import NetworkSpec, NodeSpec
-from kubedrill.spec import ClusterSpec
 
 world = cluster_world.world  # a fixture
 

@@ -10,11 +10,11 @@ from cluster_world import World
 from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import bringup
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.metadata import JOINED
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.shell import Result
 
 world = cluster_world.world  # a fixture
 

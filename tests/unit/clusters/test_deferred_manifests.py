@@ -10,11 +10,11 @@ from cluster_world import World
 from cluster_world import world as world
 from fake_node import Call, FakeNode
 
-from kubedrill import shell
 from kubedrill.clusters.applications import ALWAYS
 from kubedrill.clusters.deferred_manifests import APPLIED, SCRIPT
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 PLANE = "lab-control-plane-1"
 

@@ -13,7 +13,7 @@ from kubedrill.clusters import drain
 from kubedrill.clusters.drain import Budget, holding
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 SHOP = pod("shop/a", "w", app="shop", tier="front")
 

@@ -15,16 +15,16 @@ import yaml
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import paths
 from kubedrill.clusters import hollow_nodes, hollow_parts
-from kubedrill.console import Console
+from kubedrill.config.spec import load
 from kubedrill.faults import SilenceHollowNodes
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, from_data, to_data
 from kubedrill.host.cpu import Stopwatch
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
-from kubedrill.shell import Result
-from kubedrill.spec import load
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 drill = loading.by_path("many_nodes", paths.repository() / "scenarios" / "many_nodes.py")
 

@@ -17,11 +17,11 @@ from whole_world import World, whole_as_of
 
 from kubedrill.cli.commands import clusters, inspect, operations
 from kubedrill.clusters import lifecycle, load, registry, status
-from kubedrill.console import Console
 from kubedrill.errors import Busy, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.journal import Journal
-from kubedrill.locks import Owner
-from kubedrill.shell import Result
+from kubedrill.system.locks import Owner
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
 WORKERS, PLANES, BALANCER = {"worker-1", "worker-2"}, {f"control-plane-{n}" for n in (1, 2, 3)}, {"load-balancer"}

@@ -19,7 +19,7 @@ from kubedrill.clusters import load
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 # {name: architecture and texts}
 Images = dict[str, tuple[str, tuple[str, ...]]]

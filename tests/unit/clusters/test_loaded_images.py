@@ -9,9 +9,9 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.clusters import loaded_images
-from kubedrill.console import Console
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, names
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 OF_STORE, OF_USER = "registry.k8s.io/kube-proxy:v1.34.3", "docker.io/me/app:1"
 

@@ -14,7 +14,7 @@ from tars import tar_bytes, tar_of_texts
 from kubedrill.clusters import logs
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 def entry(name: str, kind: bytes = tarfile.REGTYPE, target: str = "", mode: int = 0o644) -> tarfile.TarInfo:

@@ -9,12 +9,12 @@ from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import losses
 from kubedrill.clusters import cluster
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, NoAnswer, NotFound
 from kubedrill.kube import kubeconfig
 from kubedrill.providers import metadata
 from kubedrill.providers.metadata import JOINED, READY, has_file
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.shell import Result
 
 world = cluster_world.world  # a fixture
 

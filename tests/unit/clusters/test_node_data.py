@@ -16,7 +16,6 @@ from stored_data import Item, in_empty_dir, pod, volume
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import lost_volumes, outage, scaling, up
 from kubedrill.clusters.node_data import DataInTheWay
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import user_data
 from kubedrill.faults.errors import FaultRefused
@@ -29,7 +28,8 @@ from kubedrill.kube.volumes import LOST
 from kubedrill.providers.base import File
 from kubedrill.providers.docker import salvage
 from kubedrill.providers.metadata import JOINED
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 LAST, FILE = "lab-worker-2", "/var/local-path/pv-1/file"

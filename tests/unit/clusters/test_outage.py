@@ -9,10 +9,10 @@ from whole_world import World
 
 from kubedrill.cli.commands import inspect, operations
 from kubedrill.clusters import certificates, lifecycle, outage, status
-from kubedrill.console import Console
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.providers import record
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
 SINCE = "2026-01-02 03:04:05 UTC"

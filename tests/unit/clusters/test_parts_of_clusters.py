@@ -17,15 +17,15 @@ from cluster_world import world as world
 from upgrade_world import NEW, made
 from upgrade_world import make as make
 
-from kubedrill import parts
 from kubedrill.cli.commands import inspect
 from kubedrill.clusters import surroundings, upgrade_parts, upstream
-from kubedrill.console import Console
+from kubedrill.config import parts
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.images import build, official_downloads, sources
 from kubedrill.providers import record
 from kubedrill.results import history
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Console
 
 CONDA, OFFICIAL = (sources.usual(name, "1.34.3", SUITE) for name in ("conda-forge", "packages"))
 WITHOUT_GO = tuple(part for part in OFFICIAL if part.origin != parts.COMPILED)

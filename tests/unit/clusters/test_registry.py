@@ -13,17 +13,17 @@ import yaml
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import shell
 from kubedrill.clusters import registry, services
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.registry import Registry
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults import VisitingRegistry
 from kubedrill.faults.model import Command, Plan, from_data, to_data
 from kubedrill.images import oci, push
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec, Role
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 LAB = Registry("lab", "172.28.0.2", 5000)
 CACHE = Registry("docker.io", "172.28.0.2", 5001, "https://registry-1.docker.io")

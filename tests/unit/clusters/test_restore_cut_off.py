@@ -12,7 +12,6 @@ from whole_world import World
 
 from kubedrill.cli.commands import clusters, operations
 from kubedrill.clusters import cluster, down, status, up
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import kubeconfig
 from kubedrill.providers import metadata
@@ -20,6 +19,7 @@ from kubedrill.providers.base import NodeSpec
 from kubedrill.providers.metadata import RESTORING
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.pool import Pool
+from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
 AGAIN = "invoke restore clean --name lab"

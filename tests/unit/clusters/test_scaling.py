@@ -12,12 +12,12 @@ from scaling_world import CONFIGURATION, World
 
 from kubedrill.bootstrap import join_phases
 from kubedrill.clusters import endpoint, scaling, up
-from kubedrill.console import Console
+from kubedrill.config.node_kinds import Kind
+from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube import kubeconfig, loadbalancer
-from kubedrill.node_kinds import Kind
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec, load
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 world = scaling_world.world  # a fixture
 
@@ -281,7 +281,7 @@ class TestControlPlanes:
     def test_of_vms_the_address_changes_and_the_port_does_not(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr("kubedrill.spec.KINDS", {"docker": Kind("VMs")})
+        monkeypatch.setattr("kubedrill.config.spec.KINDS", {"docker": Kind("VMs")})
         world.up(workers=1)
         before = world.metadata()
         assert (before["api-host"], before["api-port"]) == ("172.28.0.11", "6443")

@@ -13,13 +13,13 @@ from scaling_world import World
 from kubedrill.bootstrap import bringup
 from kubedrill.cli.commands import clusters as commands
 from kubedrill.clusters import cluster, lifecycle, outage, registry, scaling
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.kube import kubeconfig
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.providers.base import File
+from kubedrill.terminal.console import Console
 
 world = scaling_world.world  # a fixture
 HOSTS = f"{registry.CERTS}/docker.io/hosts.toml"

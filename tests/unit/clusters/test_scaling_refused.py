@@ -11,10 +11,10 @@ from scaling_world import World
 
 from kubedrill.clusters import scaling
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import Node
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Console
 
 world = scaling_world.world  # a fixture
 

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.clusters import load, spare_images
 from kubedrill.images import components, store
+from kubedrill.system import shell
 
 AGNHOST = "registry.k8s.io/e2e-test-images/agnhost:2.66"
 

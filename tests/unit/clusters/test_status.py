@@ -15,10 +15,10 @@ from fake_provider import FakeProvider
 from kubedrill.cli.commands import clusters
 from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import applications, cluster, status
-from kubedrill.console import Console
+from kubedrill.config.spec import load
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
 from kubedrill.providers.base import NetworkSpec, NodeSpec
-from kubedrill.spec import load
+from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 

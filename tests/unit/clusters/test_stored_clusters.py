@@ -8,13 +8,13 @@ from dataclasses import replace
 import pytest
 from fake_provider import FakeProvider
 
-from kubedrill import versions
 from kubedrill.clusters import cluster
+from kubedrill.config import versions
+from kubedrill.config.spec import load
 from kubedrill.errors import InvalidSpec
-from kubedrill.paths import repository
 from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.spec import load
+from kubedrill.system.paths import repository
 
 STORED: dict[str, dict[str, str]] = json.loads((repository() / "tests/data/stored-clusters.json").read_text())
 

@@ -12,13 +12,13 @@ from fake_provider import FakeEngine, FakeProvider
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import cluster, lifecycle, surroundings
 from kubedrill.clusters.cluster import Platform
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import EngineUnavailable, MissingPrerequisite
 from kubedrill.host import engine_check, facts
 from kubedrill.images import node_image, rootfs
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import engine_host, trial
-from kubedrill.spec import ClusterSpec, load_mapping
+from kubedrill.terminal.console import Console
 
 OUT_OF_REACH = engine_check.Place("in a container without a router", "")
 

@@ -10,11 +10,11 @@ import whole_world
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import cluster, status, up
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.providers import record
 from kubedrill.providers.base import File
 from kubedrill.providers.metadata import JOINED, READY
+from kubedrill.terminal.console import Console
 
 world = whole_world.world  # fixtures
 small = scaling_world.world

@@ -9,17 +9,17 @@ import cluster_world
 import pytest
 from cluster_world import World
 
-from kubedrill import system_errors
 from kubedrill.bootstrap import bringup, kubeadm_config, node_specs
 from kubedrill.clusters import cluster, hollow_nodes, lifecycle
 from kubedrill.clusters import up as bring_up
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import cpu, facts
 from kubedrill.host.cpu import CpuTime
 from kubedrill.images import build
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.results import history
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import system_errors
 
 world = cluster_world.world  # a fixture
 

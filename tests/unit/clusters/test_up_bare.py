@@ -8,8 +8,8 @@ from cluster_world import World
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import cluster, status
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.spec import ClusterSpec
 
 world = cluster_world.world  # a fixture
 THREE = ClusterSpec(control_planes=3, workers=1)

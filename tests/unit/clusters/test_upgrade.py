@@ -9,12 +9,12 @@ import stored_data
 import upgrade_world
 from upgrade_world import AFTER, BEFORE, NEW, OLD, PROXY, SERVER, World, budget, made, pod
 
-from kubedrill.addons import manifests
+from kubedrill.clusters import addon_manifests as manifests
 from kubedrill.clusters import upgrade, upgrade_kubelet
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.providers import metadata, record
 from kubedrill.providers.base import File
+from kubedrill.terminal.console import Console
 
 make = upgrade_world.make  # a fixture
 

@@ -7,11 +7,11 @@ import upgrade_world
 from upgrade_world import AFTER, BEFORE, NEW, OLD, World, made
 
 from kubedrill.clusters import scaling, status, upgrade
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import NodeSnapshot
 from kubedrill.providers import metadata
 from kubedrill.providers.metadata import UPGRADING
+from kubedrill.terminal.console import Console
 
 make = upgrade_world.make  # a fixture
 

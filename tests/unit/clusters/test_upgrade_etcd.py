@@ -9,10 +9,10 @@ from upgrade_world import AFTER, BEFORE, NEW, STORE, World, made
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import upgrade, upgrade_etcd
 from kubedrill.clusters.upgrade_etcd import settled
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.images.build import Built
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 make = upgrade_world.make  # a fixture
 BUILT = Built("kubedrill/node:x", STORE)

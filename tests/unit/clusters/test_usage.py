@@ -7,7 +7,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.clusters import usage
 from kubedrill.providers.base import NetworkSpec, NodeSpec
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 def node(**said: Result) -> FakeNode:

@@ -12,12 +12,13 @@ import whole_world
 from fake_node import Call, FakeNode
 from whole_world import World
 
-from kubedrill import shell, spec
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import volatile
-from kubedrill.console import Console
+from kubedrill.config import spec
 from kubedrill.providers import metadata
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
 VOLUMES: dict[str, dict[str, Any]] = {

@@ -7,10 +7,11 @@ import re
 import pytest
 
 import tasks
-from kubedrill import course, paths
-from kubedrill import course as page
+from kubedrill.course import syllabus as course
+from kubedrill.course import syllabus as page
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import discovery
+from kubedrill.system import paths
 
 LESSONS = course.lessons()
 COMMANDS = [command for lesson in LESSONS for command in lesson.commands]

@@ -12,10 +12,10 @@ import pytest
 from kubedrill.dashboard.follow import Follower
 from kubedrill.dashboard.lanes import LaneTail, letters
 from kubedrill.faults.journal import Journal
-from kubedrill.locks import Owner
 from kubedrill.results import live, run
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import Lane, Outcome, Run, Sample, Step
+from kubedrill.system.locks import Owner
 
 LANE = Lane("api-read", "API read", 0.1, "read", "new")
 ABOUT = Live("lab", "hello", "A title", 1000.0, Owner.me(), "assumptions")

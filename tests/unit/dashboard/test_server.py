@@ -9,10 +9,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from kubedrill import program_name
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server, framed
 from kubedrill.errors import KubedrillError
+from kubedrill.terminal import program_name
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from fake_provider import FakeProvider
 from kubedrill.dashboard import etcd, state, views
 from kubedrill.dashboard.state import Computer, Member, State
 from kubedrill.providers.base import NetworkSpec, NodeSpec
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 CREATED = "2026-11-24T21:00:00Z"
 

@@ -13,7 +13,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.faults import PutFolder
 from kubedrill.faults.model import Command
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 REFUSED = {
     "kind": "Status",

@@ -12,11 +12,11 @@ import pytest
 import yaml
 from fake_provider import FakeProvider
 
-from kubedrill import shell
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import Fault, JoinToken, RenewCertificates, ShortKubeletCertificate
 from kubedrill.faults.certificates import CURRENT
 from kubedrill.faults.model import Command, Plan, from_data, to_data
+from kubedrill.system import shell
 
 MARK = "0badcafe"
 RENEW = RenewCertificates("control-plane-1", "kind: ClusterConfiguration\n", "load-balancer")

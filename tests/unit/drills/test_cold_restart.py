@@ -14,14 +14,14 @@ from drill_lab import DrillLab
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import shell
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.faults import EngineOff, Fault
 from kubedrill.host import dockerd
 from kubedrill.kube.client import NodeSnapshot
 from kubedrill.providers.base import Node
 from kubedrill.scenario.run_verdict import Inconclusive
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 NODES = ["lab-load-balancer", "lab-etcd-1", "lab-control-plane-1", "lab-control-plane-2", "lab-worker-1"]
 SERVER = "https://127.0.0.1:6443"

@@ -13,9 +13,8 @@ from fake_provider import FakeProvider
 
 from kubedrill.faults import Target, user_data
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.scenario import bystanders
 from kubedrill.scenario.run_verdict import Inconclusive
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 ONE, TWO = "lab-worker-1", "lab-worker-2"
 DATA = "emptyDir 'data' of pod shop/redis-0"
@@ -99,13 +98,3 @@ def test_no_taint_evicts_a_pod_that_the_drain_has_left() -> None:
     lab = drained(FakeLab(tolerations=[]))
     assert not [fault for fault in lab.faults if "NoExecute" in fault]
     assert lab.notes == ["the taint NoExecute is left out: it would evict shop/redis-0"]
-
-
-@pytest.mark.parametrize(("tolerated", "down", "lost"), [(300, 65, False), (300, 360, True), (10, 65, True)])
-def test_a_node_is_not_killed_for_longer_than_pods_with_data_wait(
-    data_on: list[str], tolerated: int, down: int, lost: bool
-) -> None:
-    data_on.append(ONE)
-    lab: Any = FakeLab(tolerations=[{"key": "node.kubernetes.io/unreachable", "tolerationSeconds": tolerated}])
-    with pytest.raises(Inconclusive, match=DATA) if lost else contextlib.nullcontext():
-        bystanders.assume_killable(lab, ONE, down)

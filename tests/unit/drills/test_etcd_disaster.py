@@ -14,7 +14,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import EtcdSnapshot, Fault, LoseMember, LoseQuorum
 from kubedrill.faults.etcd import rejoin, renewed, restore
 from kubedrill.faults.model import ANY_MEMBER, Plan, actions_of, from_data, to_data
-from kubedrill.paths import repository
+from kubedrill.system.paths import repository
 
 DATA = repository() / "tests" / "data"
 

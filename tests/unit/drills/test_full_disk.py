@@ -6,7 +6,7 @@ from pathlib import Path
 
 import loading
 
-from kubedrill import shell
+from kubedrill.system import shell
 
 ETCD = "/var/lib/etcd/member/snap/db"
 

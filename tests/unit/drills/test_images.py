@@ -15,10 +15,10 @@ from drill_lab import DrillLab
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill import shell
 from kubedrill.faults import VisitingImage
 from kubedrill.faults.model import Command, Plan, from_data, to_data
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 NEW = "kubedrill.local/hello:2"
 

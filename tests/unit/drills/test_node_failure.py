@@ -11,10 +11,10 @@ import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
+from kubedrill.config.spec import load
 from kubedrill.faults import KillNode, Target
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.scenario import recovery
-from kubedrill.spec import load
 
 ADDRESS = "172.28.0.200"
 

@@ -15,7 +15,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.faults import Fault, LeftOut, Partition, Target, targets
 from kubedrill.kube import etcd
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 PLANES = [f"lab-control-plane-{number}" for number in (1, 2, 3)]
 UNANSWERED = Result(1, "", "Error from server (Timeout): etcdserver: request timed out")

@@ -14,6 +14,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.clusters import scaling
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Partition
 from kubedrill.faults.model import ShrinkBack, Whole
@@ -21,8 +22,7 @@ from kubedrill.kube import etcd
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
 from kubedrill.scenario.run_verdict import Inconclusive
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.shell import Result
 
 
 class World(DrillLab):

@@ -11,12 +11,12 @@ import pytest
 import yaml
 from fake_provider import FakeProvider
 
-from kubedrill import shell
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import ChangeConfigMap, Fault, KillPod, Reconfigure, StaticPod, Taint
 from kubedrill.faults.config import saved_manifest
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Plan
+from kubedrill.system import shell
 
 MARK = "0badcafe"
 POD = StaticPod("worker-1", "by-file", "kind: Pod\n", "drill")

@@ -13,10 +13,10 @@ import pytest
 from fake_node import Call, FakeNode
 from faulty_world import BOTH, Killed, World, broken_while
 
-from kubedrill import endings
-from kubedrill.console import Console
 from kubedrill.faults import KillNode, PauseNode, heal, inject
-from kubedrill.shell import Result
+from kubedrill.system import endings
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 pytestmark = pytest.mark.signals
 

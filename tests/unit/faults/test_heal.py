@@ -13,7 +13,6 @@ from faulty_world import BOTH, DEAD, NO, OK, World, broken_while
 from kubedrill.cli.commands import clusters, drills
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
 from kubedrill.errors import Busy, CommandFailed, EngineUnavailable, InvalidSpec, NotFound
 from kubedrill.faults import (
     BrokenJournal,
@@ -30,10 +29,11 @@ from kubedrill.faults import (
     inject,
 )
 from kubedrill.faults.journal import Journal
-from kubedrill.paths import repository
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import DockerProvider
-from kubedrill.shell import Result
+from kubedrill.system.paths import repository
+from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures
 

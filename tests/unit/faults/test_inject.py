@@ -28,7 +28,7 @@ from kubedrill.faults import (
 )
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 world = faulty_world.world  # a fixture
 

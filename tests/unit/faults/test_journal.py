@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
 from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import Command, Power, StateIs
-from kubedrill.locks import Owner
+from kubedrill.system import paths
+from kubedrill.system.locks import Owner
 
 ME = Owner(100, 5000, "boot-1")
 UNDO = (

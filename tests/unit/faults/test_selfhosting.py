@@ -11,12 +11,12 @@ import pytest
 import yaml
 from rendering import Golden
 
-from kubedrill import paths, shell
 from kubedrill.faults import selfhosting
 from kubedrill.faults.selfhosting_manifests import COMPONENTS, GATE, LABEL, SHARE, daemon_set, flags
 from kubedrill.kube.network import to_yaml
-from kubedrill.paths import repository
-from kubedrill.shell import Result
+from kubedrill.system import paths, shell
+from kubedrill.system.paths import repository
+from kubedrill.system.shell import Result
 
 DATA = repository() / "tests" / "data"
 

@@ -10,7 +10,7 @@ import pytest
 from faulty_world import NO, World
 
 from kubedrill.faults import Target, targets
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 world = faulty_world.world  # a fixture
 

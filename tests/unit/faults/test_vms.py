@@ -8,10 +8,10 @@ import pytest
 from fake_node import Call, FakeNode
 from faulty_world import NO, World
 
-from kubedrill import shell
 from kubedrill.faults import Fault, FaultRefused, FillDisk, KernelPanic, PowerCut, SkewClock, inject, needs, vms
 from kubedrill.faults.model import Command, Power
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 ALL = [SkewClock("worker-1", 3600), FillDisk("worker-1"), PowerCut("worker-1"), KernelPanic("worker-1")]
 

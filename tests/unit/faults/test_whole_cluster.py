@@ -16,7 +16,7 @@ from faulty_world import DEAD
 from kubedrill.cli.commands import drills, operations
 from kubedrill.clusters import checkpoints, cluster, lifecycle, scaling
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import FaultRefused, HealFailed, heal, whole_cluster
 from kubedrill.faults.injection import going_back
@@ -24,7 +24,7 @@ from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ClusterUndo, PutBack, ShrinkBack
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
 from kubedrill.providers.metadata import UPGRADING
-from kubedrill.spec import ClusterSpec
+from kubedrill.terminal.console import Console
 
 
 class World:

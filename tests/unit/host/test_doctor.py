@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 
 from kubedrill.cli.commands import host as machine_commands
-from kubedrill.console import Console
+from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import capacity, doctor, engine_check
 from kubedrill.host import facts as host
 from kubedrill.host.go_toolchain import Choice, Toolchain
 from kubedrill.host.kernel import FEATURES, Feature
 from kubedrill.images import official_packages
-from kubedrill.spec import ClusterSpec, load_mapping
+from kubedrill.terminal.console import Console
 
 GOOD = doctor.Facts(
     engine={

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths
+from kubedrill.config.spec import load_mapping
 from kubedrill.host import apparmor, doctor, facts
 from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
-from kubedrill.spec import load_mapping
+from kubedrill.system import paths
 
 MYSQL = "/usr/sbin/mysqld"
 

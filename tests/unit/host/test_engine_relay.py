@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.errors import EngineUnavailable
 from kubedrill.host import docker_socket, engine_relay
+from kubedrill.system import shell
 
 
 class Engine(http.server.BaseHTTPRequestHandler):

@@ -12,7 +12,7 @@ import pytest
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host import capabilities, facts, kvm_probe
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 def put(root: Path, **files: str) -> Path:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill import shell, versions
+from kubedrill.config import versions
 from kubedrill.host import go_toolchain
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 # As components.build compiles: what these tests compile is compiled for the build, too.
-LIKE_THE_BUILD = {"GOFLAGS": "-trimpath -gcflags=all=-dwarf=false", "CGO_ENABLED": "0", "GOWORK": "off"}
+LIKE_THE_BUILD = {"GOFLAGS": "-trimpath '-gcflags=all=-dwarf=false -l'", "CGO_ENABLED": "0", "GOWORK": "off"}
 
 
 def go(component: str, *arguments: str) -> Result:

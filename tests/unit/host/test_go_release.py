@@ -10,7 +10,7 @@ import pytest
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host import go_release, go_toolchain
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 LISTED = [{"version": version, "url": f"u/{version}", "sha256": "00"} for version in ("1.9.7", "1.26.3", "1.26.1")]
 

@@ -10,7 +10,7 @@ import pytest
 
 from kubedrill.errors import CommandFailed
 from kubedrill.host import kernel
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 def put(root: Path, **files: str) -> Path:

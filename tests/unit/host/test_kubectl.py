@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import kubectl
+from kubedrill.system import paths
 
 
 @pytest.fixture(autouse=True)

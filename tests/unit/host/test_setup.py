@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 from lab_world import Clock
 
-from kubedrill import shell
 from kubedrill.errors import EngineUnavailable, MissingPrerequisite, TimedOut
 from kubedrill.host import docker_socket, dockerd, facts, prerequisites, setup
 from kubedrill.host.go_toolchain import Choice, Toolchain
 from kubedrill.host.setup import Machine
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 GO = Choice("enough", Toolchain("/usr/local/go/bin/go", (1, 26, 8)))
 READY = Machine(

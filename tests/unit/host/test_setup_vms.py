@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, libvirtd, prerequisites, setup_vms
 from kubedrill.images import store_disk
 from kubedrill.images.store import Store
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
 
 STORE = Store("kubedrill-store-v1.37.2-abc", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())
 

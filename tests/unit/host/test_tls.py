@@ -16,13 +16,13 @@ import pytest
 import urllib3.connection
 import urllib3.exceptions
 
-from kubedrill import paths, shell
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import docker_socket, doctor, engine_relay, setup
 from kubedrill.images import official_packages
 from kubedrill.kube.credentials import Credentials
 from kubedrill.probes import own_service
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import paths, shell
 from tests.fakes.kubeconfigs import login
 
 CERTIFICATES = """

@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.errors import BuildFailed, KubedrillError
 from kubedrill.host import base_images, docker_socket, processor
 from kubedrill.host.base_images import DEBIAN, UBUNTU
 from kubedrill.images import bases, node_image, rootfs, vagrant_box, workshop
 from kubedrill.providers.docker import engine_host
+from kubedrill.system import shell
 
 DIGEST = f"sha256:{'ab' * 32}"
 RESPONDS = base_images.archive_responds.__wrapped__

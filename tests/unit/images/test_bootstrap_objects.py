@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell, versions
 from kubedrill.bootstrap import init_phases
+from kubedrill.config import versions
 from kubedrill.images import bootstrap_objects, components
+from kubedrill.system import paths, shell
 
 ROLE = {
     "kind": "ClusterRole",

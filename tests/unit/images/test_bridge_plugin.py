@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 Run = Callable[..., shell.Result]
 LEASE = "FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\nFLANNEL_IPMASQ=true\n"

@@ -8,14 +8,15 @@ from types import SimpleNamespace
 import pytest
 from build_world import GO, SUITE, Machine, record
 
-from kubedrill import paths, versions
 from kubedrill.cli.commands import host
-from kubedrill.console import Console
+from kubedrill.config import versions
+from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import go_toolchain
 from kubedrill.images import build, components, node_image, rootfs
 from kubedrill.scenario import discovery
-from kubedrill.versions import DEFAULT, PREVIOUS
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.bootstrap import join_phases
 from kubedrill.errors import TimedOut
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
 
 Run = Callable[[], shell.Result]
 FLAGS = ["--bootstrap-kubeconfig=b", "--config=c"]

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import shell
-from kubedrill.console import Passing
 from kubedrill.errors import CommandFailed
 from kubedrill.host import facts
 from kubedrill.images import compiling
+from kubedrill.system import shell
+from kubedrill.terminal.console import Passing
 
 WORK = compiling.parts("a 0\nb 0\n\nc 600\n")
 

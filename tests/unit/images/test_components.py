@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import shell, versions
+from kubedrill.config import versions
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import facts, go_toolchain
 from kubedrill.images import components
+from kubedrill.system import shell
 
 GO = "go version go1.26.8 linux/amd64"
 

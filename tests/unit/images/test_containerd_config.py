@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tomllib
 
-from kubedrill import paths
+from kubedrill.system import paths
 
 
 def test_containers_are_not_asked_each_second_what_they_use() -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 ALL = "cpuset cpu io memory pids"
 

@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 from build_world import SUITE, UBUNTU, Machine
 
-from kubedrill import parts, spec
 from kubedrill.clusters import unproven_builds
+from kubedrill.config import parts, spec
+from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import (
     BuildFailed,
     CommandFailed,
@@ -23,7 +24,6 @@ from kubedrill.errors import (
 )
 from kubedrill.images import build, failures, loaded
 from kubedrill.providers.docker.refusals import Refused
-from kubedrill.versions import DEFAULT
 
 USUAL, LAST = ("packages", "ubuntu-noble"), ("conda-forge", "debian-bookworm")
 FLAG = {"extraArgs": {"apiserver": {"no-such-flag": "1"}}}

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 IMAGES = paths.repository() / "images"
 KUBERNETES = "dl.k8s.io/release/v1.37.2/bin/linux/amd64"

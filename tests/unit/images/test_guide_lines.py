@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 SCRIPTS = paths.repository() / "images/files/usr/local/sbin"
 IMPORT = "/etc/containerd/conf.d/*.toml"

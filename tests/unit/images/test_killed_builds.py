@@ -9,7 +9,7 @@ import pytest
 from kubedrill.errors import BuildFailed
 from kubedrill.images import store
 from kubedrill.providers.docker.engine import BUILDER, Engine
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 STORE = store.Store(
     "kubedrill-store-v1.37.2-0123456789abcdef", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ()

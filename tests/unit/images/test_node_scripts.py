@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from kubedrill import shell, versions
+from kubedrill.config import versions
+from kubedrill.system import shell
 
 SCRIPTS = versions.components_dir().parent / "files" / "usr" / "local" / "sbin"
 

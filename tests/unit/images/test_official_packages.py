@@ -12,12 +12,13 @@ from typing import IO, Any, cast
 
 import pytest
 
-from kubedrill import parts, paths, versions
+from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed
 from kubedrill.images import components, node_image, official_packages, rootfs, store
 from kubedrill.images.essentials import policies_image
 from kubedrill.providers.files import tar_of
-from kubedrill.shell import Result
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
 
 SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")
 GO = "go version go1.26.8 linux/amd64"

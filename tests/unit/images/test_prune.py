@@ -12,15 +12,15 @@ from typing import Any, cast
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.cli.commands import host
-from kubedrill.console import Console
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
 from kubedrill.images import build as building
 from kubedrill.images import prune, rootfs
 from kubedrill.images.prune import Build, Files, Images, Stores
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
 
 OLD, NEW, USED = "0" * 15 + "1", "0" * 15 + "2", "0" * 15 + "3"
 GO = "go version go1.26.8 linux/amd64"

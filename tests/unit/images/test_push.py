@@ -11,7 +11,7 @@ from tars import tar_of_texts
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import oci, push
 from kubedrill.images.push import Reference
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 @pytest.fixture

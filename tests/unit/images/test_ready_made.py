@@ -15,10 +15,10 @@ import official_sites
 import pytest
 from tars import tar_of_texts
 
+from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import BuildFailed
 from kubedrill.images import conda_client, conda_forge, debian_programs, releases
-from kubedrill.shell import Result
-from kubedrill.versions import DEFAULT, PREVIOUS
+from kubedrill.system.shell import Result
 
 HAS = ("1.33.4", "1.34.10", "1.34.3", "1.32.2")
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.images import digest, rootfs
+from kubedrill.system import shell
 
 DEBIAN = 'PRETTY_NAME="Debian GNU/Linux 12 (bookworm)"\nID=debian\nVERSION_CODENAME=bookworm\n'
 UBUNTU = 'ID=ubuntu\nID_LIKE=debian\nVERSION_CODENAME="noble"\n'

@@ -16,9 +16,9 @@ import pytest
 import saved_builds
 from tars import tar_of_texts
 
-from kubedrill import paths, shell, versions
 from kubedrill.cli.commands import host
 from kubedrill.clusters import upstream
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import go_toolchain, processor
 from kubedrill.images import (
@@ -34,6 +34,7 @@ from kubedrill.images import (
     store,
 )
 from kubedrill.images.saved_location import File, InRegistry
+from kubedrill.system import paths, shell
 
 DIGEST = f"sha256:{'ab' * 32}"
 # Any call to Docker fails.

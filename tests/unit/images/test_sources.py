@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 from build_world import SUITE
 
-from kubedrill import parts, paths, versions
+from kubedrill.config import parts, versions
 from kubedrill.host import processor
 from kubedrill.images import components, conda_forge, pinned, sources, store
+from kubedrill.system import paths
 
 DEFAULT = versions.FIXED[versions.DEFAULT]
 

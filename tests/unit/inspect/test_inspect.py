@@ -11,15 +11,15 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import console as printing
-from kubedrill import shell
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.inspect import as_data, blocks, describe, explain, find, gather, parse, redact
 from kubedrill.inspect.facts import ApiFacts, NodeFacts
 from kubedrill.inspect.known import KINDS
 from kubedrill.inspect.model import Component
 from kubedrill.kube import network
-from kubedrill.paths import repository
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import shell
+from kubedrill.system.paths import repository
+from kubedrill.terminal import console as printing
 
 DATA = repository() / "tests" / "data"
 

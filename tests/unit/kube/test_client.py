@@ -17,6 +17,7 @@ from kubedrill.bootstrap import init_phases
 from kubedrill.kube import checks
 from kubedrill.kube.client import (
     HOLLOW,
+    ApiForbidden,
     ApiUnavailable,
     ClusterSnapshot,
     EventSnapshot,
@@ -327,11 +328,12 @@ class TestNoAnswer:
         api.answers["/readyz"] = (500, b"[+]ping ok\n[-]etcd failed: reason withheld\n" + b"[+]a later check ok\n" * 30)
         with pytest.raises(ApiUnavailable, match="/readyz returned 500") as raised:
             kube.readyz()
+        assert not isinstance(raised.value, ApiForbidden)
         assert list(raised.value.evidence) == ["[-]etcd failed: reason withheld"]
 
     def test_a_refusal_with_its_reason(self, api: Api, kube: Kube) -> None:
         api.answers["/api/v1/nodes"] = (403, b'{"message": "nodes is forbidden"}')
-        with pytest.raises(ApiUnavailable, match=r"(?s)/api/v1/nodes returned 403.*nodes is forbidden"):
+        with pytest.raises(ApiForbidden, match=r"(?s)/api/v1/nodes returned 403.*nodes is forbidden"):
             kube.nodes()
 
     @pytest.mark.parametrize("body", [b"<html>", b"{}", b"[]", b""])

@@ -19,7 +19,7 @@ from kubeconfigs import ADMIN, FOREIGN, SERVER, files, names, read
 
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.kube import kubeconfig, kubeconfig_lock
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config  # fixtures
 

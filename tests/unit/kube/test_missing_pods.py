@@ -15,8 +15,8 @@ from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube import missing_pods
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnapshot, PodSnapshot
 from kubedrill.kube.missing_pods import MissingPods
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 NODES = ("lab-control-plane-1", "lab-worker-1")
 SHOP = "ReplicaSet shop-7d4b9"

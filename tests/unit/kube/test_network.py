@@ -6,10 +6,10 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
+from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import network
 from kubedrill.kube.network import POOL, Addresses
-from kubedrill.spec import MAX_WORKERS, ClusterSpec
 
 ADDRESSES = Addresses(IPv4Network("172.28.7.0/24"))
 

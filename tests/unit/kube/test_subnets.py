@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube import subnets
-from kubedrill.spec import ClusterSpec, load_mapping
 
 COMPANY = ("10.244.0.0/16", "10.96.0.0/12")
 

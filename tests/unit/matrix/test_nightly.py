@@ -9,15 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import paths, versions
 from kubedrill.cli.commands import matrix
-from kubedrill.console import Console
+from kubedrill.config import versions
+from kubedrill.config.spec import load
 from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.matrix import config, plan, run
 from kubedrill.matrix.plan import Job
 from kubedrill.matrix.run import Result
 from kubedrill.scenario import discovery, settings
-from kubedrill.spec import load
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from kubedrill import versions
+from kubedrill.config import versions
+from kubedrill.config.spec import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import config, plan
 from kubedrill.scenario import Scenario, settings
-from kubedrill.spec import load
 
 AXES = '[axes]\nkubernetes = ["1.37"]\nprovider = ["docker"]\ncontrolPlanes = [1, 3]\n'
 MINUTES = "[minutes]\njob = 60\nsetup = 5\ndrill = 10\nup = { 1 = 1, 3 = 2 }\n"

@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths
 from kubedrill.cli.commands import matrix
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import plan, run
 from kubedrill.matrix.plan import Group, Job
 from kubedrill.matrix.run import Result
-from kubedrill.shell import Ending
+from kubedrill.system import paths
+from kubedrill.system.shell import Ending
+from kubedrill.terminal.console import Console
 
 
 def told(verdict: str, reason: str, cause: str = "") -> str:

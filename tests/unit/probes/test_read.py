@@ -23,7 +23,7 @@ from kubedrill.probes.manifest import READ
 from kubedrill.probes.read import ApiRead, HttpService
 from kubedrill.probes.write import ApiWrite
 from kubedrill.results.run import Outcome
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 keys, server, way = probe_server.keys, probe_server.server, probe_server.way  # fixtures
 

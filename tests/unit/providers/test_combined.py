@@ -10,15 +10,15 @@ from typing import cast
 import pytest
 from fake_provider import FakeProvider
 
+from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import KubedrillError
 from kubedrill.host import libvirtd
-from kubedrill.paths import repository
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Provider
 from kubedrill.providers.combined import KIND, AllProviders
 from kubedrill.providers.kubernetes.host_cluster import HostCluster
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
 from kubedrill.providers.vagrant.provider import VagrantProvider
-from kubedrill.spec import ClusterSpec, load
+from kubedrill.system.paths import repository
 
 
 @dataclass

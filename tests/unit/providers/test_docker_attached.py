@@ -19,7 +19,7 @@ from bash_streams import frame
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker import attached
 from kubedrill.providers.docker.attached import OutputLost, Relay
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.signals
 

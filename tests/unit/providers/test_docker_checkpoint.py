@@ -14,7 +14,7 @@ from kubedrill.providers.docker.checkpoints import DockerCheckpoints
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.labels import ADDRESS, CLUSTER, META, ROLE, disk
 from kubedrill.providers.metadata import RESTORING
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 NODES = ("lab-control-plane-1", "lab-worker-1")
 BEFORE = {"spec": "two nodes", "api-port": "6443"}

@@ -12,7 +12,7 @@ import pytest
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker import engine_host
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock, list[str]]:

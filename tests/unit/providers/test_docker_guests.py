@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.clusters import down, publishing
-from kubedrill.console import Console
+from kubedrill.config.spec import load
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.docker import bridges, refusals
@@ -17,7 +17,7 @@ from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, ROLE
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.errors import DisksInUse
-from kubedrill.spec import load
+from kubedrill.terminal.console import Console
 
 NETWORK = "kubedrill-lab"
 

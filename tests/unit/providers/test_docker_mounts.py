@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from kubedrill import spec
+from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host.engine_check import Place
 from kubedrill.providers.base import NodeSpec

@@ -19,7 +19,7 @@ from kubedrill.providers.docker import shells as docker_shells
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import DockerNode
 from kubedrill.providers.docker.shells import Shell, Shells
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 @dataclass

@@ -11,11 +11,11 @@ from typing import Any, cast
 import pytest
 from bash_streams import Bash
 
-from kubedrill import shell
 from kubedrill.providers.docker import shells
 from kubedrill.providers.docker.shells import Shell
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 
 class Cut:

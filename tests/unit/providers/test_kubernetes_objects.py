@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
 from kubedrill.providers.kubernetes import objects
-from kubedrill.spec import ClusterSpec
 
 ODD = {"spec": '{"odd":"é\\n=,"}', "empty": "", "lines": "a\nb"}
 

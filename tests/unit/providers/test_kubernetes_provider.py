@@ -17,7 +17,7 @@ from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.providers.kubernetes import objects
 from kubedrill.providers.kubernetes.host_cluster import HostCluster, Lab
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 SUBNET = "172.28.7.0/24"
 
@@ -89,8 +89,8 @@ class TestAPodWithoutRoom:
         self, full: KubernetesProvider, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr("kubedrill.providers.kubernetes.provider._ROOM", 1.0)
-        monkeypatch.setattr("kubedrill.wait._STANDS", 0.5)
-        monkeypatch.setattr("kubedrill.wait._SEARCHED", 0.1)
+        monkeypatch.setattr("kubedrill.system.wait._STANDS", 0.5)
+        monkeypatch.setattr("kubedrill.system.wait._SEARCHED", 0.1)
         began = time.monotonic()
         with pytest.raises(KubedrillError) as caught:
             full.create_node("lab", self.WORKER)
@@ -112,8 +112,8 @@ class TestAPodWithoutRoom:
         esac""",
         )
         monkeypatch.setattr("kubedrill.providers.kubernetes.provider._REFUSED", 0)
-        monkeypatch.setattr("kubedrill.wait._STANDS", 0.5)
-        monkeypatch.setattr("kubedrill.wait._SEARCHED", 0.1)
+        monkeypatch.setattr("kubedrill.system.wait._STANDS", 0.5)
+        monkeypatch.setattr("kubedrill.system.wait._SEARCHED", 0.1)
         with pytest.raises(KubedrillError) as caught:
             full.create_node("lab", self.WORKER)
         assert "big refuses pods of the cluster" in str(caught.value)

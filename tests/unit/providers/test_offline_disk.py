@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.errors import NotFound
 from kubedrill.providers.vagrant.offline_disk import OFFSET, Offline
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 needs_tools = pytest.mark.skipif(
     not all(shutil.which(name, path="/usr/bin:/usr/sbin:/bin:/sbin") for name in ("debugfs", "mke2fs", "e2fsck")),

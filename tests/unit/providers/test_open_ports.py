@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from kubedrill import shell, spec
+from kubedrill.config import spec
 from kubedrill.errors import KubedrillError
 from kubedrill.host import engine_check, ssh_ports
 from kubedrill.host.engine_check import Place
@@ -19,6 +19,7 @@ from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import entrance, ports
 from kubedrill.providers.kubernetes import host_cluster, objects
 from kubedrill.providers.record import PROXY, SPEC
+from kubedrill.system import shell
 
 KIND = """
 nodes:

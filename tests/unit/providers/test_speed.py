@@ -10,11 +10,11 @@ from fake_provider import FakeProvider
 from rendering import ADDRESSES, KEYS, V2
 
 from kubedrill.bootstrap import kubeadm_config, slow_nodes
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.providers import speed
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec
-from kubedrill.shell import Result, run
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.shell import Result, run
 
 SLOW = kubeadm_config.NodeFacts(2, None, None, slow=17.0)
 

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed
 from kubedrill.providers.vagrant.ssh import Ssh, Unreachable
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 ODD = ["", " ", "it's", '"quoted"', "$HOME `id`", "a\nb", "; exit 7", "é✓"]
 

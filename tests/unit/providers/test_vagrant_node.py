@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import vm_world
 from vm_world import World
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.providers.base import File, NodeSpec, State
 from kubedrill.providers.vagrant import node as vagrant_node
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 world = vm_world.world  # a fixture
 
@@ -134,8 +135,8 @@ class TestStates:
             def __init__(self, disk: Path, folder: Path, name: str) -> None:
                 self.name = name
 
-            def tree(self, path: str) -> bytes:
-                return f"{self.name}:{path}".encode()
+            def stream_tree(self, path: str) -> Iterator[bytes]:
+                yield f"{self.name}:{path}".encode()
 
             def journal(self, options: list[str]) -> str:
                 return f"journal of {self.name}"

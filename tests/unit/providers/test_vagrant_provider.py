@@ -10,12 +10,12 @@ import pytest
 import vm_world
 from vm_world import SUBNET, World
 
-from kubedrill import paths
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.providers.vagrant import provider as vagrant
-from kubedrill.shell import Result
+from kubedrill.system import paths
+from kubedrill.system.shell import Result
 
 world = vm_world.world  # a fixture
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths, shell
 from kubedrill.providers.vagrant.spec import FILE, Driver, Vm, VmCluster, to_json
+from kubedrill.system import paths, shell
 
 RECORDER = """
 require "json"

@@ -9,7 +9,7 @@ import pytest
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.vagrant.virsh import Virsh
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 GONE = Result(1, "", "error: failed to get domain 'kubedrill-x'\n")
 

@@ -10,7 +10,7 @@ import pytest
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.providers.vagrant.virtualbox import VBox
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 INFO = """name="kubedrill-x"
 VMState="{}"

@@ -11,14 +11,14 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from kubedrill import paths
 from kubedrill.cli.commands import host
 from kubedrill.clusters import surroundings
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, libvirtd, setup_vms
 from kubedrill.images import store_disk
 from kubedrill.providers.vagrant import virtualbox
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import paths
 
 STORE = SimpleNamespace(volume="kubedrill-store-v1.35.1-0123456789abcdef", kubernetes="v1.35.1")
 MANAGE = r"""#!/bin/sh

@@ -1,166 +1,313 @@
-"""From samples to the table of a rehearsal: limits, the baseline, explanations, and each format."""
+"""From samples to the cells of a rehearsal: figures, limits, excuses and explanations."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Sequence
-from dataclasses import asdict, replace
-from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
-from xml.etree import ElementTree
+from dataclasses import replace
 
 import pytest
-import yaml
-from shop_objects import BARE, SERVICE, deployment
+from kubedrill.host.cpu import CpuTime
+from kubedrill.rehearsal import causes
+from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, Part, PlayedEvent
+from kubedrill.report import cells
+from kubedrill.results.run import Cell
+from kubedrill.scenario.run_verdict import Excuse
+from rehearsed import CART, DB, DRILL, HIT, cell, event, judge, kind_of, manifests, requests
+from shop_objects import BUDGET, SERVICE, deployment
 
-from kubedrill import manifest_objects, report
-from kubedrill.manifest_files import Manifest
-from kubedrill.probes import own_service
-from kubedrill.rehearsal import judging
-from kubedrill.rehearsal.events import EVENTS, Part
-from kubedrill.rehearsal.judging import Judge
-from kubedrill.rehearsal.limits import Limits
-from kubedrill.rehearsal.manifests import Manifests
-from kubedrill.report import cells, junit
-from kubedrill.results import availability
-from kubedrill.results import run as results
-from kubedrill.results.run import Cell, Lane, Requirement, Run, Sample
-from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
-
-ROW = "shop/cart"
-PROBES = {ROW: own_service.of_service("shop/cart:80/")}
-LANE = Lane(PROBES[ROW].lane, ROW, 0.1, "service", "new")
-WEAK = Manifests(
-    manifest_objects.objects([Manifest("a.yaml", yaml.safe_dump_all([deployment(1, containers=[BARE]), SERVICE]))])
+TWO_SECONDS = range(200, 220)
+CRASH = replace(HIT, wiped=(CART,), eviction=Eviction(25, 40, {CART: 332}))
+NO_FINDINGS = manifests()
+DB_DOWN = Part("shop/db is down", 10, (CART,), end=20, held=(10, 15), dependency=Dependency(DB, 0))
+DB_SLOW = Part(
+    "shop/db is slow", 20, (CART,), end=30, held=(20, 25), dependency=Dependency(DB, 0.25)
 )
-HIT = Part("it happens", 10, [ROW], end=50)
-CRASH = replace(HIT, wiped=[ROW], evicted=25, later={ROW: 332}, returned=40)
-
-
-def judge(bad: range = range(0), within: Sequence[str] = (), baseline: str = "", slow: range = range(0)) -> Judge:
-    """Return the judge of a minute with ten requests a second, of which some fail or are slow."""
-    samples = [
-        Sample(n / 10, n / 10 + (0.5 if n in slow else 0.01), "failed" if n in bad else "ok") for n in range(600)
-    ]
-    figures, required = availability.figures(LANE, samples, [(10, 50)], 60), list[Requirement]()
-
-    def downtime(_: str, limit: float, *, between: Any, when: str, by_chance: bool) -> None:
-        required.append(rules.gap(ROW, figures, limit, between, when, in_a_row=rules.IN_A_ROW * by_chance))
-
-    def of_requests(kind: str) -> Any:
-        return lambda lane, limit, **part: required.append(RequestLimit(kind, lane, limit, **part).judge(ROW, samples))
-
-    lab: Any = SimpleNamespace(
-        requirements=required,
-        monitor=SimpleNamespace(samples=lambda: {LANE.name: samples}),
-        figures=lambda _: figures,
-        require=lambda text, ok, measured: required.append(Requirement(text, measured, ok)),
-        require_downtime=downtime,
-        require_failures=of_requests(FAILURES),
-        require_latency=of_requests(LATENCY),
-    )
-    return Judge(lab, PROBES, Limits.of(within, PROBES, [*EVENTS], baseline), WEAK)
-
-
-@pytest.mark.parametrize(
-    ("event", "bad", "within", "state"),
-    [
-        ("drain", range(0), [], "ok"),
-        ("drain", range(200, 201), [], "failed"),
-        ("drain", range(550, 560), [], "ok"),
-        ("node-failure", range(100, 300, 2), [], "ok"),
-        ("node-failure", range(100, 300), [], "failed"),
-        ("drain", range(200, 220), ["shop/cart 5s"], "ok"),
-        ("drain", range(200, 220), ["rollout shop/cart 5s"], "failed"),
-        ("drain", range(200, 220), ["drain all 1s", "all 5s"], "failed"),
-        ("drain", range(200, 220), ["all 10%"], "ok"),
-        ("drain", range(200, 220), ["all 1%"], "failed"),
-        ("drain", range(200, 220), ["all p99 1s"], "failed"),
-        ("drain", range(0), ["all p99 5ms"], "failed"),
-        ("drain", range(200, 220), ["all 2.05s"], "undecided"),
-    ],
+CART_DOWN = Part(
+    "shop/cart is down", 30, (DB,), end=40, held=(30, 35), dependency=Dependency(CART, 0)
 )
-def test_limits(event: str, bad: range, within: list[str], state: str) -> None:
-    assert judge(bad, within).cell(ROW, event, [HIT]).state == state
+DEPENDENCY = event("dependency", DB_DOWN, DB_SLOW, CART_DOWN)
+# The cores were busy all the time, and the hypervisor took half of them.
+BUSY = Conditions(cpu=((0, CpuTime(0, 0, 0)), (60, CpuTime(12000, 0, 0))))
+STOLEN = Conditions(cpu=((0, CpuTime(0, 0, 0)), (60, CpuTime(12000, 3000, 6000))))
+IDLE = Conditions(cpu=((0, CpuTime(0, 0, 0)), (60, CpuTime(12000, 9000, 0))))
 
 
-def test_a_few_failures_in_a_row_prove_no_outage_while_a_pod_is_left() -> None:
-    cell = judge(range(200, 240), ["all 2s"]).cell(ROW, "node-failure", [replace(CRASH, wiped=())])
-    assert cell.state == "undecided"
-    assert "40 requests in a row may fail by chance, and 50 would prove it" in cell.notes[0]
+class TestFigures:
+    def test_a_cell_shows_the_longest_outage_with_its_bounds(self) -> None:
+        samples = requests([*range(150, 155), *range(200, 233), 300], slow=range(400, 410))
+        shown = cell(samples, "drain")
+        assert (shown.service, shown.event, shown.requests, shown.failed) == (
+            CART,
+            "drain",
+            400,
+            39,
+        )
+        assert (shown.at_least, shown.downtime, shown.at_most) == (3.2, 3.31, 3.41)
+        assert shown.p99 == 0.5
+
+    def test_a_cell_without_failures_has_only_a_latency(self) -> None:
+        assert cell(requests(), "drain") == Cell(CART, "drain", "ok", 400, p99=0.01)
+
+    def test_without_any_response_there_is_no_latency(self) -> None:
+        assert cell(requests(range(100, 500)), "drain").p99 is None
+
+    def test_an_event_reaches_from_its_first_part_to_its_last(self) -> None:
+        drain = event("drain", *(replace(HIT, start=at, end=at + 10) for at in (10, 20, 30)))
+        assert cell(requests(), drain).requests == 300
+        for failed, state in ((99, "ok"), (100, "failed"), (399, "failed"), (400, "ok")):
+            assert cell(requests([failed]), drain).state == state
+        assert cell(requests(range(120, 150)), drain).downtime == 3.01
 
 
-def test_a_cell_that_no_fault_reached_does_not_pass() -> None:
-    spared = judge()
-    assert (spared.cell(ROW, "drain", [replace(HIT, hit=())]).state, spared.lab.requirements) == ("not hit", [])
-    assert judge(range(200, 220)).cell(ROW, "drain", [replace(HIT, hit=())]).state == "failed"
-
-
-def test_a_bad_cell_has_bounds_findings_and_the_figure_for_the_defaults() -> None:
-    cell = judge(range(100, 300)).cell(ROW, "node-failure", [CRASH])
-    assert cells.lines(cell)[:3] == ["FAIL down 20.0 s", "(19.9 to 20.1 s)", "200 of 400 failed"]
-    assert cell.notes == (
-        "it has one pod (one-replica, a.yaml:1); fix: two replicas on different nodes",
-        "with Kubernetes' defaults it would be down for about 6 minutes",
+class TestLimits:
+    @pytest.mark.parametrize(
+        ("name", "failed", "within", "state"),
+        [
+            ("rollout", [200], [], "failed"),
+            ("drain", [200], [], "failed"),
+            ("drain", range(550, 560), [], "ok"),
+            ("node-failure", range(100, 300, 2), [], "ok"),
+            ("node-failure", range(100, 145), [], "ok"),
+            ("node-failure", range(100, 155), [], "failed"),
+            ("zone-failure", range(100, 145), [], "ok"),
+            ("zone-failure", range(100, 155), [], "failed"),
+            ("drain", TWO_SECONDS, ["shop/cart 5s"], "ok"),
+            ("drain", TWO_SECONDS, ["shop/cart:80/ 5s"], "ok"),
+            ("drain", TWO_SECONDS, ["shop/db 5s"], "failed"),
+            ("drain", TWO_SECONDS, ["rollout shop/cart 5s"], "failed"),
+            ("drain", TWO_SECONDS, ["drain all 1s", "all 5s"], "failed"),
+            ("drain", TWO_SECONDS, ["all 10%"], "ok"),
+            ("drain", TWO_SECONDS, ["all 1%"], "failed"),
+            ("drain", TWO_SECONDS, ["all p99 1s"], "failed"),
+            ("drain", [], ["all p99 5ms"], "failed"),
+            ("drain", [], ["all p99 50ms"], "ok"),
+            ("drain", TWO_SECONDS, ["all 2.05s"], "undecided"),
+            (DRILL, [], [], "ok"),
+            (DRILL, TWO_SECONDS, ["all 5s"], "ok"),
+            (DRILL, TWO_SECONDS, [f"{DRILL} all 1s"], "failed"),
+        ],
     )
-    late = judge(range(100, 450))
-    assert "down for at least 6 minutes" in late.cell(ROW, "node-failure", [CRASH]).notes[-1]
-    assert "until the node is back" in late.cell(ROW, "node-failure", [replace(CRASH, stuck=[ROW])]).notes[-1]
-    assert judge(range(200, 220)).cell(ROW, "rollout", [HIT]).rules == ("no-readiness", "abrupt-end")
+    def test_states(self, name: str, failed: range, within: list[str], state: str) -> None:
+        assert cell(requests(failed), name, within=within).state == state
+
+    def test_a_failed_limit_outweighs_an_undecided_one_and_alone_is_missed(self) -> None:
+        judged = cell(requests(TWO_SECONDS), "drain", within=["all 2.05s", "all 1%"])
+        assert (judged.state, judged.missed) == ("failed", ("failures",))
+
+    @pytest.mark.parametrize("within", [[], ["all p99 1s"]])
+    def test_an_outage_that_no_limit_judges_is_not_called_a_pass(self, within: list[str]) -> None:
+        judged = cell(requests(range(100, 480)), DRILL, within=within)
+        assert judged.state == "no limit"
+        assert cells.lines(judged)[0] == "no limit: down 38.0 s"
+
+    def test_a_few_failures_in_a_row_prove_no_outage_while_a_pod_is_left(self) -> None:
+        samples, within = requests(range(200, 240)), ["all 2s"]
+        judged = cell(samples, "node-failure", within=within)
+        assert judged.state == "undecided"
+        assert judged.notes[0].startswith("longest outage 4.01 s, but 40 requests in a row may")
+        assert cell(samples, event("node-failure", CRASH), within=within).state == "failed"
+        assert cell(samples, "drain", within=within).state == "failed"
+
+    def test_a_cell_that_no_fault_reached_does_not_pass(self) -> None:
+        elsewhere = event("drain", replace(HIT, hit=()))
+        run = judge(requests(), elsewhere)
+        assert [judged.state for judged in run.cells] == ["not hit"]
+        assert (run.verdict, run.requirements) == ("inconclusive", ())
+        assert cell(requests(TWO_SECONDS), elsewhere).state == "failed"
+
+    def test_an_event_that_was_not_played_has_no_figures(self) -> None:
+        unplayed = PlayedEvent(kind_of("drain"), None)
+        assert cell(requests(TWO_SECONDS), unplayed) == Cell(CART, "drain", "not played")
+
+    def test_each_limit_is_a_requirement_that_names_its_event(self) -> None:
+        run = judge(requests(), event("drain"), event("node-failure"), within=["drain all 1%"])
+        assert [requirement.text for requirement in run.requirements] == [
+            "shop/cart: at most 1 % of requests fail (drain)",
+            "drain: the event ends",
+            "shop/cart: no outage longer than 5 s (node-failure)",
+            "node-failure: the event ends",
+        ]
+        first = run.requirements[0].rule
+        assert (first["lane"], first["event"]) == ("own-shop-cart-80", "drain")
 
 
-def test_a_dependency_is_named_and_fails_only_by_a_limit() -> None:
-    parts = [
-        Part("shop/db is down", 10, [ROW], subject="shop/db", held=(10, 15), end=20),
-        Part("shop/db is slow", 20, [ROW], subject="shop/db", slow=True, held=(20, 25), end=30),
-        Part("shop/cart is down", 30, [], subject=ROW, end=40),
-    ]
-    assert judge(range(300, 350)).cell(ROW, "dependency", parts).state == "ok"
-    assert judge(range(120, 123)).cell(ROW, "dependency", parts).state == "ok", "a few timeouts blame nobody"
-    cell = judge(range(100, 150), slow=range(200, 250)).cell(ROW, "dependency", parts)
-    assert cell.state == "suffers"
-    assert cell.notes == (
-        "while shop/db is down, 50 of 50 requests fail",
-        "while shop/db is slow, most requests take 500 ms or more",
+class TestExcuses:
+    def test_a_busy_host_leaves_a_missed_limit_undecided(self) -> None:
+        run = judge(requests(TWO_SECONDS), event("drain"), conditions=BUSY)
+        assert (run.verdict, run.cause, run.cells[0].state) == ("inconclusive", "busy", "undecided")
+        assert run.cells[0].notes[0].startswith("longest outage 2.01 s")
+        assert "; the host's CPU was 100% busy" in run.cells[0].notes[0]
+        assert cell(requests(TWO_SECONDS), "drain", conditions=IDLE).state == "failed"
+        assert cell(requests(), "drain", conditions=BUSY).state == "ok"
+
+    @pytest.mark.parametrize(
+        ("limit", "when_busy"),
+        [
+            ("1s", "undecided"),
+            ("0.1s", "failed"),
+            ("0.001%", "undecided"),
+            ("p99 200ms", "undecided"),
+            ("p99 20ms", "failed"),
+        ],
     )
-    assert judge(slow=range(200, 250, 2)).cell(ROW, "dependency", parts).state == "ok", "a busy host delays only some"
-    for limit, state in (("all 1s", "suffers"), ("dependency all 1s", "failed")):
-        assert judge(range(100, 150), [limit]).cell(ROW, "dependency", parts).state == state
-    drained = [Cell(name, "drain", "failed", 9, 1, missed=("downtime",)) for name in (ROW, "shop/db")]
-    told = judging.with_causes([*drained, cell], {"dependency": parts}, {ROW: ROW, "shop/db": "shop/db"})
-    assert told[0].notes == ("it needs shop/db, whose requests failed, too",)
+    def test_only_stolen_cores_explain_a_long_delay(self, limit: str, when_busy: str) -> None:
+        samples = requests(TWO_SECONDS, slow=range(300, 320))
+        within = ["all 1m", f"all {limit}"]
+        assert cell(samples, "drain", within=within, conditions=BUSY).state == when_busy
+        assert cell(samples, "drain", within=within, conditions=STOLEN).state == "undecided"
+
+    def test_a_busy_host_refuses_no_connection(self) -> None:
+        samples = requests(TWO_SECONDS, detail="connection refused")
+        assert cell(samples, "drain", conditions=BUSY).state == "failed"
+
+    @pytest.mark.parametrize(("down", "state"), [((19, 30), "failed"), ((30, 40), "undecided")])
+    def test_a_busy_host_does_not_excuse_dead_nodes(self, down: tuple, state: str) -> None:
+        conditions = replace(BUSY, nodes_down={CART: (down,)})
+        assert cell(requests(TWO_SECONDS), "drain", conditions=conditions).state == state
+
+    def test_slow_nodes_excuse_every_missed_limit_and_later_requests(self) -> None:
+        slow = Conditions(slowdown=4)
+        refused = requests(TWO_SECONDS, detail="connection refused")
+        run = judge(refused, event("drain"), conditions=slow)
+        assert (run.cause, run.cells[0].state) == ("other", "undecided")
+        late = requests(unsent=range(200, 250))
+        assert cell(late, "drain").state == "undecided"
+        assert cell(late, "drain", conditions=slow).state == "ok"
+
+    def test_heavy_samplers_excuse_a_missed_limit(self) -> None:
+        conditions = Conditions(heavy_samplers=Excuse("the sampler was heavy", "other"))
+        judged = cell(requests(TWO_SECONDS), "drain", conditions=conditions)
+        assert judged.notes[0].endswith("; the sampler was heavy")
+
+    def test_a_dead_probe_node_explains_missing_samples_but_no_failure(self) -> None:
+        conditions = Conditions(unsampled={CART: "its node was down"})
+        run = judge(requests(unsent=range(200, 250)), event("drain"), conditions=conditions)
+        assert (run.cause, run.requirements[0].excuse) == ("other", "its node was down")
+        assert cell(requests(TWO_SECONDS), "drain", conditions=conditions).state == "failed"
 
 
-def test_with_a_baseline_only_what_got_worse_fails(tmp_path: Path) -> None:
-    first = judge(range(200, 240))
-    before = [
-        first.cell(ROW, "drain", [HIT]),
-        judge().cell(ROW, "rollout", [HIT]),
-        first.check("--verify", "drain", "x"),
-    ]
-    (file := tmp_path / "report.json").write_text(json.dumps({"cells": [asdict(one) for one in before]}))
+class TestExplanations:
+    def test_a_failed_cell_cites_the_findings_that_fit_its_event(self) -> None:
+        judged = cell(requests(range(100, 300)), event("node-failure", CRASH))
+        assert judged.rules == ("one-replica",)
+        assert judged.notes == (
+            "it has one pod (one-replica, a.yaml:1); fix: two replicas on different nodes",
+            "with Kubernetes' defaults it would be down for about 6 minutes",
+        )
+        assert cell(requests(TWO_SECONDS), "rollout").rules == ("no-readiness", "abrupt-end")
+        assert "no-budget" in cell(requests(TWO_SECONDS), "drain").rules
 
-    def state(event: str, bad: range) -> str:
-        return judge(bad, baseline=str(file)).cell(ROW, event, [HIT]).state
+    def test_findings_are_cited_only_for_failed_requests_of_their_own_service(self) -> None:
+        assert cell(requests(TWO_SECONDS), "drain", within=["all 5s"]).notes == ()
+        assert cell(requests(), "drain", within=["all p99 5ms"]).notes == ()
+        assert cell(requests(TWO_SECONDS), "drain", conditions=BUSY).rules
+        database = judge({DB: requests(TWO_SECONDS)}, event("drain")).cells[0]
+        assert (database.rules, database.notes) == ((), (causes.UNKNOWN,))
 
-    assert [state("drain", range(200, end)) for end in (200, 250, 350)] == ["ok", "known", "failed"]
-    assert state("rollout", range(200, 201)) == "failed"
-    again = judge(baseline=str(file))
-    assert [again.check("--verify", event, "lost").state for event in ("drain", "rollout")] == ["known", "failed"]
+    @pytest.mark.parametrize(
+        ("failed", "eviction", "words"),
+        [
+            (range(100, 300), Eviction(25, 40, {CART: 580}), "about 10 minutes"),
+            (range(100, 450), Eviction(25, 40, {CART: 3570}), "at least 60 minutes"),
+            (range(100, 590), Eviction(12, 13, {CART: 57}), "at least 1 minutes"),
+            (range(100, 300), Eviction(25, 40, {}, (CART,)), "removes the node and its pods"),
+        ],
+    )
+    def test_the_outage_with_defaults(self, failed: range, eviction: Eviction, words: str) -> None:
+        earlier = replace(HIT, start=1, end=10)
+        played = event("node-failure", earlier, replace(CRASH, eviction=eviction))
+        assert cell(requests(failed), played).notes[-1].endswith(words)
+
+    @pytest.mark.parametrize("failed", [range(100, 240), range(241, 340)])
+    def test_an_outage_that_did_not_wait_for_the_eviction_is_no_longer(self, failed: range) -> None:
+        assert len(cell(requests(failed), event("node-failure", CRASH)).notes) == 1
+
+    def test_the_outage_that_waited_counts_among_others(self) -> None:
+        samples = requests([*range(100, 110), *range(235, 340)])
+        assert "about 6 minutes" in cell(samples, event("node-failure", CRASH)).notes[-1]
 
 
-def test_the_table_in_each_format(tmp_path: Path) -> None:
-    bad = Cell(ROW, "drain", "failed", 100, 20, 2.0, 1.9, 2.1, 0.003, ("downtime",), ("one-replica",), ("<b>a|b</b>",))
-    table = (bad, Cell(ROW, "rollout", "ok", 100, p99=0.002), Cell(ROW, "zone-failure", "not hit", 100))
-    run = Run("rehearse", "", "failed", "1 failed", "", 1, {}, "v1", "", cells=table)
-    run = replace(run, with_fixes=(replace(table[1], event="drain"),))
-    results.save(run, tmp_path)
-    assert results.load(tmp_path) == run
-    text, page = cells.markdown(run), report.render(run, {})
-    assert "| shop/cart | **FAIL** down 2.0 s<br>(1.9 to 2.1 s)<br>20 of 100 failed" in text
-    assert "With the fixes, 1 of 1 bad cells pass" in text
-    assert (r"\<b\>a\|b" in text, "&lt;b&gt;a|b" in page, "With the fixes" in page) == (True, True, True)
-    (suite,) = ElementTree.fromstring(junit.xml(run))
-    assert [suite.get(key) for key in ("tests", "failures", "skipped")] == ["4", "2", "1"]
+class TestDependencies:
+    def test_a_service_suffers_from_one_that_is_down_or_slow(self) -> None:
+        judged = cell(requests(range(100, 150), slow=range(200, 250)), DEPENDENCY)
+        assert (judged.state, judged.requests) == ("suffers", 200)
+        assert judged.notes == (
+            "while shop/db is down, 50 of 50 requests fail",
+            "while shop/db is slow, most requests take 500 ms or more",
+        )
+
+    @pytest.mark.parametrize(
+        ("samples", "state"),
+        [
+            pytest.param(requests(range(300, 350)), "ok", id="its own fault"),
+            pytest.param(requests(range(120, 136)), "ok", id="a third of the requests"),
+            pytest.param(requests(range(120, 137)), "suffers", id="more than a third"),
+            pytest.param(requests(slow=range(200, 250, 2)), "ok", id="only some are slow"),
+            pytest.param(requests(slow=range(100, 150)), "ok", id="slow while it is down"),
+            pytest.param(requests(slow=range(600)), "ok", id="always slow"),
+            pytest.param(requests(unsent=range(200, 250)), "ok", id="no request"),
+        ],
+    )
+    def test_a_busy_host_is_no_dependency(self, samples: list, state: str) -> None:
+        assert cell(samples, DEPENDENCY).state == state
+
+    def test_a_dependency_fails_only_by_a_limit_that_names_the_event(self) -> None:
+        samples = requests(range(100, 150))
+        assert cell(samples, DEPENDENCY, within=["all 1s"]).state == "suffers"
+        run = judge(samples, DEPENDENCY, within=["dependency all 1s"], application=NO_FINDINGS)
+        assert run.cells[0].state == "failed"
+        assert run.cells[0].notes == ("while shop/db is down, 50 of 50 requests fail",)
+        first = run.requirements[0]
+        assert first.text == "shop/cart: no outage longer than 1 s (while shop/db is down)"
+        assert [requirement.ok for requirement in run.requirements] == [False, True, True]
+
+    @pytest.mark.parametrize(
+        ("cart_fails", "database_fails", "is_named"),
+        [
+            (range(100, 150), [450], True),
+            (range(100, 150), [550], False),
+            (range(200, 250), [450], False),
+            ([], [450], False),
+        ],
+    )
+    def test_a_failed_cell_names_a_failed_service_that_it_needs(
+        self, cart_fails: range, database_fails: list[int], is_named: bool
+    ) -> None:
+        samples = {CART: requests([*cart_fails, 450]), DB: requests(database_fails)}
+        drain = event("drain", replace(HIT, start=40))
+        run = judge(samples, drain, DEPENDENCY, application=NO_FINDINGS)
+        needs = "it needs shop/db, whose requests failed, too"
+        assert run.cells[0].notes == (needs if is_named else causes.UNKNOWN,)
+
+
+class TestChecks:
+    def test_a_blocked_drain_fails_and_cites_the_budget(self) -> None:
+        budget = {**BUDGET, "spec": {**BUDGET["spec"], "maxUnavailable": 0}}
+        application = manifests(deployment(1), SERVICE, budget)
+        run = judge(requests(), event("drain", problem="blocked"), application=application)
+        served, ended = run.cells
+        assert (run.verdict, served.state) == ("failed", "ok")
+        assert (ended.service, ended.event, ended.state) == ("the event ends", "drain", "failed")
+        problem, finding = ended.notes
+        assert (problem, "(never-evicted, a.yaml:" in finding) == ("blocked", True)
+        last = run.requirements[-1]
+        assert (last.text, last.measured) == ("drain: the event ends", "blocked")
+        stuck = judge(requests(), event("rollout", problem="stuck"), application=application)
+        assert stuck.cells[-1].notes == ("stuck",)
+
+    def test_verify_has_a_cell_in_each_event_that_ran_it(self) -> None:
+        events = [
+            event("rollout", verify_problem=""),
+            event("drain", verify_problem="data is lost"),
+            event("node-failure"),
+        ]
+        run = judge(requests(), *events)
+        assert [judged for judged in run.cells if judged.service != CART] == [
+            Cell("--verify", "rollout", "ok"),
+            Cell("--verify", "drain", "failed", missed=("check",), notes=("data is lost",)),
+        ]
+        checks = [item for item in run.requirements if "--verify passes" in item.text]
+        assert [(item.ok, item.measured) for item in checks] == [
+            (True, "yes"),
+            (False, "data is lost"),
+        ]
+        assert run.verdict == "failed"

@@ -8,20 +8,21 @@ from typing import Any
 
 import pytest
 import yaml
-from shop_objects import SERVER, SERVICE, deployment, marked
-
-from kubedrill import locks, manifest_objects
+from kubedrill.application import objects as manifest_objects
+from kubedrill.application.files import Manifest
 from kubedrill.cli.main import program
-from kubedrill.manifest_files import Manifest
 from kubedrill.probes import own_service
-from kubedrill.rehearsal import probes, settings
+from kubedrill.rehearsal import probes, settings, steps
 from kubedrill.rehearsal.manifests import Manifests
-from kubedrill.rehearsal.runs import Rehearsal
 from kubedrill.rehearsal.settings import Settings
+from kubedrill.system import locks
+from shop_objects import SERVER, SERVICE, deployment, marked
 
 
 def manifests(*objects: dict[str, Any], namespace: str = "") -> Manifests:
-    return Manifests(manifest_objects.objects([Manifest("a.yaml", yaml.safe_dump_all(objects))]), namespace)
+    return Manifests(
+        manifest_objects.objects([Manifest("a.yaml", yaml.safe_dump_all(objects))]), namespace
+    )
 
 
 @pytest.mark.parametrize(
@@ -33,44 +34,61 @@ def manifests(*objects: dict[str, Any], namespace: str = "") -> Manifests:
         ({"grpc": {"port": 8080}}, "grpc://cart.shop:80"),
         ({"grpc": {"port": 8080, "service": "shop.Cart"}}, "grpc://cart.shop:80/shop.Cart"),
         ({"exec": {"command": ["/bin/grpc_health_probe", "-addr=:8080"]}}, "grpc://cart.shop:80"),
-        ({"exec": {"command": ["sh", "-c", "curl -f localhost:8080/readyz"]}}, "http://cart.shop:80/readyz"),
+        (
+            {"exec": {"command": ["sh", "-c", "curl -f localhost:8080/readyz"]}},
+            "http://cart.shop:80/readyz",
+        ),
         ({"exec": {"command": ["redis-cli", "ping"]}}, "tcp://cart.shop:80"),
     ],
 )
-def test_a_service_is_probed_as_the_kubelet_probes_its_port(probe: dict[str, Any], url: str) -> None:
-    there = manifests(deployment(containers=[{**SERVER, "readinessProbe": probe}]), SERVICE).inventory
+def test_a_service_is_probed_as_the_kubelet_probes_its_port(
+    probe: dict[str, Any], url: str
+) -> None:
+    there = manifests(
+        deployment(containers=[{**SERVER, "readinessProbe": probe}]), SERVICE
+    ).inventory
     found, _ = probes.of(there, Settings(("-",)), operators=False)
     assert own_service.located(found["shop/cart"], SERVICE).url == url
 
 
 def test_named_probes_replace_the_found_one_and_what_is_left_out_is_said() -> None:
     there = manifests(deployment(), SERVICE, marked(SERVICE, name="cart-metrics")).inventory
-    found, notes = probes.of(there, Settings(("-",), service=("shop/cart:80/a", "shop/cart:80/b")), operators=False)
+    found, notes = probes.of(
+        there, Settings(("-",), service=("shop/cart:80/a", "shop/cart:80/b")), operators=False
+    )
     assert (list(found), notes) == (
         ["shop/cart:80/...", "shop/cart:80/... (2)"],
         ["shop/cart-metrics is not probed: it is for metrics"],
     )
 
 
-def test_a_loaded_image_is_not_pulled_and_hooks_of_tests_are_left_out() -> None:
+def test_a_loaded_image_is_not_pulled() -> None:
     made = deployment(containers=[{**SERVER, "image": "cart"}, {"name": "log", "image": "log"}])
-    hook = marked(deployment(), name="test", annotations={"helm.sh/hook": "test"})
-    (applied,) = manifests(made, hook).to_apply({"docker.io/library/cart:latest"})
-    policies = [one.get("imagePullPolicy") for one in applied["spec"]["template"]["spec"]["containers"]]
+    (applied,) = manifests(made).to_apply({"docker.io/library/cart:latest"})
+    policies = [
+        one.get("imagePullPolicy") for one in applied["spec"]["template"]["spec"]["containers"]
+    ]
     assert policies == ["IfNotPresent", None]
 
 
 def test_values_are_read_as_kubectl_reads_them() -> None:
-    text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {at: 12:30, day: 2001-12-14, op: =, 80: 0644}"
+    text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
+    text += "data: {at: 12:30, day: 2001-12-14, op: =, 80: 0644}"
     (found,) = manifest_objects.objects([Manifest("a.yaml", text)])
     assert found["data"] == {"at": "12:30", "day": "2001-12-14", "op": "=", "80": 420}
 
 
 def test_flags_go_before_the_file_whose_paths_are_its_own(tmp_path: Path) -> None:
-    (file := tmp_path / "rehearse.yaml").write_text("filename: k8s\nevent: [drain]\nwithFixes: true\nworkers: 4\n")
+    (file := tmp_path / "rehearse.yaml").write_text(
+        "filename: k8s\nevent: [drain]\nwithFixes: true\nworkers: 4\n"
+    )
     found = settings.load(str(file), {"event": ["rollout"], "with_fixes": False, "workers": ""})
     assert found == Settings(
-        (str(tmp_path / "k8s"),), event=("rollout",), with_fixes=True, workers="4", directory=tmp_path
+        (str(tmp_path / "k8s"),),
+        event=("rollout",),
+        with_fixes=True,
+        workers="4",
+        directory=tmp_path,
     )
 
 
@@ -102,7 +120,7 @@ def test_a_mistake_costs_no_cluster(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.delattr(Rehearsal, "run")
+    monkeypatch.delattr(steps, "prepare_site")
     Path("a.yaml").write_text(yaml.safe_dump_all([deployment(), SERVICE]))
     Path("drill.yaml").write_text(json.dumps(marked(SERVICE, namespace="drill")))
     Path("typo.yaml").write_text("events: [drain]")
@@ -115,6 +133,11 @@ def test_a_mistake_costs_no_cluster(
 
 @pytest.mark.parametrize("more", [{}, {"tolerations": [{"operator": "Exists"}]}, {"nodeName": "a"}])
 def test_control_planes_get_images_only_if_a_pod_may_run_there(more: dict[str, Any]) -> None:
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [], **more}}
+    pod = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "a"},
+        "spec": {"containers": [], **more},
+    }
     objects = manifest_objects.objects([Manifest("a.yaml", json.dumps(pod))])
     assert Manifests(objects).may_use_control_planes == bool(more)

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 from remote_world import KUBECONFIG, SERVER, FakeLogin
 
+from kubedrill.config.spec import valid_name
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
 from kubedrill.remote import cluster
 from kubedrill.remote.login import Login
-from kubedrill.shell import Result
-from kubedrill.spec import valid_name
+from kubedrill.system.shell import Result
 
 VERSION = '{"clientVersion": {"gitVersion": "v1.30.0"}, "serverVersion": {"gitVersion": "v1.33.4-eks-1"}}'
 

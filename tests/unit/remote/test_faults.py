@@ -20,7 +20,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.faults import SilenceNode, for_shared_cluster
 from kubedrill.remote.switch import SelfHealing
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 EKS = [node(f"ip-10-0-0-{number}", kubelet="v1.35.4-eks-1") for number in (1, 2)]
 POD = (

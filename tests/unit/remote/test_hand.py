@@ -11,10 +11,10 @@ from foreign_nodes import FakeKubectl
 
 from kubedrill.errors import Busy, CommandFailed, KubedrillError
 from kubedrill.kube import network
-from kubedrill.locks import Owner
 from kubedrill.remote import hand, rights
 from kubedrill.remote.hand import NodeShell
-from kubedrill.shell import Result
+from kubedrill.system.locks import Owner
+from kubedrill.system.shell import Result
 
 DENIED = 'Error from server (Forbidden): admission webhook "policy.example" denied the request: privileged'
 

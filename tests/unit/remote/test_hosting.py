@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from foreign_nodes import FakeKubectl
 
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.doctor import exit_code
 from kubedrill.remote.hosting import judge, rules
 from kubedrill.remote.rights import Right
-from kubedrill.shell import Result
-from kubedrill.spec import ClusterSpec
+from kubedrill.system.shell import Result
 
 ADDRESS = ["10.0.0.1"]
 

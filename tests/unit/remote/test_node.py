@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import shell
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.faults import perform
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
@@ -18,7 +17,8 @@ from kubedrill.remote.cluster import ForeignCluster, ForeignNode, ForeignSpec
 from kubedrill.remote.hand import NodeShell
 from kubedrill.remote.login import Login
 from kubedrill.remote.node import LocalKubectl, RemoteComputers, RemoteNode
-from kubedrill.shell import Result
+from kubedrill.system import shell
+from kubedrill.system.shell import Result
 
 
 class Here(NodeShell):

@@ -10,7 +10,7 @@ from foreign_nodes import PLANE, FakeKubectl, coredns, kubeadm, node, system_pod
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.objects import Object
 from kubedrill.remote import doctor, obstacles, rights
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 ARM = "linux/arm64"
 EKS = [node(f"ip-{n}", kubelet="v1.35.4-eks-1") for n in (1, 2)]

@@ -11,7 +11,7 @@ from foreign_nodes import FakeKubectl
 from kubedrill.errors import KubedrillError
 from kubedrill.remote import rights
 from kubedrill.remote.rights import Right, Rule
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 
 def granted(text: str, namespace: str) -> set[tuple[str, str, str, str]]:

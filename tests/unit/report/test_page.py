@@ -13,12 +13,13 @@ import pytest
 import report_demo
 from plotly import graph_objects
 
-from kubedrill import program_name, report
-from kubedrill.parts import Part, fingerprint
+from kubedrill import report
+from kubedrill.config.parts import Part, fingerprint
 from kubedrill.report import formatting
 from kubedrill.report.timeline import timeline
 from kubedrill.results import run as history
 from kubedrill.results.run import ClusterEvent, FaultSpan, Lane, LaneFigures, Phase, Requirement, Run, Sample, Step
+from kubedrill.terminal import program_name
 
 HOSTILE = "</script><img src=x onerror=alert(1)>{{ 7*7 }}<a href='javascript:alert(2)'>%{x}</a>"
 

@@ -11,10 +11,10 @@ import pytest
 import report_demo
 from trend_records import KIND, MACHINE, USUAL, record, values
 
-from kubedrill import paths, report
+from kubedrill import report
 from kubedrill.cli.commands import drills, matrix
 from kubedrill.cli.commands import drills as command_
-from kubedrill.console import Console
+from kubedrill.config.spec import load
 from kubedrill.errors import NotFound
 from kubedrill.host.cpu import Taken
 from kubedrill.matrix import durations
@@ -23,7 +23,8 @@ from kubedrill.results import history as records
 from kubedrill.results import run as history
 from kubedrill.results.history import Record
 from kubedrill.results.run import Step
-from kubedrill.spec import load
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 

@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 from trend_records import KIND, MACHINE, USUAL, record, values
 
-from kubedrill import paths
 from kubedrill.cli.commands import drills, matrix
 from kubedrill.cli.commands import drills as command
-from kubedrill.console import Console
 from kubedrill.errors import NotFound
 from kubedrill.matrix import durations
 from kubedrill.report import trends
 from kubedrill.results import history
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 ODD: list[dict[str, Any]] = [

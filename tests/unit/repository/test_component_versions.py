@@ -7,7 +7,7 @@ import tomllib
 
 import pytest
 
-from kubedrill import versions
+from kubedrill.config import versions
 
 KUBERNETES = f"kubernetes-{versions.newest_minor()}"
 

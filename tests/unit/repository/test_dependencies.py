@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from importlib.metadata import packages_distributions
 from pathlib import Path
 
-from kubedrill import paths
+from kubedrill.system import paths
 
 ROOT = paths.repository()
 

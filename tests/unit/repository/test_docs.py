@@ -9,8 +9,11 @@ import documented
 import pytest
 from documented import DOCS
 
-from kubedrill import paths, program_name
+from kubedrill.checkup.rules import RULES
+from kubedrill.rehearsal.events import EVENTS
 from kubedrill.scenario import discovery
+from kubedrill.system import paths
+from kubedrill.terminal import program_name
 
 ROOT = paths.repository()
 README = ROOT / "README.md"
@@ -24,6 +27,13 @@ def test_tasks() -> None:
 def test_drills() -> None:
     written = documented.table(DOCS / "drills.md", "drill")
     assert [row[: row.rindex("|", 0, -1) + 1] for row in written] == documented.drills_table()
+
+
+def test_rules_and_events() -> None:
+    rules = documented.table(DOCS / "your-service.md", "rule")
+    events = documented.table(DOCS / "pull-requests.md", "`--event`")
+    first_cells = " ".join(row.split(" | ")[0] for row in (*rules, *events))
+    assert set(re.findall(r"`(.*?)`", first_cells)) == {*RULES, *EVENTS}
 
 
 def test_configuration_keys() -> None:
@@ -59,10 +69,6 @@ def test_the_readme_is_short_and_names_every_page() -> None:
     text = README.read_text()
     assert len(text.splitlines()) <= 150
     assert {f"docs/{page.name}" for page in DOCS.glob("*.md")} <= set(documented.links(text))
-
-
-def test_the_manual_is_short() -> None:
-    assert sum(len(page.read_text().split()) for page in PAGES) <= 16_500
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)

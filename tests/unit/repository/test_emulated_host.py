@@ -27,12 +27,12 @@ from host import (
 )
 from host.processors import AMD64
 
-from kubedrill import paths, shell
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
 from kubedrill.host import base_images
 from kubedrill.host.prerequisites import Prerequisite
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system import paths, shell
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
 
 # Starts a process as QEMU is started, and waits.
 STARTER = """

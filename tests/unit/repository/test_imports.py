@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 LATE = {
     "kubedrill.cli.commands.drills",
@@ -35,7 +35,7 @@ def test_up_begins_without_what_it_needs_late_or_never() -> None:
     assert not there & LATE
 
 
-@pytest.mark.parametrize("heavy", ["docker", "pydantic", "rich", "kubedrill.clusters.up"])
+@pytest.mark.parametrize("heavy", ["docker", "pydantic", "rich", "kubedrill.clusters.up", "kubedrill.rehearsal"])
 def test_a_list_of_tasks_needs_nothing_of_what_they_do(heavy: str) -> None:
     assert heavy not in imported("tasks")
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import grimp
 import pytest
 
-from kubedrill import paths, shell
+from kubedrill.system import paths, shell
 
 ROOT = paths.repository()
 PYTHON = ["kubedrill", "tests", "tasks.py", "setup.py"]
@@ -43,6 +43,13 @@ def test_the_lint_rule_catches_the_wrong_place(only: str) -> None:
     arguments = ["--config", str(ROOT / "pyproject.toml"), "--stdin-filename", str(ROOT / "kubedrill" / "spec.py"), "-"]
     result = shell.run([sys.executable, "-m", "ruff", "check", *arguments], stdin=code, check=False, cwd=ROOT)
     assert "TID251" in result.output
+
+
+def test_the_lint_rule_catches_a_flag_that_a_task_ignores() -> None:
+    code = "def stop(_: object, force: bool = False) -> None:\n    raise SystemExit\n"
+    file = "kubedrill/cli/tasks/new.py"
+    command = [sys.executable, "-m", "ruff", "check", "--stdin-filename", file]
+    assert "ARG001" in shell.run(command, stdin=code, check=False, cwd=ROOT).output
 
 
 def test_shell_scripts_parse() -> None:

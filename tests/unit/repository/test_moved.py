@@ -12,12 +12,12 @@ from dataclasses import dataclass, replace
 from importlib.machinery import PathFinder
 
 import pytest
+from kubedrill.paths import repository
 
 import kubedrill
 from kubedrill import api
 from kubedrill._moved import MOVED
 from kubedrill.faults.model import plans_of
-from kubedrill.paths import repository
 
 DATA = repository() / "tests" / "data"
 

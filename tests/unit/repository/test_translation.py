@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import readmes
 
-from kubedrill import paths
+from kubedrill.system import paths
 
 ORIGINAL = paths.repository() / "README.md"
 TRANSLATION = paths.repository() / "README.zh-CN.md"

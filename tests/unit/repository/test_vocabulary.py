@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths, stored_words
+from kubedrill.results import stored_words
+from kubedrill.system import paths
 
 ROOT = paths.repository()
 # Not these, but: host or node; Docker; outage; downtime; probe; respond; permissions; quorum; prebuilt; upstream;

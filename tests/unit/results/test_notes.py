@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -10,7 +12,8 @@ from kubedrill import report
 from kubedrill.cli.drill_summary import Line, summary
 from kubedrill.report import figures
 from kubedrill.results import notes
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Run
+from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, load, save
+from kubedrill.scenario.run_verdict import Ending, judge
 
 TOLD = "17 of 60, longest outage 2.50 s"
 
@@ -45,3 +48,68 @@ def test_the_page_and_the_summary_have_them() -> None:
     assert dict(zip(figures.COLUMNS, figures.table(run)[0].cells, strict=True))["failed"] == "17"
     assert f"<p>{run.notes[0]}</p>" in report.render(run, {})
     assert summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1] == f"    {run.notes[0]}"
+
+
+def missed_limit(ending: Ending) -> Run:
+    """A judged run that missed its limit for the lane `service`."""
+    limit = Requirement("never down", "2.50 s", False, {"kind": "gap", "lane": "service"})
+    judged = judge(ending, [limit], [])
+    run = replace(passed("service"), requirements=(limit,), verdict=judged.verdict)
+    return replace(run, reason=judged.reason, lanes_in_reason=judged.lanes)
+
+
+def test_a_lane_that_the_reason_names_gets_no_note() -> None:
+    run = notes.noted(missed_limit(Ending()))
+    assert (run.reason, run.notes) == ("not met: never down: 2.50 s", ())
+    assert (notes.bare(run), run.bare_reason) == (run.reason, "")
+
+
+def test_an_error_that_quotes_a_limit_does_not_hide_failed_requests() -> None:
+    run = notes.noted(missed_limit(Ending("timed out: etcd is never down")))
+    assert run.notes == (f"failed requests in the whole run: service ({TOLD})",)
+
+
+def test_only_lanes_with_failed_requests_are_named() -> None:
+    lanes = (
+        LaneFigures("good", 60, 0, 0, 0, 0, ()),
+        LaneFigures("refused", 60, 3, 0, 1, 1, ()),
+        LaneFigures("own-untitled", 60, 2, 2, 3, 2, ()),
+    )
+    run = notes.noted(replace(passed("service", "measure"), figures=lanes))
+    refused = "refused (3 of 60, longest outage 1.00 s)"
+    untitled = "own-untitled (4 of 60, longest outage 2.00 s)"
+    assert run.notes == (f"failed requests in the whole run: {refused}, {untitled}",)
+
+
+def test_the_note_is_replaced_whatever_its_words_and_other_notes_stay() -> None:
+    of_the_drill = "failed requests in the whole run: are expected"
+    run = replace(passed("own-cart"), notes=("lost: 3", of_the_drill), failed_requests="lost: 3")
+    new_note = f"failed requests in the whole run: The title ({TOLD})"
+    assert notes.noted(run).notes == (of_the_drill, new_note)
+
+
+def test_the_note_on_failed_requests_can_be_dropped() -> None:
+    run = notes.add_notes(notes.noted(passed("own-cart")), ["first", "second"])
+    assert run.reason == f"1 requirement met; {run.failed_requests}; first; second"
+    expected = notes.add_notes(passed("own-cart"), ["first", "second"])
+    assert notes.drop_failed_requests(run) == expected
+
+
+@pytest.mark.parametrize("more", [[], ["no pod was hit; none at all"]])
+@pytest.mark.parametrize("run", [passed("own-cart"), passed("pod-dns"), missed_limit(Ending())])
+def test_an_older_report_gets_the_same_values(run: Run, more: list[str], tmp_path: Path) -> None:
+    run = notes.add_notes(notes.noted(run), more)
+    file = save(run, tmp_path)
+    assert load(tmp_path) == run
+
+    content = json.loads(file.read_text())
+    for key in ("bare_reason", "failed_requests", "lanes_in_reason"):
+        content.pop(key, None)
+    file.write_text(json.dumps(content))
+    assert load(tmp_path) == run
+
+
+def test_the_sentences_of_a_new_report_are_not_read(tmp_path: Path) -> None:
+    run = missed_limit(Ending("timed out: etcd is never down"))
+    save(run, tmp_path)
+    assert load(tmp_path).lanes_in_reason == ()

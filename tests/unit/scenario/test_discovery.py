@@ -9,13 +9,14 @@ from typing import Any
 
 import pytest
 
-from kubedrill import paths, versions
 from kubedrill.cli.commands import drills
-from kubedrill.console import Console
+from kubedrill.config import versions
+from kubedrill.config.spec import load
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.scenario import Scenario, discovery, scenario
 from kubedrill.scenario.lab import Lab
-from kubedrill.spec import load
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
 MORE = {

@@ -9,7 +9,7 @@ import pytest
 from kubedrill.errors import CommandFailed
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.scenario import dns
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 NOW, BEFORE = "10.96.108.220", "10.96.101.45"
 HELLO = PodSnapshot("drill", "hello-1", "worker-1", "10.244.1.2", "Running", True, 0, False, {})

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 from remote_world import KUBECONFIG, FakeLogin, foreign
 
-from kubedrill import paths
 from kubedrill.cli.commands import drills
-from kubedrill.console import Console
 from kubedrill.errors import InvalidSpec
 from kubedrill.remote import rights
 from kubedrill.scenario import discovery, elsewhere
 from kubedrill.scenario.elsewhere import Elsewhere, require_shared
 from kubedrill.scenario.stop_when import Limit
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}
 

@@ -10,6 +10,7 @@ from lab_world import OTHER, WORKER, FakeKube, Make, World, at_least
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.faults import FaultRefused, HealFailed, KillNode, LeftOut
+from kubedrill.faults.nodes import PowerOff
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
 from kubedrill.kube.client import ApiUnavailable, PodSnapshot
@@ -218,6 +219,14 @@ class TestFault:
         with world.lab.fault(LeftOut(KillNode("worker-2"))):
             pass
         assert world.monitor.downs == [("worker-2", 7, math.inf)]
+
+    def test_down_nodes_are_known_whatever_the_report_calls_them(self, world: World) -> None:
+        class Blackout(PowerOff):
+            subject = "the whole rack"
+
+        with world.lab.fault(Blackout((("worker-1",), ("worker-2",)), orderly=False)):
+            pass
+        assert [name for name, _, _ in world.monitor.downs] == ["worker-1", "worker-2"]
 
     def test_a_computer(self, world: World) -> None:
         with world.lab.fault(KillNode("worker-2")):

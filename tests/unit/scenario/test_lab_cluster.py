@@ -13,7 +13,7 @@ from kubedrill.faults import Target
 from kubedrill.kube import refusals
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import names
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

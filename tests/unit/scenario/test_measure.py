@@ -9,7 +9,7 @@ from lab_world import World
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import measure
 from kubedrill.scenario.run_verdict import Inconclusive
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

@@ -18,6 +18,7 @@ from fake_computer import Computer, Process
 from lab_world import Clock
 
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
 from kubedrill.host.cpu import CpuLog
@@ -28,8 +29,7 @@ from kubedrill.scenario import monitor as module
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.run_verdict import Inconclusive
 from kubedrill.scenario.trial import Free, Trial
-from kubedrill.spec import ClusterSpec
-from kubedrill.wait import until
+from kubedrill.system.wait import until
 
 
 class FakeProbe:

@@ -22,7 +22,7 @@ from kubedrill.scenario import lab, remote_lab, workload
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
 from kubedrill.scenario.remote_lab import RemoteLab
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 EKS = [node(f"ip-10-0-0-{number}", kubelet="v1.35.4-eks-1") for number in (1, 2)]
 Make = Callable[[list[Object]], RemoteLab]

@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.spec import ClusterSpec, load, valid_name
 from kubedrill.errors import KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack
-from kubedrill.locks import only_one
 from kubedrill.scenario import Scenario, pool
 from kubedrill.scenario.pool import Pool
-from kubedrill.spec import ClusterSpec, load, valid_name
+from kubedrill.system.locks import only_one
 
 TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
 # Not names of this module: nothing may ever take them for drills to be run.

@@ -9,9 +9,9 @@ import drill_session
 import pytest
 from drill_session import HEADER, Fakes, drills, write
 
-from kubedrill import program_name
 from kubedrill.scenario import discovery, pytest_plugin
 from kubedrill.scenario.pytest_plugin import DrillItem
+from kubedrill.terminal import program_name
 
 pytestmark = pytest.mark.signals
 

@@ -10,7 +10,7 @@ from kubedrill.errors import CommandFailed
 from kubedrill.kube.client import EventSnapshot, PodSnapshot
 from kubedrill.scenario import workload
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 
 from kubedrill import report
-from kubedrill.paths import repository
 from kubedrill.results import notes
 from kubedrill.results import run as history
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.rejudge import rejudge
+from kubedrill.system.paths import repository
 
 DATA = repository() / "tests" / "data"
 

@@ -14,7 +14,6 @@ import yaml
 from lab_world import Clock, FakeKube, FakeMonitor
 from remote_world import FakeLogin, foreign
 
-from kubedrill.console import Console
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.journal import Journal
@@ -26,8 +25,9 @@ from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
 from kubedrill.scenario.remote_lab import RemoteCaretaker, RemoteLab
 from kubedrill.scenario.run_verdict import Inconclusive
-from kubedrill.shell import Result
-from kubedrill.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 GET = "get namespace kubedrill --ignore-not-found"
 NAME, JSON = f"{GET} --output=name", f"{GET} --output=json"
@@ -147,6 +147,19 @@ def test_nobody_is_told_to_remove_what_others_need(make: Make, monkeypatch: pyte
     assert "delete" not in str(found)
 
 
+def test_hints_that_change_nothing_are_kept(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+    there, _ = make({})
+    pod = PodSnapshot("kubedrill", "hello-1", "a", "", "Pending", False, 0, False, {}, why="Error")
+    monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
+    there.pods("hello")
+    assert there._missing(early=True).todo[0].endswith("describe pod hello-1")
+
+    message = "maximum cpu usage per Container is 10m"
+    refusal = EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", message)
+    monkeypatch.setattr(there.api, "events", lambda *_: (refusal,))
+    assert there._missing(early=True).todo[0].endswith("describe limitrange")
+
+
 class Nodes(FakeKube):
     """An API with three nodes."""
 
@@ -232,7 +245,8 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
     there.now = clock.monotonic
     monkeypatch.setattr(lab, "until", partial(until, clock=clock))
     monkeypatch.setattr(there._narrator, "_tell", lambda line: told.setdefault(line, clock.time))
-    pod = PodSnapshot("kubedrill", "hello-1", node, "", "Pending", False, 0, False, {}, why=why)
+    lacks = "image" if why.startswith("ImagePullBackOff") else ""
+    pod = PodSnapshot("kubedrill", "hello-1", node, "", "Pending", False, 0, False, {}, why=why, lacks=lacks)
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     monkeypatch.setattr(there.api, "events", lambda *_: (EventSnapshot(1, "Pod hello-1", event, "said"),))
     there.monitor.cores.taken = lambda moments: ""  # type: ignore[method-assign]

@@ -75,3 +75,52 @@ def test_the_plot_keeps_each_peak_and_breaks_at_failures() -> None:
     assert len(line) <= POINTS
     assert ({took for _, took in line}, line[-1]) == ({2.0, 500.0, None}, (22, None))
     assert points(LATE, 24) == []
+
+
+@pytest.mark.parametrize(
+    ("limit", "text"),
+    [
+        (RequestLimit(FAILURES, "service", 0.5), "S: at most 0.5 % of requests fail"),
+        (
+            RequestLimit(LATENCY, "service", 0.2, (1, 9)),
+            "S: p99 of latency is at most 200 ms (from 1 s to 9 s of the run)",
+        ),
+        (
+            RequestLimit(FAILURES, "service", 1, (1, 9), "drain"),
+            "S: at most 1 % of requests fail (drain)",
+        ),
+    ],
+)
+def test_a_requirement_names_its_limit_and_its_part(limit: RequestLimit, text: str) -> None:
+    assert limit.judge("S", FAST).text == text
+
+
+def test_twenty_requests_are_enough_and_fewer_are_not_the_fault_of_busy_cores() -> None:
+    limit = RequestLimit(FAILURES, "service", 1)
+    assert limit.judge("S", FAST[:20]).state == "met"
+    too_few = limit.judge("S", [REFUSED])
+    assert (too_few.ok, too_few.undecided) == (False, "other")
+    assert too_few.measured == "1 of 1 (100.0 %); 20 requests are needed"
+
+
+def test_a_latency_at_the_limit_is_within_it() -> None:
+    limit = RequestLimit(LATENCY, "service", 0.5)
+    assert limit.judge("S", [SLOW] * 20).state == "met"
+    assert limit.offending([SLOW]) == []
+
+
+def test_slow_requests_offend_a_limit_of_latency_and_failed_ones_a_limit_of_failures() -> None:
+    samples = [*FAST, SLOW, REFUSED]
+    assert RequestLimit(LATENCY, "service", 0.1).offending(samples) == [(20, 20.5)]
+    assert RequestLimit(FAILURES, "service", 0.1).offending(samples) == [(21, 21.001)]
+
+
+def test_a_request_at_the_border_of_two_parts_counts_for_the_later_one() -> None:
+    assert RequestLimit(FAILURES, "service", 0, (20, 21)).offending([REFUSED]) == []
+    assert RequestLimit(FAILURES, "service", 0, (21, 22)).offending([REFUSED]) == [(21, 21.001)]
+
+
+@pytest.mark.parametrize("detail", ["i/o timeout", "Client.Timeout exceeded", "timed out"])
+def test_a_timeout_exceeds_any_latency(detail: str) -> None:
+    timed_out = Sample(1, 2, "failed", detail)
+    assert RequestLimit(LATENCY, "service", 60).offending([timed_out]) == [(1, 2)]

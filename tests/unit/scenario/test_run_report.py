@@ -9,18 +9,18 @@ import pytest
 import run_world
 from run_world import FIGURES, KUBELET, LANE, World, engine_gone, good
 
-from kubedrill import shell
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy
 from kubedrill.faults.journal import Journal
 from kubedrill.host.clock import Reading, RunClock
 from kubedrill.host.cpu import CpuTime
 from kubedrill.kube.client import EventSnapshot
-from kubedrill.locks import only_one
 from kubedrill.results import history, live
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario import runner
 from kubedrill.scenario.lab import Lab
-from kubedrill.spec import ClusterSpec
+from kubedrill.system import shell
+from kubedrill.system.locks import only_one
 
 world = run_world.world  # a fixture
 

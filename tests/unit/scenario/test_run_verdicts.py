@@ -25,7 +25,7 @@ from kubedrill.results.run import Requirement
 from kubedrill.scenario import rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Ending, Unmet, verdict
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
 

@@ -12,14 +12,14 @@ import yaml
 from lab_world import FakeKube
 from remote_world import FakeLogin, foreign
 
-from kubedrill import paths
-from kubedrill.console import Console
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.probes import in_pod
 from kubedrill.probes.own_service import located, of_service, shown
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario import kept_secrets, remote_monitor, service_lanes
 from kubedrill.scenario.watching import Watching
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
 
 TOKEN = "opensesame"
 CART = located(of_service(f"shop/cart:80/ready?key={TOKEN}", headers=['X-Key: "quoted-word"', "X-Canary: 1"]), None)

@@ -15,7 +15,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.scenario.stop_when import Limit
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
 PLENTY = 20.0

@@ -11,7 +11,7 @@ from run_world import World, good
 
 from kubedrill.errors import KubedrillError
 from kubedrill.probes.manifest import OWNER
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
 

@@ -16,7 +16,7 @@ from kubedrill.probes.in_pod import PodSamples
 from kubedrill.results.run import Sample
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
-from kubedrill.shell import Result
+from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures
 ONE, TWO = "lab-worker-1", "lab-worker-2"

@@ -1,4 +1,4 @@
-# A sound application: three members of etcd on three nodes. The image is the one that nodes have.
+# A sound application: three members of etcd on three nodes.
 apiVersion: v1
 kind: Service
 metadata: {name: members}

@@ -1,0 +1,1 @@
+"""The one model of a user's Kubernetes objects, from files or from a cluster."""

@@ -1,0 +1,186 @@
+"""Add the API's defaults and status to objects from files, so that the same rules apply. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from kubedrill.application import operators, pods, schemas, shapes, validation, workloads
+from kubedrill.application.budgets import Budget
+from kubedrill.application.metadata import api_group, key_of, labels_of, named
+from kubedrill.application.objects import Located
+from kubedrill.application.omissions import Omission
+from kubedrill.application.workloads import Inventory
+from kubedrill.errors import InvalidSpec
+from kubedrill.kube.objects import Object
+
+# Of each kind in one namespace. A selector may select all pods there.
+MAX_OBJECTS = 2000
+# The number of a DaemonSet's pods in a cluster that nobody has seen.
+_NODES = 3
+
+
+def inventory(
+    items: Sequence[Located],
+    namespace: str = "",
+    omissions: Sequence[Omission] = (),
+) -> Inventory:
+    """Return what a cluster would have after `kubectl apply`, but for pods and nodes.
+
+    Args:
+        namespace: that of objects without one, and the only one to examine. With '', objects
+            without one are in `default`, and all namespaces are examined.
+        omissions: what the reader has left out.
+
+    Raises:
+        InvalidSpec: a field that the model reads has a wrong type, or there are too many objects.
+    """
+    omissions = list(omissions)
+    modelled = []
+    rest = []
+    for item in items:
+        stored = _store_object(item, namespace or "default")
+        if namespace not in ("", stored["metadata"]["namespace"]):
+            reason = f"in another namespace than {namespace}"
+            omissions.append(Omission(reason, f"{stored['kind']} {named(stored)}"))
+        elif _find_shape(stored):
+            modelled.append(stored)
+        else:
+            rest.append(stored)
+    _require_few(modelled)
+    related = workloads.inventory(operators.add_created_objects(modelled, rest))
+    _fill_in_budgets(related)
+    rest += _lacking_templates(related)
+    return replace(
+        related,
+        of_files=True,
+        others=tuple(filter(schemas.is_built_in, rest)),
+        custom=tuple(filter(operators.may_create_pods, rest)),
+        omissions=(*omissions, *operators.list_omissions(rest)),
+        mixed_namespaces=_find_mixed_namespaces(modelled),
+    )
+
+
+def _lacking_templates(related: Inventory) -> list[Any]:
+    """Return the Rollouts whose workloadRef leads out of the files."""
+    used = {id(workload.rollout) for workload in related.workloads}
+    return [rollout for rollout in related.rollouts if id(rollout) not in used]
+
+
+def _require_few(items: Sequence[Located]) -> None:
+    for (kind, namespace), count in Counter(key_of(item)[:2] for item in items).items():
+        if count > MAX_OBJECTS:
+            limit = f"a namespace may have {MAX_OBJECTS} objects of a kind"
+            raise InvalidSpec(
+                f"{limit}, but {namespace} has {count} of {kind}",
+                todo=["examine one application at a time"],
+            )
+
+
+def _find_mixed_namespaces(items: Sequence[Located]) -> tuple[str, ...]:
+    assumed = {item["metadata"]["namespace"] for item in items if not item.names_namespace}
+    if "default" not in assumed:
+        return ()
+    return tuple(sorted({item["metadata"]["namespace"] for item in items} - assumed))
+
+
+def _find_shape(item: Object) -> Any:
+    group = "" if schemas.is_built_in(item) else api_group(item)
+    return shapes.SPECS.get((group, item["kind"]))
+
+
+def _store_object(item: Located, namespace: str) -> Located:
+    """Return an object as the API would store it, with the API's reasons not to."""
+    shape = _find_shape(item)
+    try:
+        metadata = shapes.check_shape(item["metadata"], shapes.METADATA, "metadata")
+        spec = shapes.check_shape(item.get("spec") or {}, shape, "spec") if shape else {}
+    except shapes.Misshapen as error:
+        raise item.invalid(f"the {item['kind']} {item.name}: {error}") from None
+    metadata["name"] = item.name
+    metadata.setdefault("namespace", namespace)
+    metadata.pop("generation", None)  # a file that was exported from a cluster has one
+    refusals = list(schemas.check_object(item)) if schemas.is_built_in(item) else []
+    if shape:
+        stored = item.like({**item, "metadata": metadata, "spec": spec, "status": {}})
+        _fill_in_defaults(stored)
+        refusals += validation.check_spec(item["kind"], spec)
+    else:
+        fields = {key: value for key, value in item.items() if value is not None}
+        stored = item.like({**fields, "metadata": metadata})
+    stored.refusals = refusals
+    return stored
+
+
+def _fill_in_defaults(item: Located) -> None:
+    kind = item["kind"]
+    spec = item["spec"]
+    if kind == "DaemonSet":
+        item["status"]["desiredNumberScheduled"] = _NODES
+    if kind == "DeploymentConfig":  # its selector has another form, and matches its template
+        spec.pop("selector", None)
+    is_controller = kind in (*workloads.CONTROLLERS, *workloads.CUSTOM_CONTROLLERS)
+    if is_controller and "template" in spec:
+        spec.setdefault("selector", {"matchLabels": labels_of(spec["template"])})
+        for container in pods.all_containers(pods.pod_spec(item)):
+            _fill_in_probes(container)
+        _fill_in_volumes(pods.pod_spec(item))
+    elif kind in ("CronJob", "Pod"):
+        _fill_in_volumes(pods.pod_spec(item))
+
+
+def _fill_in_probes(container: Object) -> None:
+    """Write out what probes may omit, so that two probes with the same meaning are equal."""
+    for kind in ("readinessProbe", "livenessProbe"):
+        probe = container.get(kind, {})
+        if "httpGet" in probe:
+            probe["httpGet"] = {"path": "/", "scheme": "HTTP", **probe["httpGet"]}
+        if "grpc" in probe:
+            probe["grpc"] = {"service": "", **probe["grpc"]}
+
+
+def _fill_in_volumes(pod_spec: Object) -> None:
+    """Make an emptyDir of each volume without a source (SetDefaults_Volume in Kubernetes)."""
+    for volume in pod_spec.get("volumes", ()):
+        if volume.keys() == {"name"}:
+            volume["emptyDir"] = {}
+
+
+def _fill_in_budgets(related: Inventory) -> None:
+    """Give each PodDisruptionBudget the status that it has while all its pods are healthy."""
+    workload_pods: Counter[str] = Counter()
+    for workload in related.workloads:
+        for budget in workload.budgets:
+            workload_pods[str(budget)] += workload.fewest
+    for budget in related.budgets:
+        other_pods = sum(map(operators.count_pods, related.stray_index.selected_by(budget.item)))
+        status = _predict_status(budget, workload_pods[str(budget)] + other_pods)
+        budget.item["status"].update(status)
+
+
+def _predict_status(budget: Budget, pod_count: int) -> dict[str, Any]:
+    """Return a budget's status as pkg/controller/disruption in Kubernetes calculates it."""
+    spec = budget.item["spec"]
+    if "maxUnavailable" in spec:
+        desired = max(0, pod_count - _resolve_percent(spec["maxUnavailable"], pod_count))
+    elif "minAvailable" in spec:
+        desired = _resolve_percent(spec["minAvailable"], pod_count)
+    else:
+        desired = pod_count
+    return {
+        "expectedPods": pod_count,
+        "desiredHealthy": desired,
+        "disruptionsAllowed": max(0, pod_count - desired),
+        "observedGeneration": 1,
+    }
+
+
+def _resolve_percent(amount: int | str, total: int) -> int:
+    """Return a number as it is, and a percentage as that part of the total, rounded up."""
+    text = str(amount)
+    if text.endswith("%"):
+        return math.ceil(total * int(text.removesuffix("%")) / 100)
+    return int(text)

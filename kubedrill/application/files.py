@@ -1,0 +1,191 @@
+"""Read the user's Kubernetes manifests from files, directories and standard input."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from kubedrill.application import parsing
+from kubedrill.application.omissions import Omission
+from kubedrill.config import config_file
+from kubedrill.errors import InvalidSpec
+
+MAX_MIB = 16
+MAX_FILES = 5000
+STDIN = "standard input"
+# Files of kubedrill's that may stand among manifests: the name of a rehearsal's settings, and the
+# first line of a component with fixes.
+SETTINGS = "rehearse.yaml"
+FIXES = "# Written by kubedrill checkup."
+NO_OBJECT = "no Kubernetes object: it needs apiVersion and kind"
+CORRECT_IT = "correct the file, or leave it out"
+
+_STDIN_PATH = "-"
+_SUFFIXES = (".yaml", ".yml", ".json")
+_RENDER_KUSTOMIZATION = "render it first, and pass the result as '-': kubectl kustomize DIRECTORY"
+_RENDER_CHART = "render a chart first, and pass the result as '-': helm template NAME CHART"
+
+
+@dataclass(frozen=True)
+class Manifest:
+    """The text of one file with Kubernetes objects. `name` is its path as the user wrote it."""
+
+    name: str
+    text: str
+
+    @cached_property
+    def documents(self) -> list[parsing.Node]:
+        """The documents that are not empty. Raises InvalidSpec if the text cannot be parsed."""
+        try:
+            documents = parsing.parse(self.text)
+        except parsing.Unreadable as error:
+            raise _invalid(self, error.line, str(error)) from None
+        return [document for document in documents if not _is_helms_remark(document.value)]
+
+
+def read(paths: Sequence[str], leave_out: Callable[[Omission], None]) -> list[Manifest]:
+    """Return the manifests at some paths, in order.
+
+    Directories are searched at any depth, and '-' is standard input.
+
+    Raises:
+        InvalidSpec: a path has no manifest, a file holds something else, or a limit is exceeded.
+    """
+    if list(paths).count(_STDIN_PATH) > 1:
+        raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
+    reader = _Reader(leave_out)
+    for path in paths:
+        reader.add_path(path)
+    return reader.manifests
+
+
+class _Reader:
+    """Collects manifests, within the limits that hold for all of them together."""
+
+    def __init__(self, leave_out: Callable[[Omission], None]) -> None:
+        self._leave_out = leave_out
+        self.manifests: list[Manifest] = []
+        self._bytes_left = MAX_MIB << 20
+        self._values_left = parsing.MAX_VALUES
+
+    def add_path(self, path: str) -> None:
+        """Add the manifests of a file or a directory. Raise if it has none."""
+        count_before = len(self.manifests)
+        for file in self._find_files(path):
+            self._add_file(file)
+        if len(self.manifests) == count_before:
+            suffixes = ", ".join(_SUFFIXES)
+            raise InvalidSpec(
+                f"there is no Kubernetes object in {_name_path(path)}",
+                todo=[f"name a file, or a directory with files that end with {suffixes}"],
+            )
+
+    def _add_file(self, path: str) -> None:
+        data = _read_bytes(path, self._bytes_left + 1)
+        self._bytes_left -= len(data)
+        if self._bytes_left < 0 or len(self.manifests) == MAX_FILES:
+            limits = f"{MAX_MIB} MiB and {MAX_FILES} files"
+            raise InvalidSpec(
+                f"manifests may have {limits} in all; {path} is beyond that",
+                todo=["name fewer files, and apply the others with kubectl"],
+            )
+        name = _name_path(path)
+        manifest = Manifest(name, config_file.decoded(data, name))
+        for document in manifest.documents:
+            _require_object(manifest, document)
+            self._values_left -= document.size
+            if self._values_left < 0:
+                raise _invalid(manifest, document.line, parsing.TOO_MANY)
+        if manifest.documents:
+            self.manifests.append(manifest)
+
+    def _find_files(self, path: str) -> Iterator[str]:
+        directory = Path(path).expanduser()
+        if path in (_STDIN_PATH, "") or not directory.is_dir():
+            yield path
+            return
+        for entry in filter(_may_hold_manifests, sorted(directory.iterdir())):
+            reason = _why_skipped(entry)
+            if reason:
+                self._leave_out(Omission(reason, str(entry)))
+            else:
+                yield from self._find_files(str(entry))
+
+
+def _name_path(path: str) -> str:
+    return STDIN if path == _STDIN_PATH else path
+
+
+def _may_hold_manifests(entry: Path) -> bool:
+    if entry.name in (".git", SETTINGS):
+        return False
+    is_broken_link = not entry.exists()
+    has_suffix = any(suffix in entry.name.lower() for suffix in _SUFFIXES)
+    return entry.is_dir() or is_broken_link or has_suffix
+
+
+def _why_skipped(entry: Path) -> str:
+    if entry.name.startswith("."):
+        return "hidden (name one to read it)"
+    if not entry.is_dir():
+        return "" if entry.suffix.lower() in _SUFFIXES else "no .yaml, .yml or .json file"
+    if entry.is_symlink():  # kubectl does not follow it either
+        return "linked directories (name one to read it)"
+    return "fixes, which only kustomize can apply" if _holds_fixes(entry) else ""
+
+
+def _holds_fixes(directory: Path) -> bool:
+    file = directory / "kustomization.yaml"
+    return file.is_file() and _read_bytes(str(file), len(FIXES)) == FIXES.encode()
+
+
+def _read_bytes(path: str, limit: int) -> bytes:
+    try:
+        if path == _STDIN_PATH:
+            return sys.stdin.buffer.read(limit)
+        with Path(path).expanduser().open("rb") as file:
+            return file.read(limit)
+    except OSError as error:
+        todo = ["download it first"] if "://" in path else []
+        what = f"cannot read the manifest '{path}'"
+        raise InvalidSpec(what, evidence=[error.strerror or str(error)], todo=todo) from error
+
+
+def _is_helms_remark(value: object) -> bool:
+    """`helm template` prints these two lines before the objects of a chart from a registry."""
+    return isinstance(value, dict) and value.keys() == {"Pulled", "Digest"}
+
+
+def is_object(value: object) -> bool:
+    """Return whether a parsed value has an apiVersion and a kind."""
+    match value:
+        case {"apiVersion": str(api_version), "kind": str(kind)}:
+            return bool(api_version and kind)
+    return False
+
+
+def _require_object(manifest: Manifest, document: parsing.Node) -> None:
+    if is_object(document.value):
+        # Flux has an ordinary object of the kind Kustomization, in another group.
+        is_kustomization = document.value["apiVersion"].startswith("kustomize.config.k8s.io/")
+    else:
+        is_kustomization = Path(manifest.name).stem.lower() == "kustomization"
+    if is_kustomization:
+        why = "a kustomization is no manifest"
+        raise _invalid(manifest, document.line, why, _RENDER_KUSTOMIZATION)
+    if not is_object(document.value):
+        raise _invalid(manifest, document.line, NO_OBJECT)
+
+
+def _invalid(manifest: Manifest, line: int, why: str, todo: str = "") -> InvalidSpec:
+    """Return the error for a place in a file."""
+    if not todo:
+        todo = _RENDER_CHART if _belongs_to_chart(manifest) else CORRECT_IT
+    return InvalidSpec(f"{manifest.name}, line {line}: {why}", todo=[todo])
+
+
+def _belongs_to_chart(manifest: Manifest) -> bool:
+    return "{{" in manifest.text or Path(manifest.name).name in ("Chart.yaml", "values.yaml")

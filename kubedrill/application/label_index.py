@@ -1,0 +1,49 @@
+"""Find pods by a label selector without looking at all of them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Generic, TypeVar
+
+from kubedrill.application.metadata import labels_of
+from kubedrill.kube import selectors
+from kubedrill.kube.objects import Object
+
+_Value = TypeVar("_Value")
+
+
+class LabelIndex(Generic[_Value]):
+    """Values, each filed under the namespace and the labels of a pod."""
+
+    def __init__(self, entries: Iterable[tuple[Object, _Value]]) -> None:
+        self._entries: dict[tuple[str, ...], list[tuple[Object, _Value]]] = {}
+        for pod, value in entries:
+            namespace = pod["metadata"]["namespace"]
+            self._entries.setdefault((namespace,), []).append((pod, value))
+            for label in labels_of(pod).items():
+                self._entries.setdefault((namespace, *label), []).append((pod, value))
+
+    def select(self, namespace: str, selector: Object | None) -> list[_Value]:
+        """Return the values of the pods that a selector selects. None selects nothing."""
+        if selector is None:
+            return []
+        wanted = selector.get("matchLabels") or {}
+        keys = [(namespace,), *((namespace, *label) for label in wanted.items())]
+        candidates = min((self._entries.get(key, []) for key in keys), key=len)
+        selected = []
+        for pod, value in candidates:
+            if selectors.match_selector(selector, labels_of(pod)):
+                selected.append(value)
+        return selected
+
+    def selected_by(self, item: Object) -> list[_Value]:
+        """Return the values of the pods that a Service, a budget or a workload selects."""
+        return self.select(item["metadata"]["namespace"], selector_of(item))
+
+
+def selector_of(item: Object) -> Object | None:
+    """Return the label selector of an object. That of a Service selects nothing if it is empty."""
+    selector: Object | None = item["spec"].get("selector")
+    if item.get("kind") != "Service":
+        return selector
+    return {"matchLabels": selector} if selector else None

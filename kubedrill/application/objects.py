@@ -1,0 +1,197 @@
+"""The one reader of `checkup`, `rehearse` and `up --apply`: objects with their file and line."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from kubedrill.application import files, parsing
+from kubedrill.application.files import Manifest
+from kubedrill.application.metadata import api_group
+from kubedrill.application.omissions import Omission
+from kubedrill.errors import InvalidSpec
+from kubedrill.kube.objects import Object
+
+# The keys and indexes that lead to a field of an object.
+FieldPath = tuple[str | int, ...]
+
+# `helm template` writes this line before each object.
+_SOURCE = "# Source: "
+# The beginning of a variable of Helm or envsubst.
+_VARIABLE = re.compile(r"\{\{|\$\{")
+
+
+class Located(dict[str, Any]):
+    """A Kubernetes object from a file.
+
+    Attributes:
+        file: the path as the user wrote it, or `files.STDIN`.
+        line: the line of its first key, from 1.
+        template: the file of a Helm chart from which it was rendered; '' if there is none.
+        names_namespace: whether the file names the object's namespace.
+        written: the object as the file has it, without defaults. It must not be changed.
+        replaces: earlier definitions of the same object that differ from this one.
+        refusals: each field for which the API would refuse the object, and why.
+    """
+
+    file = ""
+    line = 1
+    template = ""
+    names_namespace = False
+    written: Object = {}  # noqa: RUF012
+    replaces: Sequence[Located] = ()
+    refusals: Sequence[tuple[FieldPath, str]] = ()
+
+    @property
+    def name(self) -> str:
+        """The object's name, or the prefix of its generated name."""
+        return str(self["metadata"].get("name") or self["metadata"]["generateName"])
+
+    def like(self, content: Object) -> Located:
+        """Return other content at the same place."""
+        other = Located(content)
+        vars(other).update(vars(self))
+        return other
+
+    def line_of(self, path: FieldPath) -> int:
+        """Return the line of a field. If it is missing, return that of its nearest parent."""
+        line = self.line
+        value: Any = self.written
+        for step in path:
+            if isinstance(value, parsing.Fields) and step in value:
+                line = value.key_lines[str(step)]
+                value = value[str(step)]
+            elif isinstance(value, list) and step in range(len(value)):
+                value = value[int(step)]
+                line = getattr(value, "line", line)
+            else:
+                break
+        return line
+
+    def invalid(self, why: str) -> InvalidSpec:
+        """Return the error for this object."""
+        return InvalidSpec(f"{self.file}, line {self.line}: {why}", todo=[files.CORRECT_IT])
+
+
+class Installation(NamedTuple):
+    """The objects that an installation of some files creates, and what it leaves out."""
+
+    objects: list[Located]
+    omissions: list[Omission]
+
+
+def read(paths: Sequence[str], namespace: str = "") -> Installation:
+    """Read files, directories and standard input. `namespace` is that of objects without one.
+
+    Raises:
+        InvalidSpec: a file cannot be read, holds something else, or exceeds a limit.
+    """
+    omissions: list[Omission] = []
+    by_identity: dict[object, Located] = {}
+    for item in objects(files.read(paths, omissions.append)):
+        title = f"{item['kind']} {item.name}"
+        if _is_never_installed(item):
+            omissions.append(Omission("Helm's hooks that no installation runs", title))
+            continue
+        identity = _identify(item, namespace)
+        earlier = by_identity.get(identity)
+        if earlier:
+            reason = "defined again later, and the last definition counts"
+            omissions.append(Omission(reason, f"{title} at {earlier.file}:{earlier.line}"))
+            item.replaces = earlier.replaces if earlier == item else [earlier]
+        by_identity[identity] = item
+    return Installation(list(by_identity.values()), omissions)
+
+
+def _identify(item: Located, namespace: str) -> object:
+    metadata = item["metadata"]
+    if not metadata.get("name"):  # each generated name is new
+        return id(item)
+    namespace = str(metadata.get("namespace") or namespace or "default")
+    return api_group(item), item["kind"], namespace, item.name
+
+
+def _is_never_installed(item: Located) -> bool:
+    match item["metadata"]:
+        case {"annotations": {"helm.sh/hook": str(hooks)}}:
+            return "install" not in hooks.lower()
+    return False
+
+
+def as_manifests(items: Sequence[Located]) -> list[Manifest]:
+    """Return objects as JSON for kubectl, under the names of their files."""
+    lines: dict[str, list[str]] = {}
+    for item in items:
+        lines.setdefault(item.file, []).append(json.dumps(item))
+    return [Manifest(file, "\n".join(lines[file])) for file in lines]
+
+
+def dotted(path: FieldPath) -> str:
+    """Return the path of a field as the API's errors have it: spec.ports[0].name."""
+    steps = [f"[{step}]" if isinstance(step, int) else f".{step}" for step in path]
+    return "".join(steps).removeprefix(".")
+
+
+def objects(manifests: Sequence[Manifest]) -> list[Located]:
+    """Return all objects of manifests in order, also those in Lists.
+
+    Raises:
+        InvalidSpec: a file cannot be parsed, or an object lacks its kind or its name.
+    """
+    items = []
+    for manifest in manifests:
+        lines = manifest.text.splitlines()
+        for document in manifest.documents:
+            template = _find_template(lines, document.line)
+            for written in _unpack_lists(document.value):
+                item = Located()
+                item.file = manifest.name
+                item.line = getattr(written, "line", document.line)
+                item.template = template
+                _fill_object(item, written)
+                items.append(item)
+    return items
+
+
+def _unpack_lists(value: Any) -> Iterator[Any]:
+    match value:
+        case {"kind": str(kind), "items": list(entries)} if kind.endswith("List"):
+            for entry in entries:
+                # The API leaves the kind out of the items of a DeploymentList.
+                if isinstance(entry, parsing.Fields) and "kind" not in entry:
+                    entry.update(apiVersion=value.get("apiVersion"), kind=kind.removesuffix("List"))
+                    entry.key_lines.update(apiVersion=entry.line, kind=entry.line)
+                yield from _unpack_lists(entry)
+        case None | {"kind": "List", "items": None}:
+            return
+        case _:
+            yield value
+
+
+def _fill_object(item: Located, written: Any) -> None:
+    """Put a parsed value into an empty object, and check that it has a kind and a name."""
+    if not files.is_object(written):
+        raise item.invalid(files.NO_OBJECT)
+    item.written = written
+    item.update(json.loads(json.dumps(written)))  # each use of an alias becomes a copy
+    metadata = item["metadata"] if isinstance(item.get("metadata"), dict) else {}
+    name = metadata.get("name") or metadata.get("generateName")
+    namespace = metadata.get("namespace")
+    if not isinstance(name, str):
+        raise item.invalid(f"the {item['kind']} has no name")
+    if _VARIABLE.search(f"{name} {namespace}"):
+        raise item.invalid(parsing.UNRENDERED)
+    item.names_namespace = bool(namespace)
+
+
+def _find_template(lines: Sequence[str], first_line: int) -> str:
+    """Return the chart's file that the comments above a document name; '' if they name none."""
+    for index in reversed(range(min(first_line - 1, len(lines)))):
+        line = lines[index]
+        if line.startswith(_SOURCE):
+            return line.removeprefix(_SOURCE).strip()
+        if line.strip() and not line.lstrip().startswith("#"):
+            break
+    return ""

@@ -1,0 +1,30 @@
+"""Input that is not examined or not applied. None is dropped without a line. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+_NAMED_AT_MOST = 8
+
+
+class Omission(NamedTuple):
+    """A file or an object that was left out. `reason` is the same for all of a kind."""
+
+    reason: str
+    name: str
+
+
+def describe(omissions: Iterable[Omission]) -> list[str]:
+    """Return one line for each reason."""
+    names: dict[str, list[str]] = {}
+    for omission in dict.fromkeys(omissions):
+        names.setdefault(omission.reason, []).append(omission.name)
+    return [f"left out, {reason}: {join_some(names[reason])}" for reason in names]
+
+
+def join_some(names: Sequence[str]) -> str:
+    """Return the first names of a list, and the number of the others."""
+    text = ", ".join(names[:_NAMED_AT_MOST])
+    more = len(names) - _NAMED_AT_MOST
+    return f"{text}, and {more} more" if more > 0 else text

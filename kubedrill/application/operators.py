@@ -1,0 +1,99 @@
+"""Files are not the whole cluster: predict what controllers and operators add to them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kubedrill.application import schemas
+from kubedrill.application.metadata import api_group, key_of, labels_of, named
+from kubedrill.application.objects import Located
+from kubedrill.application.omissions import Omission
+from kubedrill.application.workloads import Workload, target_key
+from kubedrill.kube.objects import Object
+
+# Endings of common custom kinds that only configure something. They must not excuse a wrong name.
+_CONFIGURING = (
+    "Authentication",
+    "Autoscaler",
+    "Certificate",
+    "Class",
+    "Config",
+    "Entry",
+    "Grant",
+    "Issuer",
+    "Middleware",
+    "Monitor",
+    "Policy",
+    "Route",
+    "Rule",
+    "Secret",
+    "SecretStore",
+    "Template",
+    "VirtualService",
+)
+_REPLICATING = ("ReplicaSet", "ReplicationController")
+# The key under which a predicted pod has the number of its copies; 0 if that is unknown.
+_COPIES = "copies"
+
+
+def may_create_pods(item: Object) -> bool:
+    """Return whether an operator may create pods or Services for an object of an unknown kind."""
+    return not schemas.is_built_in(item) and not item["kind"].endswith(_CONFIGURING)
+
+
+def list_omissions(unmodelled: Sequence[Located]) -> Iterator[Omission]:
+    """Name the objects that no rule reads, although they may serve clients or route requests."""
+    for item in unmodelled:
+        if may_create_pods(item) or item["kind"] in _REPLICATING:
+            title = f"{item['kind']} {named(item)} ({item['apiVersion']})"
+            yield Omission("other kinds that may run pods", title)
+        elif not schemas.is_built_in(item):
+            yield Omission("custom kinds", f"{item['kind']}.{api_group(item)}")
+
+
+def add_created_objects(modelled: Sequence[Located], others: Sequence[Located]) -> list[Located]:
+    """Return the modelled objects, with Flagger's Services and the pods of other objects."""
+    by_key = {key_of(item): item for item in modelled}
+    for canary in modelled:
+        if canary["kind"] == "Canary":
+            target = by_key.get(target_key(canary, "targetRef"))
+            # Flagger takes over a Service that exists.
+            by_key.update({key_of(item): item for item in _predict_services(canary, target)})
+    return [*by_key.values(), *filter(None, map(_predict_pod, others))]
+
+
+def count_pods(pod: Object) -> int:
+    """Return how many pods a Pod or a predicted one stands for; 0 if that is unknown."""
+    return int(pod.get(_COPIES, 1))
+
+
+def _predict_pod(item: Located) -> Located | None:
+    """Return a pod of a Job or of an unknown kind; None if the object has no pod template."""
+    match item.get("spec"):
+        case {"template": {"metadata": {"labels": dict(labels)}, "spec": dict()}} if labels:
+            pod_labels = {key: str(value) for key, value in labels.items()}
+            metadata = {**item["metadata"], "labels": pod_labels}
+            replicas = item["spec"].get("replicas")
+            copies = replicas if isinstance(replicas, int) else 0
+            pod = item.like({"kind": "Pod", "metadata": metadata, "spec": {}, _COPIES: copies})
+            pod.refusals = ()
+            return pod
+    return None
+
+
+def _predict_services(canary: Located, target: Object | None) -> Iterator[Located]:
+    """Yield Flagger's three Services: https://docs.flagger.app/usage/how-it-works."""
+    wanted = canary["spec"]["service"]
+    port = {
+        "name": wanted.get("portName", "http"),
+        "port": wanted["port"],
+        "targetPort": wanted.get("targetPort", wanted["port"]),
+    }
+    spec: dict[str, object] = {"ports": [port]}
+    if target and "template" in target["spec"]:
+        spec["selector"] = labels_of(Workload(target, canary=canary).serving_pod)
+    stem = wanted.get("name", canary["spec"]["targetRef"]["name"])
+    for name in (stem, f"{stem}-primary", f"{stem}-canary"):
+        service = canary.like({"apiVersion": "v1", "kind": "Service", "spec": spec})
+        service["metadata"] = {**canary["metadata"], "name": name}
+        yield service

@@ -1,0 +1,255 @@
+"""Parse YAML and JSON as kubectl does, and remember the line of each key. Pure.
+
+PyYAML only yields events here. Its own loader refuses an anchor that is defined twice, reads dates
+and `y` unlike kubectl, has no limit on aliases, and crashes on deep nesting.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+import re
+from dataclasses import dataclass
+from typing import Any
+
+import yaml
+
+# Keys and values in all files, counting each use of an alias. Argo CD with its CRDs has a tenth.
+MAX_VALUES = 1_000_000
+TOO_MANY = f"manifests may have {MAX_VALUES} values in all, with aliases expanded"
+# Deeper than any object of Kubernetes, and far from what overflows Python's stack.
+MAX_DEPTH = 200
+UNRENDERED = "a template that was not rendered"
+
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+# The plain scalars that are no text for kubectl: resolve.go in go-yaml 2.
+_WORDS = {
+    **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"), True),
+    **dict.fromkeys(("n", "N", "no", "No", "NO", "off", "Off", "OFF"), False),
+    **dict.fromkeys(("true", "True", "TRUE"), True),
+    **dict.fromkeys(("false", "False", "FALSE"), False),
+    **dict.fromkeys(("", "~", "null", "Null", "NULL")),
+}
+_OCTAL = re.compile(r"[-+]?0[0-7]{1,21}")
+_INTEGER = re.compile(r"[-+]?(0x[0-9a-f]{1,16}|0o[0-7]{1,21}|0b[01]{1,64}|[1-9][0-9]{0,19})", re.I)
+_FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
+_TAG = "tag:yaml.org,2002:"
+_RESOLVED_TAGS = [f"{_TAG}{name}" for name in ("int", "float", "bool", "null")]
+_JSON_TOKEN = re.compile(r'"(?:[^"\\]++|\\.)*+"|[][{}\n]|[^][{}\s,:"]+')
+_NOT_SPACE = re.compile(r"\S")
+# A line with a template's braces outside of quotes and comments.
+_TEMPLATE_LINE = re.compile(r"[\s-]*([^\s#'\"]+:\s+[^#'\"]*)?\{\{")
+# The parser may notice a template's braces up to so many lines later.
+_LINES_LATE = 3
+
+
+class Unreadable(ValueError):
+    """Text that kubectl would refuse, or that exceeds a limit. Lines count from 1."""
+
+    def __init__(self, line: int, why: str) -> None:
+        super().__init__(why)
+        self.line = line
+
+
+class Fields(dict[str, Any]):
+    """A mapping that knows its first line, and the line of each key."""
+
+    __slots__ = ("key_lines", "line")
+
+    def __init__(self, line: int) -> None:
+        self.line = line
+        self.key_lines: dict[str, int] = {}
+
+
+@dataclass(slots=True)
+class Node:
+    """A value and its line. `size` counts its keys and values, with aliases expanded."""
+
+    value: Any
+    line: int
+    size: int = 1
+    depth: int = 0
+
+
+def parse(text: str) -> list[Node]:
+    """Return the documents of a text that are not empty. An alias shares its anchor's value.
+
+    Raises:
+        Unreadable: the text is neither YAML nor JSON, is a template, or exceeds a limit.
+    """
+    tree = _Tree()
+    if _is_json(text):
+        _read_json(text, tree)
+    else:
+        try:
+            _read_yaml(text, tree)
+        except yaml.YAMLError as error:
+            raise _explain(text, error) from None
+    return [document for document in tree.documents if document.value is not None]
+
+
+@dataclass
+class _Open:
+    """A list or mapping that has not ended, and the key whose value comes next."""
+
+    node: Node
+    anchor: str | None
+    key: Node | None = None
+
+
+class _Tree:
+    """Builds documents from the beginnings and ends of collections, and the values in between."""
+
+    def __init__(self) -> None:
+        self.documents: list[Node] = []
+        self._anchors: dict[str | None, Node] = {}
+        self._open: list[_Open] = []
+        self._size = 0
+
+    def begin(self, line: int, anchor: str | None = None, *, is_mapping: bool) -> None:
+        node = Node(Fields(line) if is_mapping else [], line, depth=1)
+        self._count(node, line)
+        # An alias inside the collection would mean the collection itself, not an earlier anchor.
+        self._anchors.pop(anchor, None)
+        self._open.append(_Open(node, anchor))
+
+    def end(self) -> None:
+        ended = self._open.pop()
+        self._attach(ended.node, ended.anchor)
+
+    def add_scalar(self, value: object, line: int, anchor: str | None = None) -> None:
+        node = Node(value, line)
+        self._count(node, line)
+        self._attach(node, anchor)
+
+    def add_alias(self, anchor: str | None, line: int) -> None:
+        if anchor not in self._anchors:
+            raise Unreadable(line, f"the alias *{anchor} has no complete anchor before it")
+        self._count(self._anchors[anchor], line)
+        self._attach(self._anchors[anchor], None)
+
+    def _count(self, node: Node, line: int) -> None:
+        self._size += node.size
+        if self._size > MAX_VALUES:
+            raise Unreadable(line, TOO_MANY)
+        if len(self._open) + node.depth > MAX_DEPTH:
+            raise Unreadable(line, f"nested more than {MAX_DEPTH} levels deep")
+
+    def _attach(self, node: Node, anchor: str | None) -> None:
+        if anchor:
+            self._anchors[anchor] = node
+        if not self._open:
+            self.documents.append(node)
+            return
+        parent = self._open[-1]
+        parent.node.size += node.size
+        parent.node.depth = max(parent.node.depth, node.depth + 1)
+        if isinstance(parent.node.value, list):
+            parent.node.value.append(node.value)
+        elif parent.key is None:
+            parent.key = node
+        else:
+            _set_field(parent.node.value, parent.key, node.value)
+            parent.key = None
+
+
+def _set_field(fields: Fields, key: Node, value: Any) -> None:
+    if isinstance(key.value, dict | list):  # YAML reads {{ name }} as a mapping in a key's place
+        raise Unreadable(key.line, UNRENDERED)
+    if key.value == "<<" and isinstance(value, dict | list):
+        _merge_fields(fields, value if isinstance(value, list) else [value], key.line)
+        return
+    name = key.value if isinstance(key.value, str) else json.dumps(key.value)
+    fields[name] = value
+    fields.key_lines[name] = key.line
+
+
+def _merge_fields(fields: Fields, sources: list[Any], line: int) -> None:
+    """Unlike the standard, kubectl lets merged keys replace those that stand before `<<`."""
+    for source in reversed(sources):
+        if not isinstance(source, Fields):
+            raise Unreadable(line, "only mappings can be merged with <<")
+        fields.update(source)
+        fields.key_lines.update(source.key_lines)
+
+
+def _is_json(text: str) -> bool:
+    """Return whether a text consists of JSON values, one after another."""
+    decoder = json.JSONDecoder()
+    end = 0
+    try:
+        while start := _NOT_SPACE.search(text, end):
+            _, end = decoder.raw_decode(text, start.start())
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
+def _read_json(text: str, tree: _Tree) -> None:
+    line = 1
+    for token in _JSON_TOKEN.finditer(text):
+        match token[0]:
+            case "\n":
+                line += 1
+            case "{" | "[":
+                tree.begin(line, is_mapping=token[0] == "{")
+            case "}" | "]":
+                tree.end()
+            case word if word.startswith('"'):
+                tree.add_scalar(json.loads(word), line)
+            case word:
+                tree.add_scalar(_resolve_plain(word), line)
+
+
+def _read_yaml(text: str, tree: _Tree) -> None:
+    for event in yaml.parse(text, _LOADER):
+        line = event.start_mark.line + 1 if event.start_mark else 1
+        if isinstance(event, yaml.ScalarEvent):
+            tree.add_scalar(_resolve_scalar(event, line), line, event.anchor)
+        elif isinstance(event, yaml.CollectionStartEvent):
+            tree.begin(line, event.anchor, is_mapping=isinstance(event, yaml.MappingStartEvent))
+        elif isinstance(event, yaml.CollectionEndEvent):
+            tree.end()
+        elif isinstance(event, yaml.AliasEvent):
+            tree.add_alias(event.anchor, line)
+
+
+def _resolve_scalar(event: yaml.ScalarEvent, line: int) -> object:
+    is_plain = not event.style and not event.tag
+    if is_plain or event.tag in _RESOLVED_TAGS:
+        return _resolve_plain(event.value)
+    if event.tag != f"{_TAG}binary":
+        return event.value
+    try:
+        return base64.b64decode(event.value).decode(errors="replace")
+    except ValueError:
+        raise Unreadable(line, "!!binary needs base64") from None
+
+
+def _resolve_plain(text: str) -> object:
+    if text in _WORDS:
+        return _WORDS[text]
+    if text[0] not in "0123456789+-.":
+        return text
+    digits = text.replace("_", "")
+    if _OCTAL.fullmatch(digits):
+        return int(digits, 8)
+    if _INTEGER.fullmatch(digits):
+        return int(digits, 0)
+    if not _FLOAT.fullmatch(digits) or math.isinf(float(digits)):
+        return text
+    number = float(digits)
+    return int(number) if number.is_integer() else number
+
+
+def _explain(text: str, error: yaml.YAMLError) -> Unreadable:
+    mark = getattr(error, "problem_mark", None)
+    # An error about a character has only its offset.
+    index = mark.line if mark else text.count("\n", 0, getattr(error, "position", 0))
+    lines = text.splitlines()[: index + 1]
+    for suspect in range(max(0, len(lines) - 1 - _LINES_LATE), len(lines)):
+        if _TEMPLATE_LINE.match(lines[suspect]):
+            return Unreadable(suspect + 1, UNRENDERED)
+    problem = getattr(error, "problem", None) or str(error).splitlines()[0]
+    return Unreadable(index + 1, f"not YAML: {problem}")

@@ -1,0 +1,172 @@
+"""Find the port, and the container, through which clients use a workload. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from kubedrill.application import pods
+from kubedrill.kube.objects import Object
+
+# Words in the names of ports.
+_METRICS = re.compile(r"metrics?$|prometheus|telemetry|monitoring|exporter")
+_DEBUG = re.compile(r"debug|jdwp|jmx|pprof|admin")
+_HEALTH = re.compile(r"health|ready|readiness|live|probe|status|manage|ping")
+_WEB = frozenset(("http", "web", "api", "server"))
+_PLACEHOLDER = 55555
+# The kinds of probes that connect to a port.
+_HANDLERS = ("httpGet", "tcpSocket", "grpc")
+
+
+@dataclass(frozen=True)
+class Port:
+    """A TCP port of a Service, and where it leads in a pod.
+
+    Args:
+        port: an entry of the Service's `ports`.
+        pod: the spec of the pods behind the Service.
+    """
+
+    service: Object
+    port: Object
+    pod: Object
+
+    @property
+    def target(self) -> int | str:
+        """The pod's port as the Service names it: a number, or the name of a container's port."""
+        target: int | str = self.port.get("targetPort", self.port["port"])
+        return target
+
+    @property
+    def container(self) -> Object:
+        """The container or native sidecar that declares the port; empty if none does."""
+        for container in pods.running_containers(self.pod):
+            if self._find_declaration(container):
+                return container
+        return {}
+
+    @property
+    def names(self) -> list[int | str]:
+        """All ways to name the pod's port: by number, and by the name in the container."""
+        declaration = self._find_declaration(self.container)
+        declared = [declaration[key] for key in ("containerPort", "name") if key in declaration]
+        return [self.target, *declared]
+
+    @property
+    def server(self) -> Object:
+        """The regular container that has to respond, perhaps behind a sidecar; empty if unknown."""
+        containers = pods.regular_containers(self.pod)
+        if self.container in containers:
+            return self.container
+        return containers[0] if len(containers) == 1 else {}
+
+    @property
+    def for_metrics(self) -> bool:
+        """Whether only a monitoring system uses the port."""
+        if self.service["metadata"]["name"].endswith(("-metrics", "-exporter")):
+            return True
+        if "kube-rbac-proxy" in str(self.container.get("image")):  # it guards metrics
+            return True
+        return any(_METRICS.search(word) for word in self._words)
+
+    @property
+    def for_clients(self) -> bool:
+        """Whether clients use the port. kompose writes a placeholder for a program without any."""
+        is_placeholder = self.target == _PLACEHOLDER and not self.container
+        return not self.for_metrics and not is_placeholder
+
+    @property
+    def for_operations(self) -> bool:
+        """Whether the port is for metrics, debugging or health checks."""
+        name = " ".join(self._words)
+        return self.for_metrics or bool(_DEBUG.search(name) or _HEALTH.search(name))
+
+    def probes(self, *kinds: str) -> list[Object]:
+        """Return the probes of these kinds, of any container, that connect to the port."""
+        probes = []
+        for container in pods.running_containers(self.pod):
+            probes += [container[kind] for kind in kinds if kind in container]
+        return [probe for probe in probes if port_of(probe) in self.names]
+
+    @property
+    def probed(self) -> bool:
+        """Whether any probe connects to the port."""
+        return bool(self.probes("readinessProbe", "livenessProbe", "startupProbe"))
+
+    @property
+    def rank(self) -> tuple[bool, ...]:
+        """A key that sorts the port which clients most likely use first."""
+        words = self._words
+        for_debugging = any(_DEBUG.search(word) for word in words)
+        for_web = not _WEB.isdisjoint(words)
+        return (self.for_metrics, for_debugging, not self.container, not self.probed, not for_web)
+
+    @property
+    def _words(self) -> list[str]:
+        """The words in the port's names, in the Service and in the container."""
+        words = []
+        for name in (self.port.get("name"), *self.names):
+            if isinstance(name, str):
+                words += name.split("-")
+        return words
+
+    def _find_declaration(self, container: Object) -> Object:
+        """Return the entry of a container's `ports` for this port; empty if there is none."""
+        for declaration in tcp(container):
+            if self.target in (declaration["containerPort"], declaration.get("name")):
+                return declaration
+        return {}
+
+
+def ranked(services: Sequence[Object], pod: Object) -> list[Port]:
+    """Return the TCP ports of Services, the one that clients most likely use first.
+
+    Args:
+        pod: the spec of the pods behind the Services.
+    """
+    ports = []
+    for service in services:
+        ports += [Port(service, port, pod) for port in tcp(service["spec"])]
+    return sorted(ports, key=lambda port: (port.rank, is_headless(port.service)))
+
+
+def is_headless(service: Object) -> bool:
+    """Return whether a Service has no address of its own."""
+    return bool(service["spec"].get("clusterIP") == "None")
+
+
+def why_not_probed(ports: Sequence[Port]) -> str:
+    """Return why a probe of the first port might never succeed; '' if the server surely listens."""
+    best = ports[0]
+    target = best.target
+    container = best.container
+    server = best.server
+    if not server:
+        return f"no container declares port {target}, so it is unknown which one serves"
+    if container and container != server:
+        return f"port {target} belongs to the sidecar {container['name']}, not to the application"
+    if not container and (tcp(server) or isinstance(target, str)):
+        return f"the container {server['name']} does not declare port {target}"
+    if "name" in best.port and _DEBUG.search(best.port["name"]):
+        return f"port {target} may be switched off"
+    # A declared port may be switched off, too. One that the kubelet checks already is open.
+    rivals = [port for port in ports if port.rank == best.rank and port.target not in best.names]
+    if rivals and not best.probed:
+        return "its Services have several ports, and nothing shows which one is surely open"
+    return ""
+
+
+def port_of(probe: Object) -> int | str | None:
+    """Return the port that a probe connects to; None if it runs a command."""
+    for handler in _HANDLERS:
+        if handler in probe:
+            port: int | str | None = probe[handler].get("port")
+            return port
+    return None
+
+
+def tcp(holder: Object) -> list[Object]:
+    """Return the TCP ports of a container, or of a Service's spec."""
+    ports = holder.get("ports") or ()
+    return [port for port in ports if port.get("protocol", "TCP") == "TCP"]

@@ -1,0 +1,109 @@
+"""Kubernetes' own schemas: which kinds and fields the API has. tests/api_schemas.py collects them.
+
+A type is the name of a structure or a scalar. `[]` before it makes a list, and `{}` a map.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from kubedrill.application.metadata import api_group
+from kubedrill.application.objects import FieldPath, dotted
+from kubedrill.config.quantities import is_quantity
+from kubedrill.kube.objects import Object
+
+Refusal = tuple[FieldPath, str]
+
+_SCALARS: dict[str, tuple[tuple[type, ...], str]] = {
+    "string": ((str,), "text; put it in quotes"),
+    "integer": ((int,), "a whole number"),
+    "number": ((int, float), "a number"),
+    "boolean": ((bool,), "true or false"),
+    "int-or-string": ((int, str), "a whole number or text"),
+}
+# The schemas call these fields required, but the API takes their zero values.
+_MAY_BE_ZERO = ("value", "seconds", "served", "storage", "group", "limits")
+
+
+@functools.cache
+def _load() -> dict[str, Any]:
+    schemas: dict[str, Any] = json.loads(Path(__file__).with_name("schemas.json").read_bytes())
+    return schemas
+
+
+@functools.cache
+def _list_versions() -> dict[str, list[str]]:
+    """Return the apiVersions of each kind, a stable one first."""
+    versions: dict[str, list[str]] = {}
+    for key in sorted(_load()["kinds"], key=len):
+        api_version, kind = key.split()
+        versions.setdefault(kind, []).append(api_version)
+    return versions
+
+
+@functools.cache
+def _list_groups() -> set[str]:
+    return {key.rpartition("/")[0] for key in _load()["kinds"]}
+
+
+def is_built_in(item: Object) -> bool:
+    """Return whether an object is meant for Kubernetes itself, and not for a CRD."""
+    group = api_group(item)
+    if "." not in group or group in _list_groups():  # the group of a CRD must have a dot
+        return True
+    return group.endswith(".k8s.io") and item["kind"] in _list_versions()
+
+
+def check_object(item: Object) -> Iterator[Refusal]:
+    """Yield what no supported Kubernetes accepts of a built-in object."""
+    kind = item["kind"]
+    type_name = _load()["kinds"].get(f"{item['apiVersion']} {kind}")
+    if type_name:
+        yield from _check_value(item, type_name, ())
+    elif kind in _list_versions():
+        served = " or ".join(_list_versions()[kind])
+        yield ("apiVersion",), f"its apiVersion must be {served}, not {item['apiVersion']}"
+    else:
+        yield ("kind",), f"no supported Kubernetes has the kind {kind} in {item['apiVersion']}"
+
+
+def _check_value(value: Any, type_name: str, path: FieldPath) -> Iterator[Refusal]:
+    """No message has the value, which may be a secret."""
+    if value is None or type_name == "any":
+        return
+    wanted = _name_wanted_type(value, type_name)
+    if wanted:
+        yield path, f"{dotted(path)} must be {wanted}"
+    elif type_name.startswith(("[]", "{}")):
+        entries = enumerate(value) if isinstance(value, list) else value.items()
+        for key, entry in entries:
+            yield from _check_value(entry, type_name[2:], (*path, key))
+    elif isinstance(value, dict):
+        yield from _check_structure(value, _load()["types"][type_name], path)
+
+
+def _name_wanted_type(value: object, type_name: str) -> str:
+    """Return a type in words if the value has another; else ''."""
+    if type_name == "quantity":
+        return "" if is_quantity(value) else "a quantity, such as 500m or 2Gi"
+    if type_name.startswith("[]"):
+        return "" if isinstance(value, list) else "a list"
+    if type_name in _SCALARS:
+        types, words = _SCALARS[type_name]
+        return "" if type(value) in types else words
+    return "" if isinstance(value, dict) else "keys and values"
+
+
+def _check_structure(value: Object, structure: Object, path: FieldPath) -> Iterator[Refusal]:
+    for key, field in value.items():
+        if key in structure["fields"]:
+            yield from _check_value(field, structure["fields"][key], (*path, key))
+        else:
+            yield (*path, key), f"there is no field {dotted((*path, key))}"
+    for key in structure["required"]:
+        if value.get(key) is None and key not in _MAY_BE_ZERO:
+            yield (*path, key), f"{dotted((*path, key))} is missing"

@@ -1,0 +1,69 @@
+"""What the files tell of a program: its settings, and its permissions. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kubedrill.application import pods, volumes
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.kube.objects import Object
+
+
+def list_settings(workload: Workload, inventory: Inventory) -> Iterator[str]:
+    """Yield each argument, and NAME=VALUE for each variable, also those from ConfigMaps."""
+    for container in pods.running_containers(workload.template):
+        yield from container.get("command", ())
+        yield from container.get("args", ())
+        for name, value in _read_environment(container, workload, inventory).items():
+            yield f"{name}={value}"
+
+
+def _read_environment(container: Object, workload: Workload, inventory: Inventory) -> Object:
+    variables: dict[str, object] = {}
+    for source in container.get("envFrom", ()):
+        match source:
+            case {"configMapRef": {"name": str(name)}}:
+                variables.update(_read_config_map(name, workload, inventory))
+    for variable in container.get("env", ()):
+        value = variable.get("value", "")
+        match variable:
+            case {"valueFrom": {"configMapKeyRef": {"name": str(name), "key": str(key)}}}:
+                value = _read_config_map(name, workload, inventory).get(key, "")
+        variables[str(variable.get("name"))] = value
+    return variables
+
+
+def list_mounted_files(workload: Workload, inventory: Inventory) -> Iterator[str]:
+    """Yield the text of each file of the ConfigMaps that a pod mounts."""
+    for volume in volumes.mounted(workload.template):
+        if volume.type == "configMap":
+            data = _read_config_map(str(volume.source.get("name")), workload, inventory)
+            yield from map(str, data.values())
+
+
+def _read_config_map(name: str, workload: Workload, inventory: Inventory) -> Object:
+    config_map = inventory.others_by_key.get(("ConfigMap", workload.namespace, name), {})
+    data: Object = config_map.get("data") or {}
+    return data
+
+
+def list_permissions(workload: Workload, inventory: Inventory) -> list[Object]:
+    """Return the RBAC rules that the files give to a workload's service account."""
+    pod = workload.template
+    account = str(pod.get("serviceAccountName") or pod.get("serviceAccount") or "default")
+    rules: list[Object] = []
+    for binding in inventory.bindings_by_account.get((workload.namespace, account), ()):
+        role = binding["roleRef"]
+        namespace = binding["metadata"]["namespace"] if role["kind"] == "Role" else ""
+        found = inventory.others_by_key.get((role["kind"], namespace, role["name"]), {})
+        rules += filter(None, found.get("rules", ()))
+    return rules
+
+
+def may_label_pods(workload: Workload, inventory: Inventory) -> bool:
+    """Return whether the files permit a workload to change pods."""
+    for permission in list_permissions(workload, inventory):
+        writes = {"patch", "update", "*"}.intersection(permission["verbs"])
+        if writes and {"pods", "*"}.intersection(permission.get("resources") or ()):
+            return True
+    return False

@@ -1,0 +1,104 @@
+"""Whether nodes and quotas have room for more pods of a workload. Pure."""
+
+from __future__ import annotations
+
+import functools
+
+from kubedrill.application import pods
+from kubedrill.application.metadata import key_of
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.checkup import placement
+from kubedrill.config.quantities import parse_quantity
+from kubedrill.kube.objects import Object
+
+
+def why_no_room(workload: Workload, inventory: Inventory) -> str:
+    """Return why a further pod, beside those that run, might never start; '' if it fits."""
+    return (
+        placement.why_own_node(workload)
+        or _find_full_quota(workload, inventory)
+        or _find_full_nodes(workload, inventory)
+    )
+
+
+def _find_full_quota(workload: Workload, inventory: Inventory) -> str:
+    for name, resource in _list_tight_quotas(inventory).get(workload.namespace, ()):
+        if _demand(workload, resource):
+            return f"the ResourceQuota {name} has little room left for {resource}"
+    return ""
+
+
+@functools.lru_cache(maxsize=1)
+def _list_tight_quotas(inventory: Inventory) -> dict[str, list[tuple[str, str]]]:
+    """Return the name of each quota with each resource that is nearly used up, by namespace."""
+    tight: dict[str, list[tuple[str, str]]] = {}
+    for quota in inventory.quotas:
+        _, namespace, name = key_of(quota)
+        for resource in quota["spec"].get("hard", ()):
+            if _is_tight(quota, resource, inventory):
+                tight.setdefault(namespace, []).append((name, resource))
+    return tight
+
+
+def _is_tight(quota: Object, resource: str, inventory: Inventory) -> bool:
+    """Return whether all patches together may exceed a quota: two more pods of each workload."""
+    needed = parse_quantity(quota.get("status", {}).get("used", {}).get(resource))
+    for workload in inventory.workload_index.select(quota["metadata"]["namespace"], {}):
+        if inventory.of_files:
+            needed += workload.fewest * _demand(workload, resource)
+        if workload.services and workload.replicas:
+            needed += 2 * _demand(workload, resource)
+    return needed > parse_quantity(quota["spec"]["hard"][resource])
+
+
+def _demand(workload: Workload, resource: str) -> float:
+    """Return how much one pod takes of a quota's resource, such as limits.cpu."""
+    if resource in ("pods", "count/pods"):
+        return 1
+    side = "limits" if resource.startswith("limits.") else "requests"
+    # Only a real pod has the defaults of a LimitRange.
+    spec = workload.pods[0]["spec"] if workload.pods else workload.template
+    return _sum_resources(spec, side).get(resource.removeprefix(f"{side}."), 0)
+
+
+def _find_full_nodes(workload: Workload, inventory: Inventory) -> str:
+    """Say if the nodes lack room for a surge, and for the second pod of a single one."""
+    nodes = _find_candidates(workload, inventory)
+    if not nodes:
+        return ""
+    needed = 2 if workload.fewest == 1 else 1
+    for resource, amount in _sum_resources(workload.template, "requests").items():
+        slots = sum(_free(node, resource, inventory) // amount for node in nodes)
+        if slots < needed:
+            return f"the nodes have too little {resource} left for further pods of it"
+    return ""
+
+
+def _find_candidates(workload: Workload, inventory: Inventory) -> list[Object]:
+    """Return the nodes of known size on which a workload may run."""
+    in_use = {pod["spec"].get("nodeName") for pod in workload.pods}
+    nodes = []
+    for node in placement.select_nodes(workload, inventory):
+        is_open = placement.takes_pods(node) or node["metadata"]["name"] in in_use
+        if is_open and "allocatable" in node["status"]:
+            nodes.append(node)
+    return nodes
+
+
+def _free(node: Object, resource: str, inventory: Inventory) -> float:
+    """Return what a node has left. Only the pods that the check-up has read count."""
+    free = parse_quantity(node["status"]["allocatable"].get(resource))
+    for pod in inventory.on_node(node["metadata"]["name"]):
+        free -= _sum_resources(pod["spec"], "requests").get(resource, 0)
+    return max(0, free)
+
+
+def _sum_resources(spec: Object, side: str) -> dict[str, float]:
+    """Return the 'requests' or 'limits' of a pod. A limit without a request counts as one."""
+    totals: dict[str, float] = {}
+    for container in pods.regular_containers(spec):
+        resources = container.get("resources", {})
+        quantities = {**resources.get("limits", {}), **resources.get(side, {})}
+        for resource, quantity in quantities.items():
+            totals[resource] = totals.get(resource, 0) + parse_quantity(quantity)
+    return {resource: amount for resource, amount in totals.items() if amount}

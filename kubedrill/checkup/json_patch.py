@@ -1,0 +1,58 @@
+"""Turn a change into a JSON patch (RFC 6902) of the object in the user's file. Pure.
+
+A strategic merge patch would not do: kustomize then moves the patched container to the front, and
+merges ports of one number (kubernetes-sigs/kustomize, issues 5904 and 3426).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from kubedrill.kube.objects import Object
+
+
+def list_operations(written: Object, change: Object) -> list[Object]:
+    """Return the operations that put the spec of a change into an object.
+
+    Each one follows a test of the old value. If the user edits that field later, kustomize fails
+    instead of overwriting it.
+    """
+    return list(_compare(written["spec"], change["spec"], "/spec"))
+
+
+def _compare(old: Any, new: Any, path: str) -> Iterator[Object]:
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key, value in new.items():
+            yield from _compare(old.get(key), value, f"{path}/{key}")
+    elif path.endswith("/containers"):
+        names = [container["name"] for container in old]
+        for container in new:
+            index = names.index(container["name"])
+            yield {"op": "test", "path": f"{path}/{index}/name", "value": container["name"]}
+            yield from _compare(old[index], container, f"{path}/{index}")
+    elif isinstance(old, list):  # a change repeats the user's entries before its own
+        for entry in new[len(old) :]:
+            yield {"op": "add", "path": f"{path}/-", "value": entry}
+    elif old != new:
+        # For kustomize, a missing field equals null.
+        yield {"op": "test", "path": path, "value": old}
+        yield {"op": "add", "path": path, "value": new}
+
+
+def apply(item: Object, operations: Sequence[Object]) -> Object:
+    """Return a copy of the object for which `list_operations` wrote operations, after them."""
+    patched: Object = json.loads(json.dumps(item))
+    for operation in operations:
+        if operation["op"] == "test":
+            continue
+        _, *steps, last = operation["path"].split("/")
+        parent: Any = patched
+        for step in steps:
+            parent = parent[int(step) if isinstance(parent, list) else step]
+        if last == "-":
+            parent.append(operation["value"])
+        else:
+            parent[last] = operation["value"]
+    return patched

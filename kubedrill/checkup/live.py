@@ -1,0 +1,111 @@
+"""Read the objects that a check-up examines from a running cluster."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import replace
+
+from kubedrill.application import workloads
+from kubedrill.application.metadata import labels_of
+from kubedrill.application.workloads import AUTOSCALERS, Inventory, Workload
+from kubedrill.config.spec import nearest
+from kubedrill.errors import CommandFailed, InvalidSpec, NotFound
+from kubedrill.kube import namespaces
+from kubedrill.kube.objects import Object
+from kubedrill.remote.rights import Kubectl
+
+# The kinds that a check-up cannot do without, as kubectl names them.
+KINDS = ("deployments", "statefulsets", "services", "pods", "poddisruptionbudgets")
+# Roles that older releases printed do not allow reading all of these.
+_OPTIONAL = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas", "ingresses", "nodes")
+
+
+def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
+    """Read one namespace, or all but the system's. Of these only the cluster's DNS is read.
+
+    Raises:
+        CommandFailed: the API does not respond, or the user may not read one of KINDS.
+    """
+    items, unread = _list_permitted(kubectl, namespace)
+    examined = []
+    skipped = set()
+    for item in items:
+        item_namespace = item["metadata"].get("namespace")
+        is_system = not namespace and item_namespace in namespaces.NOT_EXAMINED
+        if is_system:
+            skipped.add(item_namespace)
+        if not is_system or _concerns_dns(item):
+            examined.append(item)
+    inventory = workloads.inventory(examined)
+    return replace(inventory, unread=tuple(unread), skipped=tuple(sorted(skipped)))
+
+
+def read_workloads(kubectl: Kubectl, namespace: str = "") -> list[Workload]:
+    """Return the workloads that serve users. See `read_inventory`."""
+    return read_inventory(kubectl, namespace).serving
+
+
+def find_workload(workloads: Sequence[Workload], name: str) -> Workload:
+    """Return the workload NAMESPACE/NAME.
+
+    Raises:
+        InvalidSpec: the name has another form.
+        NotFound: there is no such workload behind a Service.
+    """
+    if name.count("/") != 1:
+        todo = ["write NAMESPACE/NAME, such as shop/cart"]
+        raise InvalidSpec(f"'{name}' names no workload", todo=todo)
+    names = [str(workload) for workload in workloads]
+    if name in names:
+        return workloads[names.index(name)]
+    guess = nearest(name, names) if names else ""
+    raise NotFound(
+        f"there is no workload {name} behind a Service{guess}",
+        evidence=[f"in that namespace: {', '.join(names) or 'none'}"],
+    )
+
+
+def _list_permitted(kubectl: Kubectl, namespace: str) -> tuple[list[Object], list[str]]:
+    """Return the objects that the user may read, and the optional kinds that are forbidden."""
+    everything = _list_unless_forbidden(kubectl, KINDS + _OPTIONAL, namespace)
+    if everything is not None:
+        return everything, []
+    items = _list_objects(kubectl, KINDS, namespace)
+    forbidden = []
+    for kind in _OPTIONAL:
+        optional = _list_unless_forbidden(kubectl, [kind], namespace)
+        if optional is None:
+            forbidden.append(kind)
+        else:
+            items += optional
+    return items, forbidden
+
+
+def _list_unless_forbidden(
+    kubectl: Kubectl,
+    kinds: Sequence[str],
+    namespace: str,
+) -> list[Object] | None:
+    try:
+        return _list_objects(kubectl, kinds, namespace)
+    except CommandFailed as error:
+        if "forbidden" not in error.output:
+            raise
+        return None
+
+
+def _list_objects(kubectl: Kubectl, kinds: Sequence[str], namespace: str) -> list[Object]:
+    scope = f"--namespace={namespace}" if namespace else "--all-namespaces"
+    result = kubectl("get", ",".join(kinds), scope, "--output=json", "--show-managed-fields")
+    return list(json.loads(result.stdout)["items"])
+
+
+def _concerns_dns(item: Object) -> bool:
+    """Return whether an object of a system namespace has to do with the cluster's DNS."""
+    spec = item.get("spec", {})
+    if spec.get("scaleTargetRef", {}).get("name") in ("coredns", "kube-dns"):
+        return True
+    selector = spec.get("selector") or {}
+    label_sets = (labels_of(item), selector, selector.get("matchLabels") or {})
+    return any(labels.get("k8s-app") == "kube-dns" for labels in label_sets)

@@ -1,0 +1,218 @@
+"""Rules about Services whose selector or ports lead nowhere. Pure."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Iterator, Sequence
+
+from kubedrill.application import pods, ports, settings
+from kubedrill.application.label_index import selector_of
+from kubedrill.application.metadata import annotations_of, labels_of
+from kubedrill.application.ports import Port
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.checkup.declaration import ASK_NAMESPACE, Problem, rule
+from kubedrill.kube.objects import Object
+
+# The controller of StatefulSets adds these labels to each pod.
+_POD_NAME = "statefulset.kubernetes.io/pod-name"
+_POD_INDEX = "apps.kubernetes.io/pod-index"
+_FAILS = "each request to it fails"
+_COMPARE = "compare it with the pods that you mean"
+
+
+@rule(
+    "no-endpoints",
+    rank=10,
+    severity="error",
+    about="A Service has no pods",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def no_endpoints(inventory: Inventory) -> Iterator[Problem]:
+    """Find Services whose selector matches no pod, and named ports that no container has."""
+    for service in _list_selecting(inventory):
+        workloads = _find_workloads(service, inventory)
+        if workloads:
+            yield from _find_unknown_names(service, workloads)
+        else:
+            yield _no_pods(service, inventory)
+
+
+def _list_selecting(inventory: Inventory) -> Iterator[Object]:
+    """Yield the Services with a selector, except those whose pods have unknown ports."""
+    for service in inventory.services:
+        if not selector_of(service) or service["spec"].get("type") == "ExternalName":
+            continue
+        if inventory.behind(service) or not inventory.stray_index.selected_by(service):
+            yield service
+
+
+def _find_workloads(service: Object, inventory: Inventory) -> list[Workload]:
+    # Workloads that are scaled to zero count only if no other one serves.
+    return (
+        inventory.behind(service)
+        or inventory.workload_index.selected_by(service)
+        or inventory.owner_index.selected_by(service)
+        or _find_numbered(service, inventory)
+    )
+
+
+def _find_numbered(service: Object, inventory: Inventory) -> list[Workload]:
+    """Return the StatefulSets in files that have the one pod which a Service selects."""
+    labels = dict(service["spec"]["selector"])
+    name, _, number = labels.pop(_POD_NAME, "").rpartition("-")
+    number = labels.pop(_POD_INDEX, number)
+    if not inventory.of_files or not number.isdecimal():
+        return []
+    workloads = _select(labels, service["metadata"]["namespace"], inventory)
+    named = [workload for workload in workloads if name in ("", workload.name)]
+    return [workload for workload in named if int(number) in workload.ordinals]
+
+
+def _select(labels: Object, namespace: str, inventory: Inventory) -> list[Workload]:
+    return inventory.workload_index.select(namespace, {"matchLabels": labels})
+
+
+def _no_pods(service: Object, inventory: Inventory) -> Problem:
+    labels = ",".join(f"{key}={value}" for key, value in service["spec"]["selector"].items())
+    where = " in these files" if inventory.of_files else ""
+    doubt = _why_pods_may_come(service, inventory) if inventory.of_files else ""
+    return Problem(
+        service,
+        what=f"this Service selects no pod{where}: {labels}",
+        hurts=f"without such pods, {_FAILS}" if doubt else _FAILS,
+        hazard=doubt or _COMPARE,
+        note=bool(doubt),
+        field=("spec", "selector"),
+    )
+
+
+def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
+    """Return why a cluster may have pods for a Service although the files have none."""
+    wanted = service["spec"]["selector"]
+    for namespace in inventory.other_homes(service):
+        for workload in _select(wanted, namespace, inventory):
+            return f"it would select the pods of {workload}; {ASK_NAMESPACE}"
+    for key in wanted:
+        others = {name: value for name, value in wanted.items() if name != key}
+        if key in (_POD_NAME, _POD_INDEX):
+            continue
+        workloads = _select(others, service["metadata"]["namespace"], inventory)
+        if any(_has_label_like(workload, key, wanted) for workload in workloads):
+            continue
+        for workload in workloads:
+            if others or settings.may_label_pods(workload, inventory):
+                return f"the program of {workload.name} may set the label {key} itself"
+    if inventory.custom:
+        return "an operator may create them for one of the custom objects"
+    return ""
+
+
+def _has_label_like(workload: Workload, key: str, selector: Object) -> bool:
+    """Return whether pods have a selector's key, or its value under a similar key: a typo."""
+    labels = labels_of(workload.new_pod)
+    unselected = labels.keys() - selector.keys()
+    with_value = [name for name in unselected if labels[name] == selector[key]]
+    return key in labels or bool(difflib.get_close_matches(key, with_value))
+
+
+def _find_unknown_names(service: Object, workloads: Sequence[Workload]) -> Iterator[Problem]:
+    declared = set()
+    for workload in workloads:
+        declared |= {(port.get("name"), _protocol(port)) for port in _list_ports(workload)}
+    for index, entry in enumerate(service["spec"].get("ports", ())):
+        port = Port(service, entry, workloads[0].template)
+        if isinstance(port.target, int) or (port.target, _protocol(entry)) in declared:
+            continue
+        missing = f"{_protocol(entry)} port named {port.target}"
+        is_injected = any(_may_get_sidecar(workload) for workload in workloads)
+        yield Problem(
+            service,
+            what=f"no container behind this Service has a {missing}",
+            hurts=f"each request to its port {entry['port']} fails",
+            hazard="an injected sidecar may have it" if is_injected else _COMPARE,
+            # Clients of a headless Service choose the port themselves.
+            note=is_injected or port.for_metrics or ports.is_headless(service),
+            field=("spec", "ports", index, "targetPort"),
+        )
+
+
+def _protocol(port: Object) -> str:
+    return str(port.get("protocol", "TCP"))
+
+
+def _list_ports(workload: Workload) -> Iterator[Object]:
+    for spec in (workload.template, *(pod["spec"] for pod in workload.pods)):
+        for container in pods.running_containers(spec):
+            yield from container.get("ports", ())
+
+
+def _may_get_sidecar(workload: Workload) -> bool:
+    template = workload.item["spec"]["template"]
+    marks = {**labels_of(template), **annotations_of(template)}
+    wishes = {value for key, value in marks.items() if "inject" in key}
+    return bool(wishes - {"false", "disabled"}) and not workload.pods
+
+
+@rule(
+    "wrong-port",
+    rank=15,
+    severity="warning",
+    about="A Service seems to miss the port of its pods",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def wrong_port(inventory: Inventory) -> Iterator[Problem]:
+    """Find Services that lead to a port which nothing names, beside one that no Service uses.
+
+    A program may listen on a port that its container does not declare, so that alone is no sign.
+    """
+    for service in inventory.services:
+        workloads = inventory.behind(service)
+        for index, entry in enumerate(service["spec"].get("ports", ())):
+            if not workloads or _protocol(entry) != "TCP":
+                continue
+            port = Port(service, entry, workloads[0].template)
+            if port.container or isinstance(port.target, str) or not port.for_clients:
+                continue
+            unused = _find_unused_port(workloads[0])
+            if unused and not any(_mentions(member, port, inventory) for member in workloads):
+                yield _missed_port(port, unused, index)
+
+
+def _missed_port(port: Port, unused: Port, index: int) -> Problem:
+    target = port.target
+    return Problem(
+        port.service,
+        what=f"this Service leads to port {target}, but its pods declare {unused.target}",
+        hurts=f"each request fails, unless the program listens on {target} too",
+        hazard="correct targetPort, or declare that port in the container",
+        # Clients of a headless Service choose the port themselves.
+        note=ports.is_headless(port.service) or not unused.probed,
+        field=("spec", "ports", index, "targetPort"),
+    )
+
+
+def _find_unused_port(workload: Workload) -> Port | None:
+    """Return a declared port that seems to be for clients, but to which no Service leads."""
+    used = {port.target for port in workload.ports}
+    is_reached = any(port.container and port.for_clients for port in workload.ports)
+    for declared in _list_ports(workload):
+        if is_reached and "name" not in declared:  # it may be for health checks
+            continue
+        port = Port(workload.services[0], {"port": declared["containerPort"]}, workload.template)
+        if port.container and used.isdisjoint(port.names) and not port.for_operations:
+            return port
+    return None
+
+
+def _mentions(workload: Workload, port: Port, inventory: Inventory) -> bool:
+    """Return whether the number of a port stands in a pod's ports, probes, settings or files."""
+    own = Port(port.service, port.port, workload.template)
+    texts = [str(declared["containerPort"]) for declared in _list_ports(workload)]
+    texts += settings.list_settings(workload, inventory)
+    texts += settings.list_mounted_files(workload, inventory)
+    return own.probed or any(re.search(rf"\b{port.target}\b", text) for text in texts)

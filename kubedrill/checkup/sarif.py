@@ -1,0 +1,84 @@
+"""Findings in SARIF, which code scanning shows in a pull request."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from urllib.parse import quote
+
+import kubedrill
+from kubedrill.application.files import STDIN
+from kubedrill.application.objects import Located
+from kubedrill.checkup.declaration import Rule
+from kubedrill.checkup.findings import ACCEPT, Finding
+from kubedrill.checkup.rules import RULES
+from kubedrill.checkup.templates import Charts
+from kubedrill.kube.objects import Object
+
+_STANDARD = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os"
+# In a message, brackets begin a link, and braces a placeholder (section 3.11 of the standard).
+_PLAIN = str.maketrans({"[": "\\[", "]": "\\]", "{": "{{", "}": "}}"})
+
+
+def build_log(findings: Sequence[Finding]) -> Object:
+    """Return the content of a SARIF file."""
+    rules = [_describe_rule(rule) for rule in RULES.values()]
+    driver = {"name": "kubedrill", "version": kubedrill.__version__, "rules": rules}
+    charts = Charts()
+    results = [_build_result(finding, charts) for finding in findings]
+    return {
+        "$schema": f"{_STANDARD}/schemas/sarif-schema-2.1.0.json",
+        "version": "2.1.0",
+        "runs": [{"tool": {"driver": driver}, "results": results}],
+    }
+
+
+def _describe_rule(rule: Rule) -> Object:
+    """GitHub requires all three texts."""
+    summary = (rule.check.__doc__ or rule.about).splitlines()[0]
+    fix = f"The fix is {rule.fix}. " if rule.fix else ""
+    return {
+        "id": rule.name,
+        "shortDescription": {"text": rule.about},
+        "fullDescription": {"text": summary},
+        "help": {"text": f"{fix}To accept a finding, annotate its object: {ACCEPT}={rule.name}"},
+    }
+
+
+def _build_result(finding: Finding, charts: Charts) -> Object:
+    message = f"{finding.workload}: {finding.what}; {finding.hurts}. Fix: {finding.remedy}"
+    identity = ascii((finding.rule, finding.subject["kind"], finding.workload, finding.path))
+    return {
+        "ruleId": finding.rule,
+        "ruleIndex": list(RULES).index(finding.rule),
+        "level": finding.severity,
+        "message": {"text": message.translate(_PLAIN)},
+        "locations": [_locate(finding, charts)],
+        "partialFingerprints": {
+            "workload/v1": f"{finding.rule}:{finding.workload}",
+            # GitHub reads only this one.
+            "primaryLocationLineHash": f"{hashlib.sha256(identity.encode()).hexdigest()[:16]}:1",
+        },
+    }
+
+
+def _locate(finding: Finding, charts: Charts) -> Object:
+    item, field = finding.culprit or (finding.subject, finding.path)
+    logical = {"logicalLocations": [{"fullyQualifiedName": finding.workload, "kind": "resource"}]}
+    if not isinstance(item, Located):
+        return logical
+    path = Path("stdin" if item.file == STDIN else item.file).expanduser()
+    line = item.line_of(field)
+    if item.template:  # the rendered file is seldom in the repository
+        path, line = charts.locate(item, field)
+    physical = {"artifactLocation": {"uri": _as_uri(path)}, "region": {"startLine": line}}
+    return {"physicalLocation": physical, **logical}
+
+
+def _as_uri(path: Path) -> str:
+    # Code scanning matches paths from the root of the repository.
+    if path.is_relative_to(Path.cwd()):
+        path = path.relative_to(Path.cwd())
+    return path.as_uri() if path.is_absolute() else quote(os.fsencode(path.as_posix()))

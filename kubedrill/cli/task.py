@@ -1,0 +1,254 @@
+"""Declare a command: the decorator `task`, and the kinds of commands. Imports nothing slow."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from invoke.parser.argument import Argument
+from invoke.tasks import Task
+
+from kubedrill.cli import default_cluster, dry
+from kubedrill.cli.declaration import ByFlag, Cluster, Declaration, Group, InvalidDeclaration
+from kubedrill.cli.exit_status import ERROR, friendly
+from kubedrill.terminal import program_name
+
+if TYPE_CHECKING:
+    from kubedrill.terminal.console import Console
+
+# The default of --name, which `Command` replaces. No cluster can have this name.
+UNNAMED = "(default)"
+NAME = "which cluster (default: $KUBEDRILL_NAME, else lab, else the only one)"
+NO_GUESS = "which cluster (default: $KUBEDRILL_NAME, else lab)"
+# Help for commands that work on clusters of kubedrill's own and on any other.
+ANY_CLUSTER = {
+    "context": "context of your kubeconfig, for a cluster that kubedrill did not create",
+    "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
+    "name": NAME,
+    "image": "name of the image with the probes, as the cluster's nodes pull it",
+    "pull_secret": "name of the Secret in the namespace kubedrill with which nodes pull the image",
+}
+ANY_CLUSTER_VALUES = {"kubeconfig": "FILE", "pull_secret": "NAME"}
+
+
+class Command(Task):  # type: ignore[type-arg]
+    """Task of kubedrill's: it obeys Invoke's `--dry` and `--echo`, and leaves `-h` to `--help`."""
+
+    # The flag whose value may stand alone, as an optional word.
+    word = ""
+    # The exit status after an error.
+    error_status = 1
+
+    def __init__(self, *args: Any, declaration: Declaration | None = None, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self.declaration = declaration or self._assume_declaration()
+
+    def _assume_declaration(self) -> Declaration:
+        """Describe a user's task, which gives a released subclass to Invoke's own decorator."""
+        has_name = "name" in self.argspec(self.body).parameters
+        return Declaration(
+            group=None,
+            rank=0,
+            cluster=ByFlag(Cluster.ONLY_ONE if has_name else Cluster.NONE),
+            effect=ByFlag(f"run {self.typed_name}"),
+            values={},
+            command_may_follow=True,
+        )
+
+    @property
+    def typed_name(self) -> str:
+        """The name as users type it: add-node."""
+        return self.name.replace("_", "-")
+
+    def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Argument]:
+        """Return the flags, without `-h`.
+
+        `-h` is dropped after Invoke has assigned all short flags, so that no other one moves.
+        """
+        help_texts = dict(self.help)
+        arguments = super().get_arguments(ignore_unknown_help)
+        self.help = help_texts  # get_arguments empties it
+        for argument in arguments:
+            # Invoke takes the first free character of a name for its short flag, even a dash.
+            argument.names = tuple(name for name in argument.names if name not in ("h", "-", "_"))
+        return arguments
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Run the command on its cluster. With `--dry`, only describe what it would change."""
+        sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # see `friendly`
+        settings = args[0].config.run
+        call = inspect.signature(self.body).bind(*args, **kwargs)
+        call.apply_defaults()
+        flags = call.arguments
+        if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
+            rule = self.declaration.cluster.choose(flags)
+            flags["name"] = default_cluster.choose(rule) or flags["name"]
+        for flag, wanted in (("show_commands", settings.echo), ("dry_run", settings.dry)):
+            if wanted and flag in flags:
+                flags[flag] = True
+        if settings.dry:
+            change = dry.describe_change(self.declaration.effect, flags)
+            if change:
+                line = f"dry run, nothing was changed: this would {change}"
+                return friendly(console().line)(line)
+        program_name.about(flags.get("name") or "")
+        try:
+            return super().__call__(*call.args, **call.kwargs)
+        finally:
+            program_name.about("")
+
+
+class Gating(Command):
+    """Task whose exit status 1 means findings. Errors and mistaken command lines give another."""
+
+    error_status = ERROR
+
+
+class MustName(Command):
+    """Task with required words, such as the name of a node."""
+
+
+class MayName(Command):
+    """Task with an optional word for the flag `word`. Invoke supports only required words."""
+
+
+class MayNameCluster(MayName):
+    """Task whose cluster may be named without `--name`, unless the name is also that of a task."""
+
+    word = "name"
+
+
+class MayNameNode(MayName):
+    """Task for one node, or for all nodes."""
+
+    word = "node"
+
+
+class MayNameLesson(MayName):
+    """Task for one lesson, or for the list of all lessons."""
+
+    word = "lesson"
+
+
+class MayNameCheckpoint(MayName):
+    """Task for one checkpoint, or for the list of checkpoints."""
+
+    word = "checkpoint"
+
+
+class DrillNames(MayName):
+    """Task that takes any number of drill names."""
+
+    word = "drill"
+
+
+class TakesCommand(MustName):
+    """Task whose last required word is a command: the rest of the line, as in `docker exec`."""
+
+
+def task(
+    *,
+    group: Group,
+    rank: int,
+    cluster: Cluster | ByFlag[Cluster],
+    effect: str | ByFlag[str],
+    help: Mapping[str, str | Callable[[], str]],
+    values: Mapping[str, str] | None = None,
+    klass: type[Command] = Command,
+    command_may_follow: bool = False,
+    iterable: Sequence[str] = (),
+    optional: Sequence[str] = (),
+    name: str | None = None,
+) -> Callable[[Callable[..., int | None]], Command]:
+    """Declare a command. The parameters of its function are its flags, and it returns its status.
+
+    Args:
+        rank: the command's place within its group in `kubedrill --help`.
+        effect: the end of 'this would ...' for `--dry`, or READS_ONLY. It may show `{cluster}` and
+            the value of a `{flag}`.
+        help: a text for each flag, or a function that returns one if that needs a slow import.
+        values: the word for what a flag takes, such as FILE, if not the flag's name in capitals.
+        command_may_follow: read `up test` as two commands even if a cluster is named test. Else
+            such a line is refused for a command that deletes data, or takes its cluster as a word.
+        iterable: flags that may be repeated.
+        optional: flags whose value may be left out.
+        name: the command's name, if not that of the function.
+
+    Raises:
+        InvalidDeclaration: something is missing, or names a flag that the function lacks.
+    """
+    declaration = Declaration(
+        group=group,
+        rank=rank,
+        cluster=cluster if isinstance(cluster, ByFlag) else ByFlag(cluster),
+        effect=effect if isinstance(effect, ByFlag) else ByFlag(effect),
+        values=values or {},
+        command_may_follow=command_may_follow,
+    )
+
+    def declare(body: Callable[..., int | None]) -> Command:
+        command = klass(
+            friendly(body, klass.error_status),
+            declaration=declaration,
+            name=name,
+            help=dict(help),
+            iterable=iterable,
+            optional=optional,
+        )
+        problems = list(_find_problems(command))
+        if problems:
+            raise InvalidDeclaration(command.typed_name, "; ".join(problems))
+        return command
+
+    return declare
+
+
+def _find_problems(command: Command) -> Iterator[str]:
+    """Yield what a declaration omits, and where it contradicts the command's function."""
+    declaration = command.declaration
+    flags = command.argspec(command.body).parameters
+    mentioned = {
+        "help": command.help,
+        "values": declaration.values,
+        "effect": declaration.flags_in_effects(),
+        "cluster": declaration.cluster.by_flag,
+        "iterable": command.iterable,
+        "optional": command.optional,
+        "klass": command.word.split(),
+    }
+    for option, names in mentioned.items():
+        for name in names:
+            if name not in flags:
+                yield f"has no parameter '{name}', which {option}= names"
+    for name, flag in flags.items():
+        if not command.help.get(name):
+            yield f"has no help for '{name}'"
+        if name in declaration.values and isinstance(flag.default, bool):
+            yield f"names a value for '{name}', which takes none"
+    if not all(declaration.effect.choices()):
+        yield "has an empty effect: write READS_ONLY if it changes nothing"
+    yield from _find_problems_of_cluster(declaration.cluster, flags.get("name"))
+    has_docstrings = sys.flags.optimize < 2
+    if has_docstrings and "Examples:" not in (command.__doc__ or ""):
+        yield "needs a docstring with 'Examples:'"
+
+
+def _find_problems_of_cluster(cluster: ByFlag[Cluster], name: inspect.Parameter | None) -> Iterator[str]:
+    if name is None:
+        if set(cluster.choices()) != {Cluster.NONE}:
+            yield "works on a cluster, but has no parameter 'name'"
+        return
+    if cluster.otherwise is Cluster.NONE:
+        yield "has the parameter 'name', but declares Cluster.NONE"
+    always_chosen = set(cluster.choices()) <= {Cluster.NAMED, Cluster.OPTIONAL, Cluster.ONLY_ONE}
+    if name.default == UNNAMED and not always_chosen:
+        yield "may get no cluster, so the default of 'name' must not be UNNAMED"
+
+
+def console(show_commands: bool = False) -> Console:
+    """Create the console that tells the user about progress."""
+    from kubedrill.terminal.console import Console
+
+    return Console(show_commands=show_commands)

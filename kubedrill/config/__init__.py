@@ -1,0 +1,4 @@
+"""The configuration of a cluster: its keys, its files, and the files of other tools.
+
+Start with `spec.py`.
+"""

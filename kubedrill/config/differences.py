@@ -1,0 +1,32 @@
+"""Name the settings in which two configurations differ. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import yaml
+
+
+def describe_differences(now: Any, requested: Any, path: str = "") -> Iterator[str]:
+    """Yield a line for each value that differs: 'nodes.worker.memory: 1Gi now, 2Gi requested'."""
+    if isinstance(now, dict) or isinstance(requested, dict):
+        old = now or {}
+        new = requested or {}
+        for key in {**new, **old}:
+            inner = f"{path}.{key}" if path else key
+            yield from describe_differences(old.get(key), new.get(key), inner)
+    elif _write(now, path) != _write(requested, path):
+        yield f"{path}: {_write(now, path)} now, {_write(requested, path)} requested"
+
+
+def _write(value: object, path: str) -> str:
+    """Return a value as a configuration file has it."""
+    if value in (None, (), []):
+        return "not set"
+    if isinstance(value, int) and path.endswith(".memory"):
+        return f"{value}Mi" if value % 1024 else f"{value // 1024}Gi"
+    if isinstance(value, str):
+        return value or "empty"
+    text = yaml.safe_dump(value, default_flow_style=True, width=1 << 20)
+    return text.splitlines()[0]

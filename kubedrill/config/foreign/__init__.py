@@ -1,0 +1,75 @@
+"""Translate configuration files of kind, k3d and minikube."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+
+from kubedrill.config.config_file import ConfigFile
+from kubedrill.errors import InvalidSpec
+
+# Keys that only a profile of minikube has, and those of `minikube config set`.
+_MINIKUBE = {"KubernetesConfig", "kubernetes-version", "container-runtime", "vm-driver", "cpus", "disk-size"}
+# More of the latter. They could be slips in a file of kubedrill, and count only if it has no other keys.
+_MINIKUBE_SETTINGS = _MINIKUBE | {"driver", "memory", "profile", "feature-gates", "insecure-registry", "rootless"}
+_K3D = re.compile(r"""^\W*apiVersion["']?\s*:\s*["']?k3d\.io/""", re.MULTILINE)
+_VARIABLE = re.compile(r"\$(?:\{(\w+)\}|([A-Za-z_]\w*))")
+
+
+def expanded(text: str) -> str:
+    """Return the text of a file with the values of its environment variables, if it is for k3d.
+
+    k3d does so before it parses the file. A variable that is not set is empty.
+    """
+    if not _K3D.search(text):
+        return text
+    return _VARIABLE.sub(lambda found: os.environ.get(found[1] or found[2], ""), text)
+
+
+def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
+    """Return the file with the keys of kubedrill, whichever tool it is for.
+
+    Args:
+        say: gets a line for each setting that has no counterpart.
+
+    Raises:
+        InvalidSpec: the file is for a tool that is not supported, or has values of the wrong kind.
+    """
+    tool = _tool(file)
+    if not tool:
+        return file
+    # The translations are imported late, since most files need none.
+    from kubedrill.config.foreign import k3d, kind, minikube
+    from kubedrill.config.foreign.translation import Translation
+
+    say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
+    translation = Translation(file, say)
+    {"kind": kind.translate, "k3d": k3d.translate, "minikube": minikube.translate}[tool](translation)
+    return translation.result()
+
+
+def _tool(file: ConfigFile) -> str:
+    """Return the name of the tool that the file is for; '' for kubedrill.
+
+    Raises:
+        InvalidSpec: the tool is not supported.
+    """
+    content = file.content
+    version = str(content.get("apiVersion") or "")
+    group = version.partition("/")[0]
+    if group in ("kind.x-k8s.io", "kind.sigs.k8s.io"):
+        return "kind"
+    if group == "k3d.io":
+        return "k3d"
+    if version:
+        raise InvalidSpec(
+            f"{file.name} is not a file of kubedrill, kind, k3d or minikube",
+            evidence=[f"line {file.line(['apiVersion'])}: apiVersion: {version}"],
+            todo=["docs/coming-from-kind.md says what such a file contains"],
+        )
+    if {"controlPlanes", "control_planes", "workers"} & content.keys():
+        return ""
+    if _MINIKUBE & content.keys() or (content and content.keys() <= _MINIKUBE_SETTINGS):
+        return "minikube"
+    return "kind" if isinstance(content.get("nodes"), list) else ""

@@ -1,0 +1,90 @@
+"""Translate mounts. Some paths have a meaning in the other tool's node, and another meaning or none in kubedrill's."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection
+
+from kubedrill.config import node_paths
+from kubedrill.config.foreign.translation import Keys, Translation
+from kubedrill.config.node_paths import VOLUMES
+
+_K3S = "/var/lib/rancher/k3s"
+# Where kind, k3s, local-path-provisioner's own manifest and minikube keep the data of PersistentVolumes.
+_STORAGE = (
+    "/var/local-path-provisioner",
+    f"{_K3S}/storage",
+    "/opt/local-path-provisioner",
+    "/tmp/hostpath-provisioner",
+    "/var/hostpath-provisioner",
+)
+KEEP_VOLUMES = f"`invoke down` deletes the data of PersistentVolumes, unless a directory is mounted at {VOLUMES}"
+_REGISTRIES = "set up registries with: invoke registry"
+# Files and directories that k3s reads, and what replaces them.
+_READ_BY_K3S = {
+    f"{_K3S}/server/manifests": "nodes apply no manifests; when the cluster is up: kubectl apply -f {host}",
+    f"{_K3S}/agent/images": "nodes import no images; load each archive with: invoke load FILE",
+    f"{_K3S}/agent/etc/containerd": f"containerd has kubedrill's configuration; {_REGISTRIES}",
+    f"{_K3S}/agent/containerd": "containerd keeps images on the node's own disk; for a cache: invoke registry",
+    "/etc/rancher/k3s/registries.yaml": _REGISTRIES,
+    "/etc/rancher/k3s/config.yaml": "nodes do not run k3s",
+}
+# Directories that only the other tool's node knows. A flag or a pod may still name a file there.
+_UNKNOWN_HERE = ("/var/lib/rancher", "/etc/rancher", "/kind")
+# k3d's names for paths: K3sPathShortcuts in its pkg/types/k3s/paths.go.
+_SHORT = {
+    "k3s-storage": f"{_K3S}/storage",
+    "k3s-manifests": f"{_K3S}/server/manifests",
+    "k3s-manifests-custom": f"{_K3S}/server/manifests/custom",
+    "k3s-containerd": f"{_K3S}/agent/etc/containerd/config.toml",
+    "k3s-containerd-tmpl": f"{_K3S}/agent/etc/containerd/config.toml.tmpl",
+    "k3s-registry-config": "/etc/rancher/k3s/registries.yaml",
+}
+
+
+def of_k3d(target: str) -> str:
+    """Return a path in a node of k3d, without the short name with which it may begin."""
+    first, slash, rest = target.partition("/")
+    return _SHORT.get(first, first) + slash + rest
+
+
+def holds_volumes(target: str, storage: Collection[str] = ()) -> bool:
+    """Return whether the other tool's PersistentVolumes are at a path, or below it."""
+    return any(node_paths.is_within(one, target) for one in (*_STORAGE, *storage))
+
+
+def translate(
+    to: Translation, node: str, host: str, target: str, origin: Keys, *, read_only: bool, storage: Collection[str] = ()
+) -> None:
+    """Mount a path of the host where it has the same effect as in the other tool, or report that it is left out.
+
+    Args:
+        storage: further directories in which the file tells the other tool to keep PersistentVolumes.
+    """
+    if not target.startswith("/"):  # a mistake, which the spec reports
+        to.mount(node, host, target, origin, read_only=read_only)
+        return
+    if why := _why_not(host, target, flannel=to.has_flannel()):
+        to.leave_out(origin, f"{why}; {KEEP_VOLUMES}" if holds_volumes(target, storage) else why)
+        return
+    if to.is_mounted(node, node_paths.normal(target), host):  # by the translation of an earlier mount
+        return
+    # The path stays, too: a PersistentVolume or a hostPath in the user's manifests may name it.
+    to.mount(node, host, target, origin, read_only=read_only)
+    if node_paths.normal(target) in map(node_paths.normal, (*_STORAGE, *storage)):
+        if to.is_mounted(node, VOLUMES):
+            to.tell(origin, f"PersistentVolumes go to the directory that is mounted at {VOLUMES}, not at {target}")
+        else:
+            to.mount(node, host, VOLUMES, origin, read_only=read_only)
+            to.tell(origin, f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes")
+    elif holds_volumes(target, storage) and node_paths.normal(target) != "/tmp":
+        to.tell(origin, f"{target} is mounted, but kubedrill keeps nothing there; {KEEP_VOLUMES}")
+    elif any(node_paths.is_within(target, one) for one in _UNKNOWN_HERE):
+        to.tell(origin, f"{target} is mounted, but has no meaning in a node of kubedrill")
+
+
+def _why_not(host: str, target: str, *, flannel: bool) -> str:
+    for path, why in _READ_BY_K3S.items():
+        if node_paths.is_within(target, path):
+            return why.format(host=shlex.quote(host))
+    return node_paths.clash(target, flannel=flannel)

@@ -1,0 +1,484 @@
+"""Read and validate the configuration of a cluster (`ClusterSpec`). All mistakes are reported at once."""
+
+from __future__ import annotations
+
+import difflib
+import ipaddress
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    Field,
+    ValidationError,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
+
+from kubedrill.config import config_file, foreign, ipv6, versions
+from kubedrill.config.differences import describe_differences
+from kubedrill.config.node_kinds import CONTAINERS, KINDS, Kind
+from kubedrill.config.node_kinds import PODS as IN_PODS
+from kubedrill.config.node_settings import (
+    REGION,
+    ZONE,
+    Frozen,
+    HostSettings,
+    Mount,
+    NodeSettings,
+    PortMapping,
+    VmSettings,
+    mount_problems,
+    port_problems,
+    settings_of,
+    size_problems,
+    unsupported,
+)
+from kubedrill.config.value_types import MAX_NAME as MAX_NAME
+from kubedrill.config.value_types import Argument, Arguments, Gates, Number, Truth, Word, as_number, valid_subnet
+from kubedrill.config.value_types import valid_name as valid_name
+from kubedrill.errors import InvalidSpec
+
+# The addresses of nodes come from one /24 (kube/network.py). A single computer runs out of cores long before.
+MAX_WORKERS = 99
+# Each node needs a /24 for its pods. A subnet of the private 10.0.0.0/8 has room for this many hollow nodes and the
+# real ones.
+MAX_HOLLOW = 3000
+# Default subnets for pods: flannel's own, and a larger one for more than 100 hollow nodes.
+PODS, MANY_PODS = "10.244.0.0/16", "10.240.0.0/12"
+CONTROL_PLANE_COUNTS = (1, 3, 5)
+_ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
+# Fields that are stored only if they are used, because earlier releases refuse a cluster with keys that they lack.
+_NEWER = ("network", "zones", "ip_family", "pod_subnet_v6", "service_subnet_v6")
+# Members of an external etcd: the smallest number that survives the loss of one.
+ETCD_MEMBERS = 3
+# Validation context of a cluster that exists already.
+_THERE = "a cluster that is there"
+# Such a cluster can be opened even if kubedrill no longer builds its version.
+_ANY = "1.0"
+COMPONENTS = ("apiserver", "controllerManager", "scheduler", "etcd", "kubelet", "kubeProxy", "kubeletConfig")
+
+ROLES = ("control-plane", "worker")
+
+_ROLE = r"(control-plane|worker)(-[1-9][0-9]*)?"
+
+
+class _Problems(ValueError):
+    """Several errors in one field, each with the key below the field that it is about."""
+
+    def __init__(self, found: Sequence[tuple[str, str]]) -> None:
+        super().__init__("; ".join(text for _, text in found))
+        self.found = tuple(found)
+
+
+def _control_planes(count: int, info: ValidationInfo) -> int:
+    if count in CONTROL_PLANE_COUNTS:
+        return count
+    # A cluster that is growing or shrinking has every number in between for a while.
+    if info.context == _THERE and 0 < count < max(CONTROL_PLANE_COUNTS):
+        return count
+    if 0 < count < 6:
+        raise ValueError(
+            f"{count} control planes: use 1, 3 or 5. etcd needs a quorum, so {count} members tolerate no more "
+            f"failures than {count - 1}"
+        )
+    raise ValueError(f"{count} control planes: use 1, 3 or 5")
+
+
+def _workers(count: int) -> int:
+    if 0 <= count <= MAX_WORKERS:
+        return count
+    raise ValueError(f"{count} workers: use 0 to {MAX_WORKERS}")
+
+
+def _hollow(count: int) -> int:
+    if 0 <= count <= MAX_HOLLOW:
+        return count
+    raise ValueError(f"{count} hollow nodes: use 0 to {MAX_HOLLOW}")
+
+
+def _zones(count: int) -> int:
+    if 0 <= count <= len(_ZONES):
+        return count
+    raise ValueError(f"{count} zones: use 0 to {len(_ZONES)}")
+
+
+def _count(data: Mapping[str, Any]) -> int:
+    return sum(int(data.get(key, 0)) for key in ("control_planes", "workers", "hollow"))
+
+
+def _services(text: str, info: ValidationInfo) -> str:
+    subnet = valid_subnet(text)
+    # kubeadm and the API server refuse a larger subnet (ValidateServiceSubnetSize), but only after the nodes were
+    # created. This check skips existing clusters, so that they can still be opened.
+    if info.context != _THERE and ipaddress.IPv4Network(subnet).prefixlen < 12:
+        raise ValueError(f"{text!r} is too large: Kubernetes accepts a prefix from /12 to /22 for Services")
+    return subnet
+
+
+def _kubernetes(text: str, info: ValidationInfo) -> str:
+    return versions.parse_wanted(text, oldest=_ANY if info.context == _THERE else "")
+
+
+class ClusterSpec(Frozen):
+    """Configuration of a cluster, as the user asked for it.
+
+    The keys of a configuration file are the aliases of the fields, in camel case as in Kubernetes.
+    """
+
+    name: Annotated[str, AfterValidator(valid_name)] = "lab"
+    control_planes: Annotated[Number, AfterValidator(_control_planes)] = Field(default=1, alias="controlPlanes")
+    workers: Annotated[Number, AfterValidator(_workers)] = 2
+    hollow: Annotated[Number, AfterValidator(_hollow)] = 0
+    kubernetes: Annotated[str, AfterValidator(_kubernetes)] = Field(default_factory=versions.newest_minor)
+    provider: Annotated[Literal["docker", "vagrant", "kubernetes"], Word] = "docker"
+    host_cluster: HostSettings = Field(default_factory=HostSettings, alias="hostCluster")
+    vm: VmSettings = Field(default_factory=VmSettings)
+    etcd: Annotated[Literal["stacked", "external"], Word] = "stacked"
+    pod_subnet: Annotated[str, AfterValidator(valid_subnet)] = Field(default=PODS, alias="podSubnet")
+    service_subnet: Annotated[str, AfterValidator(_services)] = Field(default="10.96.0.0/16", alias="serviceSubnet")
+    proxy_mode: Annotated[Literal["iptables", "nftables"], Word] = Field(default="iptables", alias="proxyMode")
+    # `none` leaves the pod network, and network policies, to a plugin that the user installs.
+    network: Annotated[Literal["flannel", "none"], Word] = "flannel"
+    flannel_backend: Annotated[Literal["vxlan", "host-gw"], Word] = Field(default="vxlan", alias="flannelBackend")
+    load_balancer: Truth = Field(default=False, alias="loadBalancer")
+    feature_gates: Gates = Field(default_factory=dict, alias="featureGates")
+    extra_args: dict[str, Arguments] = Field(default_factory=dict, alias="extraArgs")
+    zones: Annotated[Number, AfterValidator(_zones)] = 0
+    ip_family: Annotated[Literal["ipv4", "dual", "ipv6"], Word] = Field(default="ipv4", alias="ipFamily")
+    pod_subnet_v6: str = Field(default=ipv6.PODS, alias="podSubnetV6")
+    service_subnet_v6: str = Field(default=ipv6.SERVICES, alias="serviceSubnetV6")
+    nodes: dict[str, NodeSettings] = Field(default_factory=dict)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _subnets_by_family(cls, given: Any) -> Any:
+        """Accept the subnets of both IP families in one key, with a comma, as kubeadm and kind do."""
+        for key in ("podSubnet", "serviceSubnet"):
+            if isinstance(given, Mapping) and isinstance(given.get(key), str) and ":" in given[key]:
+                both = {f"{key}V6" if ":" in one else key: one.strip() for one in given[key].split(",")}
+                given = {name: value for name, value in given.items() if name != key} | both
+        return given
+
+    # Each field has its own validator. A validator of the whole model would run only if every field is valid by itself,
+    # and so hide its own findings. A field that was refused is missing in info.data.
+    @field_validator("host_cluster")
+    @classmethod
+    def _of_pods(cls, host: HostSettings, info: ValidationInfo) -> HostSettings:
+        elsewhere = KINDS[info.data.get("provider", CONTAINERS)].elsewhere
+        if elsewhere and not host.context:
+            raise ValueError("name the context of the cluster that will run the nodes: --context CTX")
+        if not elsewhere and (host.context or host.image):
+            raise ValueError(f"only nodes that are pods have one; add --provider {IN_PODS}")
+        return host
+
+    @field_validator("etcd")
+    @classmethod
+    def _on_containers(cls, etcd: str, info: ValidationInfo) -> str:
+        if etcd == "external" and not KINDS[info.data.get("provider", CONTAINERS)].external_etcd:
+            raise ValueError("external needs the provider docker: VMs run etcd on control planes")
+        return etcd
+
+    @field_validator("pod_subnet")
+    @classmethod
+    def _room(cls, pods: str, info: ValidationInfo) -> str:
+        nodes = _count(info.data)
+        room = 2 ** (24 - ipaddress.IPv4Network(pods).prefixlen)
+        if room < nodes:
+            raise ValueError(f"{pods} has room for {room} nodes (a /24 each), not {nodes}")
+        return pods
+
+    @field_validator("service_subnet")
+    @classmethod
+    def _apart(cls, services: str, info: ValidationInfo) -> str:
+        pods = info.data.get("pod_subnet")
+        if pods and ipaddress.IPv4Network(pods).overlaps(ipaddress.IPv4Network(services)):
+            raise ValueError(f"{services} and podSubnet {pods} overlap")
+        return services
+
+    @field_validator("ip_family")
+    @classmethod
+    def _can_have_ipv6(cls, family: str, info: ValidationInfo) -> str:
+        kind = KINDS[info.data.get("provider", CONTAINERS)]
+        if family != "ipv4" and not kind.ipv6:
+            raise ValueError(f"{family} needs the provider docker: the network of {kind.plural} has IPv4 alone")
+        if family != "ipv4" and info.data.get("hollow"):
+            raise ValueError(f"{family} does not go with hollow nodes, which have IPv4 alone")
+        return family
+
+    @field_validator("pod_subnet_v6", "service_subnet_v6")
+    @classmethod
+    def _ipv6_subnet(cls, text: str, info: ValidationInfo) -> str:
+        pods = info.field_name == "pod_subnet_v6"
+        # The limits are Kubernetes' own: each node gets a /64 of at most 65536, and Services have at most 20 bits.
+        shortest, longest, usual = (48, 63, ipv6.PODS) if pods else (108, 120, ipv6.SERVICES)
+        subnet = ipaddress.IPv6Network(ipv6.valid_subnet(text, shortest, longest, usual))
+        if str(subnet) != usual and info.data.get("ip_family") == "ipv4":
+            raise ValueError(f"{subnet} needs ipFamily: dual or ipv6")
+        if pods and info.data.get("ip_family") != "ipv4" and (room := 2 ** (64 - subnet.prefixlen)) < _count(info.data):
+            raise ValueError(f"{subnet} has room for {room} nodes (a /64 each), not {_count(info.data)}")
+        if (other := info.data.get("pod_subnet_v6")) and subnet.overlaps(ipaddress.IPv6Network(other)):
+            raise ValueError(f"{subnet} and podSubnetV6 {other} overlap")
+        return str(subnet)
+
+    @field_validator("extra_args")
+    @classmethod
+    def _components(cls, args: dict[str, dict[str, Argument]]) -> dict[str, dict[str, Argument]]:
+        unknown = [component for component in args if component not in COMPONENTS]
+        if unknown:
+            raise _Problems([(word, f"no component '{word}'{nearest(word, COMPONENTS)}") for word in unknown])
+        return args
+
+    @field_validator("nodes")
+    @classmethod
+    def _there(cls, nodes: dict[str, NodeSettings], info: ValidationInfo) -> dict[str, NodeSettings]:
+        problems = [
+            (key, f"'{key}' is neither a role (control-plane, worker) nor one node (worker-2)")
+            for key in nodes
+            if not re.fullmatch(_ROLE, key)
+        ]
+        if {"control_planes", "workers"} <= info.data.keys():
+            keys = _node_keys(info.data["control_planes"], info.data["workers"])
+            single = [key for key in nodes if re.fullmatch(_ROLE, key) and key not in ROLES]
+            problems += [(key, f"there is no '{key}' in this cluster") for key in single if key not in keys]
+            problems += port_problems(nodes, keys)
+            if info.context != _THERE:
+                problems += mount_problems(nodes, keys, flannel=info.data.get("network") != "none")
+        problems += unsupported(nodes, info.data.get("provider", ""))
+        problems += size_problems(nodes, info.data.get("provider", ""))
+        for key, one in nodes.items():
+            if one.kubernetes and not key.startswith("worker-"):
+                problems.append((key, f"{key}: kubernetes: only a single worker, such as worker-2, may have its own"))
+            if one.ports and info.data.get("ip_family") == "ipv6":
+                problems.append((key, f"{key}: ports: Docker forwards them over IPv4; use ipFamily: dual"))
+        if problems:
+            raise _Problems(problems)
+        return nodes
+
+    @property
+    def kind(self) -> Kind:
+        """What the nodes are, and what they can."""
+        return KINDS[self.provider]
+
+    def node_keys(self) -> tuple[str, ...]:
+        """Return the names of nodes without the cluster's name: control-plane-1, worker-1, worker-2."""
+        return _node_keys(self.control_planes, self.workers)
+
+    def etcd_keys(self) -> tuple[str, ...]:
+        """Return the names of computers with external etcd: etcd-1, etcd-2, etcd-3. Empty if etcd is stacked."""
+        return tuple(f"etcd-{number + 1}" for number in range(ETCD_MEMBERS if self.etcd == "external" else 0))
+
+    def computers(self) -> int:
+        """Return the number of nodes, computers of etcd, and the load balancer of several control planes."""
+        return len(self.node_keys()) + len(self.etcd_keys()) + (self.control_planes > 1)
+
+    def settings(self, key: str) -> NodeSettings:
+        """Return the settings of the node control-plane-N or worker-N, including those of its role and zone."""
+        number = key.rpartition("-")[2]
+        if not self.zones or not number.isdecimal():
+            return settings_of(self.nodes, key)
+        # Nodes are numbered without gaps, so taking the zones in turn keeps each role balanced as it grows and shrinks.
+        zone = NodeSettings(labels={REGION: "kubedrill", ZONE: _ZONES[(int(number) - 1) % self.zones]})
+        return settings_of(self.nodes, key).over(zone)
+
+    def zone_of(self, node: str) -> str:
+        """Return the zone of a node, given with or without the cluster's name; '' if it has none."""
+        known = node in (*self.node_keys(), *self.etcd_keys())
+        return self.settings(node if known else node.removeprefix(f"{self.name}-")).labels.get(ZONE, "")
+
+    def in_families(self, ipv4: str, of_ipv6: str) -> tuple[str, ...]:
+        """Return those of two values that belong to the cluster's IP families, that of the primary family first."""
+        return {"ipv4": (ipv4,), "dual": (ipv4, of_ipv6), "ipv6": (of_ipv6,)}[self.ip_family]
+
+    def pod_subnets(self) -> tuple[str, ...]:
+        """Return the subnet of pods in each IP family of the cluster."""
+        return self.in_families(self.pod_subnet, self.pod_subnet_v6)
+
+    def service_subnets(self) -> tuple[str, ...]:
+        """Return the subnet of Services in each IP family of the cluster."""
+        return self.in_families(self.service_subnet, self.service_subnet_v6)
+
+    def version(self) -> str:
+        """Return the exact Kubernetes version, such as v1.37.2.
+
+        Raises:
+            KubedrillError: `up` has yet to find out the patch version.
+        """
+        return versions.kubernetes_version(self.kubernetes)
+
+    def wanted_kubernetes(self) -> str:
+        """Return the Kubernetes version that the user wants. DEFAULT if he named none."""
+        return self.kubernetes if "kubernetes" in self.model_fields_set else versions.DEFAULT
+
+    def with_version(self, version: str) -> ClusterSpec:
+        """Return the same configuration with an exact Kubernetes version, such as v1.34.3."""
+        return self.model_copy(update={"kubernetes": versions.parse(version, oldest=_ANY)})
+
+    def to_json(self) -> str:
+        """Return the configuration as one line that `from_json` can read."""
+        # The cluster itself tells whether it has a load balancer for Services.
+        unknown = {"load_balancer"} if self.kind.elsewhere else {"load_balancer", "host_cluster"}
+        unknown |= {name for name in _NEWER if getattr(self, name) == ClusterSpec.model_fields[name].default}
+        return self.model_dump_json(by_alias=True, exclude=unknown)
+
+    @classmethod
+    def from_json(cls, text: str) -> ClusterSpec:
+        """Return the configuration that `to_json` wrote.
+
+        Raises:
+            InvalidSpec: the text is not a JSON object, or a version of kubedrill with other keys wrote it.
+        """
+        source = "the settings of an existing cluster"
+        try:
+            given = json.loads(text)
+        except json.JSONDecodeError as error:
+            raise InvalidSpec(f"cannot read {source}", evidence=[str(error), text]) from error
+        if not isinstance(given, dict):
+            raise InvalidSpec(f"cannot read {source}", evidence=[text])
+        return load_mapping(given, source=source, context=_THERE)
+
+    @classmethod
+    def of_metadata(cls, metadata: Mapping[str, str]) -> ClusterSpec:
+        """Return the configuration of an existing cluster, as the metadata of its network has it.
+
+        Raises:
+            InvalidSpec: as for `from_json`.
+        """
+        spec, version = cls.from_json(metadata["spec"]), metadata.get("version")
+        return spec.with_version(version) if version else spec
+
+    def differences(self, other: ClusterSpec) -> list[str]:
+        """Compare with the configuration of an existing cluster: 'workers: 2 now, 3 requested'."""
+        mine, theirs = self.model_dump(by_alias=True), other.model_dump(by_alias=True)
+        wanted = self.wanted_kubernetes()
+        if wanted in (versions.DEFAULT, versions.PREVIOUS) or versions.covers(wanted, other.version()):
+            mine["kubernetes"] = theirs["kubernetes"]
+        for key in self.nodes.keys() & other.nodes.keys():
+            asked, there = self.nodes[key].kubernetes, other.nodes[key].kubernetes
+            if asked and versions.parse(asked, oldest=_ANY) == there:  # earlier releases stored 1.37.2 as 1.37
+                mine["nodes"][key]["kubernetes"] = there
+        mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}
+        return list(describe_differences(theirs, mine))
+
+    def has_several_zones(self) -> bool:
+        """Return whether the nodes are in more than one zone, by `zones` or by their labels."""
+        zones = {self.settings(key).labels.get(ZONE) for key in self.node_keys()}
+        return len(zones - {None}) > 1
+
+    def open_subnets(self) -> dict[str, str]:
+        """Return the subnets that the user has not chosen, by key. `up` replaces them if this computer uses them."""
+        subnets = {"podSubnet": self.pod_subnet, "serviceSubnet": self.service_subnet}
+        given = {key_of(field) for field in self.model_fields_set}
+        return {key: subnet for key, subnet in subnets.items() if key not in given or subnet == MANY_PODS}
+
+
+def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], None] = lambda _: None) -> ClusterSpec:
+    """Read a configuration file of kubedrill, kind, k3d or minikube, and let flags override it.
+
+    Args:
+        flags: values by alias or by name of the field. None means that the flag was not given.
+
+    Raises:
+        InvalidSpec: the file cannot be read, or the configuration is invalid.
+    """
+    file = None if config is None else foreign.translated(config_file.read(config, foreign.expanded), say)
+    given = {key_of(key): value for key, value in file.content.items()} if file else {}
+    flagged = {key_of(key): value for key, value in flags.items() if value is not None}
+    if isinstance(host := given.get("hostCluster"), Mapping) and "hostCluster" in flagged:
+        flagged["hostCluster"] = {**host, **flagged["hostCluster"]}  # one flag for each of its keys
+    sources = [file.name] if file else []
+    if not file or flagged:
+        sources.append("the flags")
+
+    def line(path: Sequence[object]) -> int | None:
+        return file.line(path) if file and path[0] not in flagged else None
+
+    return load_mapping({**given, **flagged}, source=" and ".join(sources), line=line)
+
+
+def load_mapping(
+    given: Mapping[str, Any],
+    *,
+    source: str,
+    context: str = "",
+    line: Callable[[Sequence[object]], int | None] = lambda _: None,
+) -> ClusterSpec:
+    """Create a configuration from keys and values; `context` is _THERE for a cluster that exists and may change.
+
+    Raises:
+        InvalidSpec: the configuration is invalid. The evidence lists every reason.
+    """
+    hollow = as_number(given.get("hollow"))
+    if isinstance(hollow, int) and hollow > 100 and given.get("podSubnet") is None:
+        given = {**given, "podSubnet": MANY_PODS}
+    try:
+        return ClusterSpec.model_validate(dict(given), context=context)
+    except ValidationError as error:
+        reasons = [(line(path), reason) for problem in error.errors() for path, reason in _explain(problem)]
+        todo = ["nothing was created; correct the settings and run the command again"]
+        if any(number and reason.startswith("kubernetes:") for number, reason in reasons):
+            todo.append(f"or override the version in the file: --kubernetes {versions.newest_minor()}")
+        raise InvalidSpec(
+            f"invalid cluster configuration ({source})",
+            evidence=[f"line {number}: {reason}" if number else reason for number, reason in reasons],
+            todo=todo,
+        ) from None
+
+
+def _node_keys(control_planes: int, workers: int) -> tuple[str, ...]:
+    counts = {"control-plane": control_planes, "worker": workers}
+    return tuple(f"{role}-{number + 1}" for role in ROLES for number in range(counts[role]))
+
+
+def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
+    """Return '; did you mean X?', or the list of known words if none is similar."""
+    close = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
+    return f"; did you mean '{close[0]}'?" if close else f"; known: {', '.join(known)}"
+
+
+def key_of(name: str) -> str:
+    """Return the key of a setting that may be written as a flag or in Python: control-planes, control_planes."""
+    field = ClusterSpec.model_fields.get(name.replace("-", "_"))
+    return field.alias if field is not None and field.alias else name
+
+
+def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
+    """Yield each reason with the path of its key."""
+    first, *rest = problem["loc"] or ("",)
+    path, got = (key_of(str(first)), *rest), problem["input"]
+    location = ".".join(str(part) for part in path)
+    if problem["type"] == "extra_forbidden":
+        yield path, f"unknown key '{location}'{nearest(str(path[-1]), _known_keys(path[:-1]))}"
+    elif problem["type"] == "value_error":
+        error = problem["ctx"]["error"]
+        for below, text in error.found if isinstance(error, _Problems) else [("", str(error))]:
+            yield (*path, below), f"{location}: {text}"
+    elif location == "kubernetes" and isinstance(got, int | float):
+        yield path, f'kubernetes: write it in quotes, else it is a number: kubernetes: "{got}"'
+    elif problem["type"] in ("dict_type", "model_type"):
+        yield (
+            path,
+            f"{location}: write keys and values below it, not {'a list' if isinstance(got, list) else repr(got)}",
+        )
+    else:
+        yield path, f"{location}: {problem['msg'][0].lower()}{problem['msg'][1:]}, not {got!r}"
+
+
+def _known_keys(parents: tuple[Any, ...]) -> list[str]:
+    model: type[BaseModel] = ClusterSpec
+    if parents and parents[0] == "nodes":
+        model = NodeSettings
+        if "ports" in parents:
+            model = PortMapping
+        elif "mounts" in parents:
+            model = Mount
+    if parents and parents[0] == "vm":
+        model = VmSettings
+    if parents and parents[0] == "hostCluster":
+        model = HostSettings
+    return [field.alias or name for name, field in model.model_fields.items()]

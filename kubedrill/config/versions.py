@@ -1,0 +1,199 @@
+"""Versions of Kubernetes and of all components.
+
+A Kubernetes version is written in one of these forms:
+
+- '1.37': a minor version. A user who asks for it gets any patch version. As the version of a cluster or a build,
+  it stands for the patch version in the go.mod of images/components.
+- '1.34.3': an exact version.
+- '~1.34.3': the same, or another patch version of 1.34 if no source has it.
+- DEFAULT and PREVIOUS: the user named no version, or wants one to upgrade from.
+"""
+
+from __future__ import annotations
+
+import datetime
+import re
+from pathlib import Path
+
+from kubedrill.errors import KubedrillError
+from kubedrill.system.paths import repository
+
+# Hosts of the official programs and images: Kubernetes first, then containerd, cri-tools, the CNI plugins and etcd, and
+# flannel's image.
+OFFICIAL = ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
+# Prefix of folders in images/components with a Kubernetes version.
+PREFIX = "kubernetes-"
+# The oldest Kubernetes version that kubedrill can run.
+OLDEST_MINOR = "1.32"
+DEFAULT, PREVIOUS = "default", "previous"
+# The versions whose packages images/pinned.toml has. DEFAULT is the default only if a source has none of the minor
+# versions in images/components.
+FIXED = {DEFAULT: "1.34.3", PREVIOUS: "1.33.4"}
+# The last day on which each minor version gets patches: https://kubernetes.io/releases/
+END_OF_SUPPORT = {
+    "1.32": datetime.date(2026, 2, 28),
+    "1.33": datetime.date(2026, 6, 28),
+    "1.34": datetime.date(2026, 10, 27),
+    "1.35": datetime.date(2027, 2, 28),
+    "1.36": datetime.date(2027, 6, 28),
+    "1.37": datetime.date(2027, 10, 28),
+}
+# Words of other tools for the newest version.
+_NEWEST = ("latest", "stable", "newest")
+# Prefix of a version that another patch version may replace.
+ABOUT = "~"
+_WRITTEN = re.compile(rf"({ABOUT}?)v?(1\.\d+)(?:\.x|(\.\d+))?", flags=re.IGNORECASE)
+
+
+def components_dir() -> Path:
+    """Return the folder with a go.mod for each component."""
+    return repository() / "images" / "components"
+
+
+def kubernetes_minors() -> tuple[str, ...]:
+    """Return the available Kubernetes minor versions, oldest first: ('1.36', '1.37')."""
+    found = [path.name.removeprefix(PREFIX) for path in components_dir().glob(f"{PREFIX}*")]
+    return tuple(sorted(found, key=lambda minor: [int(part) for part in minor.split(".")]))
+
+
+def newest_minor() -> str:
+    """Return the newest available Kubernetes minor version."""
+    return kubernetes_minors()[-1]
+
+
+def kubernetes_version(version: str) -> str:
+    """Return the exact version: '1.37' gives 'v1.37.2', '1.34.3' gives 'v1.34.3'.
+
+    Raises:
+        KubedrillError: for this minor version, only a source of programs knows the patch version.
+    """
+    if is_exact(version):
+        return f"v{version}"
+    if version not in kubernetes_minors():
+        raise KubedrillError(f"Kubernetes {version} is not an exact version", todo=["see: invoke build --list"])
+    return required_version(components_dir() / f"{PREFIX}{version}" / "go.mod", "k8s.io/kubernetes")
+
+
+def parse(written: str, *, oldest: str = "") -> str:
+    """Return a version in the form that clusters and builds have. Arguments and errors as for `parse_wanted`.
+
+    A minor version replaces its usual patch version: 'v1.37.2' gives '1.37'.
+    """
+    version = parse_wanted(written, oldest=oldest)
+    if version in (DEFAULT, PREVIOUS) or minor_of(version) not in kubernetes_minors():
+        return version
+    minor = minor_of(version)
+    return minor if exact(minor) == version.removeprefix(ABOUT) else version
+
+
+def parse_wanted(written: str, *, oldest: str = "") -> str:
+    """Return the Kubernetes version that a user asks for: 'v1.34.3' gives '1.34.3', 'latest' the newest minor version.
+
+    Args:
+        oldest: minor version that is not too old; OLDEST_MINOR by default.
+
+    Raises:
+        ValueError: this is no Kubernetes version, or kubedrill cannot run it.
+    """
+    word = written.strip()
+    if word.lower() in _NEWEST:
+        return newest_minor()
+    if word in (DEFAULT, PREVIOUS):
+        return word
+    found = _WRITTEN.fullmatch(word)
+    if not found:
+        raise ValueError(f"{written!r} is not a Kubernetes version; write it like 1.34, 1.34.3 or latest")
+    about, minor, patch = found[1], found[2], found[3] or ""
+    if number(minor) < number(oldest or OLDEST_MINOR):
+        raise ValueError(f"Kubernetes {minor}{patch} is too old: kubedrill runs {OLDEST_MINOR} and newer")
+    return f"{about}{minor}{patch}" if patch else minor
+
+
+def exact(version: str) -> str:
+    """Return the version of a cluster or a build in the form that asks for no other: '1.37' gives '1.37.2'."""
+    return kubernetes_version(version).removeprefix("v")
+
+
+def fits(wanted: str, version: str) -> bool:
+    """Return whether a build of an exact version, such as '1.34.3', serves a user who wants this one."""
+    if wanted == DEFAULT and minor_of(version) in kubernetes_minors():
+        return True
+    return covers(FIXED.get(wanted, wanted).removeprefix(ABOUT), version)
+
+
+def support_ended(version: str, today: datetime.date | None = None) -> datetime.date | None:
+    """Return the day on which upstream's support for a version ended. None if it lasts."""
+    end = END_OF_SUPPORT.get(minor_of(version))
+    return end if end and end < (today or datetime.date.today()) else None
+
+
+def is_exact(version: str) -> bool:
+    """Return whether this is an exact version, such as '1.34.3'."""
+    return bool(re.fullmatch(r"1\.\d+\.\d+", version))
+
+
+def in_components(wanted: str) -> str | None:
+    """Return the version that images/components has for a wanted one. An exact version is returned as it is.
+
+    Returns:
+        None for a minor version that images/components lacks.
+    """
+    wanted = FIXED.get(wanted, wanted)
+    return wanted if wanted in kubernetes_minors() or is_exact(wanted) else None
+
+
+def is_supported(version: str) -> bool:
+    """Return whether kubedrill can run an exact version, which is a release such as '1.34.3'."""
+    return is_exact(version) and number(version) >= number(OLDEST_MINOR)
+
+
+def etcd_serves(etcd: str, kubernetes: str) -> bool:
+    """Return whether an etcd, such as '3.5.30' or '3.6.5-0', starts with the flags of a version of kubeadm.
+
+    From 1.36 on, kubeadm always sets flags that etcd got with 3.6 (kubernetes/kubernetes pull 135701). Before 1.34 it
+    sets experimental flags that etcd 3.7 has dropped.
+    """
+    of_etcd, of_kubeadm = number(minor_of(etcd)), number(minor_of(kubernetes))
+    return not (of_etcd < (3, 6) and of_kubeadm >= (1, 36)) and not (of_etcd >= (3, 7) and of_kubeadm < (1, 34))
+
+
+def number(version: str) -> tuple[int, ...]:
+    """Return a version as numbers that can be compared: 'v1.37.2' gives (1, 37, 2)."""
+    return tuple(int(part) for part in version.removeprefix("v").split("."))
+
+
+def covers(wanted: str, version: str) -> bool:
+    """Return whether a version is a wanted one: '1.34' and '~1.34.0' cover '1.34' and '1.34.3'."""
+    if wanted.startswith(ABOUT):
+        wanted = minor_of(wanted)
+    return number(wanted) == number(version)[: len(number(wanted))]
+
+
+def next_minor(minor: str) -> str:
+    """Return the minor version after another one: '1.37' gives '1.38'."""
+    major, last = number(minor)
+    return f"{major}.{last + 1}"
+
+
+def component_version(component: str, module: str) -> str:
+    """Return the version of a module that a component's go.mod requires."""
+    return required_version(components_dir() / component / "go.mod", module)
+
+
+def required_version(go_mod: Path, module: str) -> str:
+    """Return the version of a module that a go.mod requires.
+
+    Raises:
+        KubedrillError: the file does not require the module.
+    """
+    pattern = rf"^(?:require)?\s*{re.escape(module)} (v\S+)"
+    found = re.search(pattern, go_mod.read_text(), flags=re.MULTILINE)
+    if not found:
+        raise KubedrillError(f"{go_mod} does not require {module}", todo=["restore the file: git checkout images"])
+    return found.group(1)
+
+
+def minor_of(version: str) -> str:
+    """Return the minor version: 'v1.37.2' gives '1.37'."""
+    major, minor, *_ = version.removeprefix(ABOUT).removeprefix("v").split(".")
+    return f"{major}.{minor}"

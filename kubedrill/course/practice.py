@@ -1,0 +1,318 @@
+"""Break a cluster for a lab, check what the learner repaired, and count what it cost the shop's customers."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import secrets
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+from kubedrill.clusters import checkpoints, fault_journals, status
+from kubedrill.clusters import cluster as clusters
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.course import questions, shop, steps, tools
+from kubedrill.course.belongings import Directory, Reserved
+from kubedrill.course.catalogue import Question, Repair
+from kubedrill.course.questions import ask
+from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.faults import whole_cluster
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.injection import heal, inject
+from kubedrill.faults.journal import Journal
+from kubedrill.faults.model import Fault, Map, Plan, PutBack
+from kubedrill.images.store import HELLO
+from kubedrill.kube.client import Kube
+from kubedrill.kube.namespaces import EXPECTED_IN_LABS
+from kubedrill.results.run import Gap
+from kubedrill.scenario import Scenario
+from kubedrill.system import paths
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Console, Reporter
+
+# Seconds until a fault must show, and in which a healthy cluster gives a new pod to a kubelet.
+_SHOWS, _SOON = 60.0, 1.5
+# Seconds for a step that prepares a lab, which may wait for pods.
+_PREPARED = 180.0
+# Pods in other namespaces are a user's own.
+
+# Events of earlier labs would mislead, and those of the pods of checks would tell the cause.
+_FORGET = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
+UNNOTICED = Question(says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"})
+
+
+@dataclass(frozen=True)
+class Unnamed:
+    """A fault that stays when the block ends. The journal and all messages know it by its lab's name only."""
+
+    fault: Fault
+    lab: str
+    name = subject = "a lab"
+
+    def __str__(self) -> str:
+        return f"the lab {self.lab}"
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        """Return the plans of the fault, without their undo at the end of the block."""
+        return tuple(replace(plan, left_out=True, means="") for plan in self.fault.plans(cluster, mark))
+
+
+@dataclass(frozen=True)
+class Practice:
+    """The lab that a learner repairs in a cluster.
+
+    Args:
+        lab: its name.
+        since: when the cluster was broken, in seconds since 1970; 0 while that is being done or undone.
+        hints: how many the learner has asked for.
+        solved: when the first check found everything well, in seconds since 1970; 0 until then.
+        peeked: whether the learner read the solution before that.
+    """
+
+    lab: str
+    since: float
+    hints: int = 0
+    solved: float = 0.0
+    peeked: bool = False
+
+
+def current(cluster: str) -> Practice | None:
+    """Return the lab that is open in a cluster, or None."""
+    file = fault_journals.lab_file(cluster)
+    return Practice(**json.loads(file.read_text())) if file.exists() else None
+
+
+def note(cluster: str, practice: Practice) -> None:
+    """Write down the state of a cluster's lab."""
+    paths.write_whole(fault_journals.lab_file(cluster), json.dumps(asdict(practice)))
+
+
+def _drill(repair: Repair) -> Scenario:
+    """Return what says which cluster a lab needs, as drills do."""
+    return Scenario(repair.name, "", "", lambda _: None, repair.needs)
+
+
+def spec_of(repair: Repair, name: str) -> ClusterSpec:
+    """Return the configuration of a new cluster for a lab."""
+    return _drill(repair).spec(name)
+
+
+def needs_another(repair: Repair, spec: ClusterSpec) -> list[str]:
+    """Return why a cluster of this configuration does not fit a lab."""
+    return _drill(repair).misfits(spec)
+
+
+def misfits(repair: Repair, cluster: Cluster) -> list[str]:
+    """Return why a lab cannot begin in a cluster."""
+    return needs_another(repair, cluster.spec) or unhealthy(cluster) or in_use(cluster)
+
+
+def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
+    """Return where a cluster has pods of the user. Right after a lab, single pods are the learner's tries."""
+    found = Kube(cluster.admin_conf()).items("/api/v1/pods")
+    pods = [pod for pod in found if not after_lab or pod["metadata"].get("ownerReferences")]
+    # Learners leave pods of the course's own image behind.
+    own = [pod for pod in pods if any(one["image"] != HELLO for one in pod["spec"]["containers"])]
+    if others := sorted({pod["metadata"]["namespace"] for pod in own} - set(EXPECTED_IN_LABS)):
+        return [f"it has pods in {', '.join(others)}, and a lab breaks them, too"]
+    return []
+
+
+def unhealthy(cluster: Cluster) -> list[str]:
+    """Return what is wrong with a cluster that no lab has broken."""
+    if cluster.interrupted:
+        return [f"the cluster has an {cluster.interrupted}"]
+    seen = status.cluster_status(cluster)
+    return [] if seen.healthy else [f"the cluster is not healthy: {seen.summary}"]
+
+
+def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> Practice:
+    """Break a cluster. Return once users would notice.
+
+    Raises:
+        KubedrillError: the cluster was not broken; what was injected is undone.
+    """
+    with preparing(cluster, repair.name, [repair], console or Console()) as setting:
+        setting.equip(repair.tools)
+        with setting.console.step(f"preparation of {repair.name}"):
+            setting.cause(repair)
+            _await_symptom(cluster, repair)
+    return setting.practice
+
+
+@dataclass
+class Setting:
+    """A cluster with an open shop, in which a lab or an exam is being prepared.
+
+    Args:
+        saved: whether a checkpoint undoes everything, so that no fault needs its own undo.
+    """
+
+    cluster: Cluster
+    console: Reporter
+    practice: Practice
+    saved: bool
+
+    def inject(self, *faults: Fault) -> None:
+        """Inject faults that stay."""
+        journal = Journal.of(self.cluster.spec.name)
+        for fault in faults:
+            with inject(Unnamed(fault, self.practice.lab), self.cluster, journal) as entry:
+                if self.saved:
+                    journal.remove(entry)
+
+    def equip(self, needed: Sequence[str]) -> None:
+        """Install tools."""
+        self.inject(*tools.provide(self.cluster, needed, self.console))
+
+    def cause(self, repair: Repair) -> None:
+        """Bring about what a lab reports."""
+        if repair.files is not None:
+            self.inject(Directory(tools.FIRST, repair.name, tuple(repair.files.items())))
+        self.inject(*repair.faults(self.cluster.spec.name))
+        for step in repair.then:
+            self.run(step)
+
+    def run(self, step: str, *, check: bool = True) -> None:
+        """Run a step, which may call the functions of prelude.sh."""
+        steps.run(
+            self.cluster,
+            self.cluster.spec.name,
+            step,
+            first=f"patience=20\n{steps.prelude()}",
+            check=check,
+            limit=_PREPARED,
+        )
+
+
+@contextlib.contextmanager
+def preparing(cluster: Cluster, lab: str, labs: Sequence[Repair], console: Reporter) -> Iterator[Setting]:
+    """Open the shop, and yield what breaks the cluster. The lab begins when the block ends; an error undoes it.
+
+    Args:
+        lab: the name of the only one of the `labs`, or that of an exam.
+    """
+    customer, saved = labs[0].customer, any(one.checkpoint for one in labs)
+    name, setting = cluster.spec.name, Setting(cluster, console, Practice(lab, 0.0), saved)
+    note(name, setting.practice)
+    try:
+        if saved:
+            _save(cluster, lab, console)
+        with console.step("start of the shop"):
+            # These are undone after the shop, whose claims keep volumes alive.
+            setting.inject(*(Reserved(tuple(one.creates)) for one in labs if one.creates), shop.application())
+            setting.run(_FORGET.format("kube-system"), check=False)
+            setting.inject(shop.customer(customer, shop.open_for_business(cluster)))
+            shop.await_customer(cluster, customer)
+        yield setting
+        setting.run(_FORGET.format("default"), check=False)  # the lab may have broken the API
+    except BaseException as error:
+        with console.step(f"undo of what was prepared of {lab}"):
+            undo(cluster, lambda _: None, console)
+        if isinstance(error, FaultRefused):
+            todo = ["use a cluster of its own: add --name repair"]
+            what = f"{name} has something that {lab} would replace, and delete afterwards; nothing was changed"
+            raise KubedrillError(what, evidence=error.evidence, todo=todo) from error
+        raise
+    setting.practice = Practice(lab, time.time())
+    note(name, setting.practice)
+
+
+def _save(cluster: Cluster, lab: str, console: Reporter) -> None:
+    journal, mark = Journal.of(cluster.spec.name), secrets.token_hex(4)
+    journal.write(journal.entry(mark, f"the lab {lab}", "", (), (), PutBack(f"lab-{mark}")))
+    checkpoints.create(clusters.lab(console).provider, cluster, f"lab-{mark}", console)
+
+
+def typed(cluster: Cluster, line: str) -> str:
+    """Run a command line of a lab as a learner would, and return what it prints.
+
+    Raises:
+        CommandFailed: its exit status was not 0.
+    """
+    return steps.run(cluster, cluster.spec.name, line).output
+
+
+def _await_symptom(cluster: Cluster, repair: Repair) -> None:
+    def well() -> bool:
+        quick_first = sorted(repair.ask, key=lambda question: bool(question.pods))
+        return all(ask(cluster, cluster.spec.name, one, within=_SOON if one.pods else 0)[0] for one in quick_first)
+
+    try:
+        until(well, lambda yes: (not yes, "nothing is wrong yet"), within=_SHOWS, what="the symptom")
+    except TimedOut as error:
+        raise KubedrillError(
+            f"the lab {repair.name} does not show in {cluster.spec.name}; it was undone",
+            todo=["try again, or another one: invoke course"],
+        ) from error
+
+
+def check(
+    cluster: Cluster, repair: Repair, *, within: float = questions.WITHIN
+) -> Sequence[tuple[Question, CheckResult]]:
+    """Ask the cluster everything that the lab wants, all at once."""
+    with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
+        answers = pool.map(lambda question: ask(cluster, cluster.spec.name, question, within=within), repair.ask)
+        # The time that a good answer took would read like a measurement.
+        found = [(one, (good, "" if good else seen)) for one, (good, seen) in zip(repair.ask, answers, strict=True)]
+    if repair.unnoticed and (now := current(cluster.spec.name)):
+        gaps = outages(cluster, repair, now)
+        seen = "downtime: unknown" if gaps is None else f"downtime: {sum(gap.measured for gap in gaps):.1f} s"
+        found.append((UNNOTICED, (gaps == (), seen)))
+    return found
+
+
+def outages(cluster: Cluster, repair: Repair, practice: Practice) -> tuple[Gap, ...] | None:
+    """Return when the shop was down from the fault to the repair. None if its customer cannot be asked."""
+    try:
+        return shop.missed(cluster, repair.customer, practice.since, practice.solved or time.time())
+    except KubedrillError:
+        return None
+
+
+def undo(cluster: Cluster, tell: Callable[[str], None], console: Reporter | None = None) -> None:
+    """Undo everything that the lab changed, whether it was repaired or not. A checkpoint outdates the cluster's handle.
+
+    Raises:
+        HealFailed: the cluster cannot be repaired.
+    """
+    name = cluster.spec.name
+    if now := current(name):  # a lab that is half undone must not pass
+        note(name, replace(now, since=0.0))
+    heal(cluster, Journal.of(name), tell, whole_cluster.cluster_undo(name, console or Console()))
+    close(name)
+
+
+def exam_file(cluster: str) -> Path:
+    """Return the file with the labs of a cluster's exam."""
+    return fault_journals.lab_file(cluster).with_name("exam")
+
+
+def close(cluster: str) -> None:
+    """Forget the lab or the exam of a cluster."""
+    exam_file(cluster).unlink(missing_ok=True)
+    fault_journals.lab_file(cluster).unlink(missing_ok=True)
+
+
+def solved() -> Mapping[str, float]:
+    """Return the labs that this user has solved, each with the seconds of the fastest repair."""
+    file = _record()
+    found: Mapping[str, float] = json.loads(file.read_text()) if file.exists() else {}
+    return found
+
+
+def record(practice: Practice) -> None:
+    """Remember that a lab was solved, unless its solution was read first."""
+    if practice.peeked:
+        return
+    took, before = practice.solved - practice.since, solved()
+    best = {**before, practice.lab: min(took, before.get(practice.lab, took))}
+    paths.write_whole(_record(), json.dumps(best, indent=1))
+
+
+def _record() -> Path:
+    return paths.state() / "solved-labs.json"

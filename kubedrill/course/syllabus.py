@@ -1,0 +1,203 @@
+"""The lessons of the course, in English and Chinese: what to run, what to look at, and what that explains."""
+
+from __future__ import annotations
+
+import os
+import re
+import tomllib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import groupby
+from pathlib import Path
+from typing import Any
+
+from kubedrill.config.spec import nearest
+from kubedrill.errors import InvalidSpec
+from kubedrill.terminal.program_name import DEFAULT_CLUSTER
+
+LANGUAGES = ("en", "zh")
+LESSONS = Path(__file__).parent / "lessons.toml"
+
+
+_WORDS = {
+    "en": {
+        "question": "Question",
+        "answer": "Answer",
+        "do": "Type it yourself: invoke course --break {}",
+        "measure": "Then undo the lab, and see how it is measured: invoke course --undo",
+        "run": "Run",
+        "see": "See",
+        "minutes": "about {} min",
+        "how": "one lesson: invoke course NAME; in Chinese: invoke course --language zh",
+    },
+    "zh": {
+        "question": "问题",
+        "answer": "答案",
+        "do": "先亲手做一遍：invoke course --break {}",
+        "measure": "然后还原实验，看看怎样测量它：invoke course --undo",
+        "run": "运行",
+        "see": "观察",
+        "minutes": "约 {} 分钟",
+        "how": "查看一课：invoke course 名称；英文：invoke course --language en",
+    },
+}
+
+
+@dataclass(frozen=True)
+class Command:
+    """Command of a lesson.
+
+    Args:
+        run: the command line, as typed in the root folder of this repository.
+        expect: a regular expression that the output contains; the course's test checks this in a real run.
+        ends: whether the command ends by itself. If not, Ctrl-C ends it.
+    """
+
+    run: str
+    see: Mapping[str, str]
+    expect: str
+    status: int = 0
+    ends: bool = True
+
+
+@dataclass(frozen=True)
+class Lesson:
+    """Lesson of the course. All texts are given by language.
+
+    Args:
+        part: the title of the part of the course that the lesson belongs to.
+        answer: two or three sentences.
+        minutes: how long the commands take on two cores, approximately.
+        labs: in which the learner types what the commands then measure.
+    """
+
+    name: str
+    part: Mapping[str, str]
+    title: Mapping[str, str]
+    question: Mapping[str, str]
+    answer: Mapping[str, str]
+    commands: Sequence[Command]
+    minutes: float
+    labs: Sequence[str] = ()
+
+
+def lessons(text: str | None = None) -> tuple[Lesson, ...]:
+    """Return all lessons in order.
+
+    Raises:
+        ValueError: a text of a lesson is missing in one of the languages.
+    """
+    data = tomllib.loads(LESSONS.read_text("utf-8") if text is None else text)
+    return tuple(
+        _lesson(lesson, _spoken(part, "title", part["name"])) for part in data["part"] for lesson in part["lesson"]
+    )
+
+
+def lesson(name: str) -> Lesson:
+    """Return a lesson by its name.
+
+    Raises:
+        InvalidSpec: the lesson does not exist; the message names the nearest one.
+    """
+    all_ = lessons()
+    for one in all_:
+        if one.name == name:
+            return one
+    raise InvalidSpec(
+        f"there is no lesson '{name}'{nearest(name, [one.name for one in all_])}",
+        todo=["see all of them: invoke course"],
+    )
+
+
+def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
+    """Return the language to use: `asked`, else the environment's (LC_ALL, LC_MESSAGES, LANG), else English.
+
+    Raises:
+        InvalidSpec: the course is not available in that language.
+    """
+    if asked:
+        if asked not in LANGUAGES:
+            raise InvalidSpec(f"the course is not in '{asked}'", evidence=[f"languages: {', '.join(LANGUAGES)}"])
+        return asked
+    there = next((environment[name] for name in ("LC_ALL", "LC_MESSAGES", "LANG") if environment.get(name)), "")
+    return next((one for one in LANGUAGES if re.match(rf"{one}(_|\.|$)", there)), "en")
+
+
+def on_cluster(command: str, name: str) -> str:
+    """Add --name to a lesson's command, so that it runs on another cluster than `lab`.
+
+    Drills choose or create their own cluster, and some tasks need none. Their commands stay as they are.
+    """
+    named = "up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
+    match = re.match(rf"invoke ({named}|components|dashboard|addons|kubeconfig|heal)\b", command)
+    if match is None or "--name" in command:
+        return command
+    return f"{match.group(0)} --name {name}{command[match.end() :]}"
+
+
+def for_cluster(lesson: Lesson, name: str) -> Lesson:
+    """Return a lesson whose commands work on the cluster of this name."""
+    if name == DEFAULT_CLUSTER:
+        return lesson
+    return replace(lesson, commands=tuple(replace(one, run=on_cluster(one.run, name)) for one in lesson.commands))
+
+
+def _lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:
+    name = data["name"]
+    commands = tuple(
+        Command(
+            one["run"],
+            _spoken(one, "see", f"{name}: {one['run']}"),
+            one["expect"],
+            one.get("status", 0),
+            one.get("ends", True),
+        )
+        for one in data["command"]
+    )
+    return Lesson(
+        name,
+        part,
+        _spoken(data, "title", name),
+        _spoken(data, "question", name),
+        _spoken(data, "answer", name),
+        commands,
+        data["minutes"],
+        tuple(data.get("labs", ())),
+    )
+
+
+def _spoken(data: Mapping[str, Any], key: str, where: str) -> Mapping[str, str]:
+    said = data.get(key, {})
+    lacking = [language for language in LANGUAGES if not said.get(language)]
+    if lacking:
+        raise ValueError(f"{where}: no {key} in {', '.join(lacking)}")
+    return {language: said[language] for language in LANGUAGES}
+
+
+def contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
+    """Yield the lines of the list of lessons, part by part."""
+    words = _WORDS[language]
+    width = max(len(lesson.name) for lesson in lessons)
+    for part, group in groupby(lessons, key=lambda lesson: lesson.part[language]):
+        yield part
+        for lesson in group:
+            minutes = words["minutes"].format(f"{lesson.minutes:g}")
+            yield f"  {lesson.name:<{width}}  {lesson.title[language]} ({minutes})"
+    yield words["how"]
+
+
+def lesson_page(lesson: Lesson, language: str) -> Iterator[str]:
+    """Yield the lines of one lesson."""
+    words = _WORDS[language]
+    yield f"{lesson.part[language]}: {lesson.title[language]} ({words['minutes'].format(f'{lesson.minutes:g}')})"
+    yield f"{words['question']}: {lesson.question[language]}"
+    if lesson.labs:
+        yield ""
+        yield from (words["do"].format(lab) for lab in lesson.labs)
+        yield words["measure"]
+    for command in lesson.commands:
+        yield ""
+        yield f"{words['run']}: {command.run}"
+        yield f"{words['see']}: {command.see[language]}"
+    yield ""
+    yield f"{words['answer']}: {lesson.answer[language]}"

@@ -1,0 +1,128 @@
+"""Give a cluster what a lab needs, at first use. Binaries and images stay; what runs goes with the lab."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+import yaml
+
+from kubedrill.clusters import applications, metrics_server, spare_images, upgrade
+from kubedrill.clusters import cluster as clusters
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.config import versions
+from kubedrill.course import traefik
+from kubedrill.course.belongings import Directory, Reserved
+from kubedrill.faults.changes import Script
+from kubedrill.faults.model import Fault
+from kubedrill.host import cache
+from kubedrill.images import build, conda_forge, pinned
+from kubedrill.kube.network import to_yaml
+from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.docker.provider import STORES
+from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths
+from kubedrill.terminal.console import Reporter
+
+# Where a node finds the binaries of the images in its store.
+IN_IMAGES = f"{STORES}/*/containerd/snapshots/*/fs/usr/local/bin"
+FIRST = "control-plane-1"
+# For nodes that an older kubedrill created.
+_AS_NEW_NODES = f"""for one in {IN_IMAGES}/etcdctl {IN_IMAGES}/etcdutl /usr/bin/vim.tiny; do
+    name=$(basename "$one" .tiny); command -v "$name" || [ ! -e "$one" ] || ln -s "$one" "/usr/bin/$name"
+done"""
+# Makes a repository for apt of the binaries in /srv/packages. $1 is their version.
+_PACKAGES = """set -e
+cd /srv/packages
+for name in kubeadm kubelet kubectl; do
+    mkdir -p $name/DEBIAN
+    chmod 755 $name $name/DEBIAN $name/usr/bin/$name
+    printf 'Package: %s\\nVersion: %s-1.1\\nArchitecture: %s\\nMaintainer: kubedrill\\nDescription: %s\\n' \
+        $name "$1" "$(dpkg --print-architecture)" $name | tee $name/DEBIAN/control
+    dpkg-deb -Znone --build $name $name.deb >/dev/null
+    sum=$(sha256sum <$name.deb | cut -c -64)
+    printf 'Filename: ./%s\\nSize: %s\\nSHA256: %s\\n\\n' $name.deb $(stat -c %s $name.deb) $sum
+    rm -r $name
+done >Packages
+rm -f /etc/apt/preferences.d/kubedrill
+list=/etc/apt/sources.list.d/kubernetes.list
+echo 'deb [trusted=yes] file:/srv/packages ./' >$list
+apt-get update -qq -o Dir::Etc::sourcelist=$list -o Dir::Etc::sourceparts=- -o APT::Get::List-Cleanup=0"""
+
+
+def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[Fault]:
+    """Fetch or build tools, and copy them to nodes. Return the faults that install those which run in the cluster.
+
+    Raises:
+        BuildFailed: a tool is not available.
+    """
+    for node in of_role(cluster.nodes, *KUBERNETES):
+        node.run(["sh", "-c", _AS_NEW_NODES], show=False)
+    faults: list[Fault] = []
+    for tool in dict.fromkeys(tools):
+        with console.step(f"{tool} for the lab"):
+            faults += _TOOLS[tool](cluster, console)
+    return faults
+
+
+def _send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None:
+    for node in nodes:
+        if node.run(["test", "-e", path], check=False, show=False).status:
+            version = pinned.of(conda_forge.CHANNEL)[tool].version
+            node.send(conda_forge.binaries(tool, version, console.say) / tool, f"{path}.new")
+            node.run(["sh", "-c", f"chmod 755 {path}.new && mv {path}.new {path}"])
+
+
+def _binary(tool: str) -> Callable[[Cluster, Reporter], Sequence[Fault]]:
+    def install(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+        _send(tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console)
+        return ()
+
+    return install
+
+
+def _metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    look = ["kubectl", "get", "apiservice", metrics_server.API_SERVICE, "--ignore-not-found", "--output=name"]
+    if cluster.node(FIRST).run(look).stdout.strip():
+        return ()
+    spare_images.bring(cluster, spare_images.METRICS_SERVER, console.say)
+    objects = metrics_server.objects()
+    return (Reserved.of(objects, to_yaml(objects)),)
+
+
+def _traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    _send("traefik", traefik.BINARY, [cluster.node(FIRST)], console)
+    kinds, objects = traefik.gateway_kinds(console.say), traefik.objects(cluster.node(FIRST).name)
+    return (
+        Reserved(tuple(f"customresourcedefinition/{name}" for name in kinds), manifest="---\n".join(kinds.values())),
+        Script(FIRST, traefik.GATEWAY_CLASS, "true"),  # it goes with its CRD
+        Reserved.of(objects, to_yaml(objects)),
+    )
+
+
+def _metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    manifest = applications.prepare_metallb(cluster, console)
+    objects = filter(None, yaml.safe_load_all(manifest))
+    return Reserved.of(objects), Directory(FIRST, "metallb", (("metallb.yaml", manifest),))
+
+
+def _packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    """Offer the next Kubernetes version to apt, and load its images. Only the lab's checkpoint takes them away."""
+    place, wanted = clusters.lab(console), versions.next_minor(versions.minor_of(cluster.spec.version()))
+    _, bundle = build.upgrade_bundle(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
+    with cache.workplace(paths.cache()) as folder:
+        for node in of_role(cluster.nodes, *KUBERNETES):
+            upgrade.carry_images(node, bundle, folder)
+            for name in ("kubeadm", "kubelet", "kubectl"):
+                node.send(bundle.programs[name], f"/srv/packages/{name}/usr/bin/{name}")
+            node.run(["sh", "-c", _PACKAGES, "sh", bundle.version.removeprefix("v")], timeout=300)
+    return ()
+
+
+_TOOLS: Mapping[str, Callable[[Cluster, Reporter], Sequence[Fault]]] = {
+    "helm": _binary("helm"),
+    "yq": _binary("yq"),
+    "metrics-server": _metrics_server,
+    "traefik": _traefik,
+    "metallb": _metallb,
+    "packages": _packages,
+}

@@ -1,0 +1,55 @@
+"""Run a command on any control plane that works."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kubedrill.errors import CommandFailed, KubedrillError, NotFound
+from kubedrill.providers.base import Computers, Node
+from kubedrill.providers.nodes import of_role
+from kubedrill.system.shell import Result
+
+
+class NoControlPlane(KubedrillError):
+    """No control plane, or no node with a member of etcd, is running that could run a command."""
+
+
+def running_control_planes(cluster: Computers) -> list[Node]:
+    """Return the running control planes.
+
+    Raises:
+        NoControlPlane: no control plane is running.
+    """
+    running = [node for node in of_role(cluster.nodes, "control-plane") if is_running(node)]
+    if not running:
+        raise NoControlPlane("no control plane is running")
+    return running
+
+
+def is_running(node: Node) -> bool:
+    """Return whether a node exists and is running."""
+    try:
+        return node.state() == "running"
+    except NotFound:
+        return False
+
+
+def run_on_any(
+    nodes: Sequence[Node],
+    argv: Sequence[str],
+    *,
+    stdin: str = "",
+    timeout: float,
+    check: bool = True,
+) -> Result:
+    """Run a command on the first node on which it works. If none works, return the last result.
+
+    Raises:
+        CommandFailed: with `check`, the command failed on every node. Without it, it did not end.
+    """
+    for node in nodes[:-1]:
+        try:
+            return node.run(list(argv), stdin=stdin or None, check=True, timeout=timeout)
+        except (CommandFailed, NotFound):
+            continue  # the API server of this node may be the broken part
+    return nodes[-1].run(list(argv), stdin=stdin or None, check=check, timeout=timeout)

@@ -1,0 +1,90 @@
+"""Explain the cells of a rehearsal: dependencies, findings, and Kubernetes' defaults. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from kubedrill.checkup.findings import Disruption
+from kubedrill.rehearsal.figures import MeasuredRow
+from kubedrill.rehearsal.record import Advice, Dependency, Part
+from kubedrill.report.formatting import milliseconds
+from kubedrill.results.availability import percentile
+
+UNKNOWN = "the check-up has no finding for this; see the timeline for the first failed request"
+_STUCK = "it is down until the node is back, or somebody removes the node and its pods"
+
+
+@dataclass(frozen=True)
+class Suffering:
+    """The effect on a row of a Service that was down or slow.
+
+    Args:
+        fails: whether requests failed, and were not only slow.
+    """
+
+    dependency: Dependency
+    fails: bool
+    note: str
+
+    @property
+    def needs(self) -> bool:
+        """Whether the row fails while the Service is down."""
+        return self.fails and not self.dependency.delay
+
+
+def find_sufferings(measured: MeasuredRow, parts: Sequence[Part]) -> list[Suffering]:
+    """Return the faults of other Services that the clients of a row noticed."""
+    sufferings = []
+    for part in parts:
+        if part.dependency is None:
+            continue
+        requests = measured.sent_in(part.held)
+        failed = sum(request.outcome != "ok" for request in requests)
+        latencies = [request.end - request.start for request in requests]
+        # A busy host loses some requests too.
+        if 3 * failed > len(requests):
+            note = f"while {part.situation}, {failed} of {len(requests)} requests fail"
+            sufferings.append(Suffering(part.dependency, True, note))
+        elif _are_delayed(latencies, measured.usual_latency, part.dependency.delay):
+            median = milliseconds(percentile(latencies, 50))
+            note = f"while {part.situation}, most requests take {median} or more"
+            sufferings.append(Suffering(part.dependency, False, note))
+    return sufferings
+
+
+def _are_delayed(latencies: Sequence[float], usual: float, delay: float) -> bool:
+    """A busy host delays many requests, but only a slow dependency delays the fastest."""
+    if not delay or not latencies:
+        return False
+    return percentile(latencies, 10) > usual + 0.8 * delay
+
+
+def cite(advice: Sequence[Advice], service: str, disruption: Disruption) -> list[Advice]:
+    """Return the findings that may explain why requests to a Service failed."""
+    about_service = [item for item in advice if service in item.services]
+    return [item for item in about_service if disruption in item.explains]
+
+
+def describe_defaults(measured: MeasuredRow, parts: Sequence[Part]) -> list[str]:
+    """Say how long an outage would last if Kubernetes took its usual time to evict pods."""
+    row = measured.row.name
+    estimates = []
+    for part in parts:
+        eviction = part.eviction
+        if eviction is None:
+            continue
+        for outage in measured.outages_in(part.window):
+            waited_for_eviction = outage.start + 1 < eviction.time < outage.end
+            if not waited_for_eviction:
+                continue
+            if row in eviction.stuck:
+                return [_STUCK]
+            lasted = min(outage.end, eviction.nodes_returned) - outage.start
+            cut_short = outage.end >= eviction.nodes_returned
+            estimates.append((lasted + eviction.default_delays[row], cut_short))
+    if not estimates:
+        return []
+    seconds, cut_short = max(estimates)
+    about = "at least" if cut_short else "about"
+    return [f"with Kubernetes' defaults it would be down for {about} {seconds / 60:.0f} minutes"]

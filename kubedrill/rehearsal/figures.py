@@ -1,0 +1,64 @@
+"""The figures of one row, in parts of a run. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from kubedrill.rehearsal.record import Row, Window
+from kubedrill.results.availability import percentile
+from kubedrill.results.run import Cell, Gap, LaneFigures, Sample
+from kubedrill.scenario import requirement_rules
+
+
+@dataclass(frozen=True)
+class MeasuredRow:
+    """A row with its samples.
+
+    Args:
+        title: the name of its probe in requirements.
+        figures: those of the whole run.
+    """
+
+    row: Row
+    title: str
+    samples: Sequence[Sample]
+    figures: LaneFigures
+
+    @property
+    def usual_latency(self) -> float:
+        """The median latency before the first fault, in seconds."""
+        return self.figures.latency.get("before", {}).get("p50", 0)
+
+    def sent_in(self, window: Window) -> list[Sample]:
+        """Return the requests that were sent in a part of the run."""
+        start, end = window
+        return [sample for sample in self.samples if start <= sample.start < end]
+
+    def outages_in(self, window: Window) -> list[Gap]:
+        """Return the outages that began in a part of the run."""
+        return [gap for gap in requirement_rules.counted(self.figures, window) if gap.bad]
+
+    def cell(self, event: str, windows: Sequence[Window]) -> Cell:
+        """Return a cell with the figures of some parts of the run. It is not judged yet."""
+        requests: list[Sample] = []
+        outages: list[Gap] = []
+        for window in windows:
+            requests += self.sent_in(window)
+            outages += self.outages_in(window)
+        latencies = [sample.end - sample.start for sample in requests if sample.outcome == "ok"]
+        return Cell(
+            service=self.row.name,
+            event=event,
+            state="ok",
+            requests=len(requests),
+            failed=len(requests) - len(latencies),
+            downtime=_longest([outage.measured for outage in outages]),
+            at_least=_longest([outage.shortest for outage in outages]),
+            at_most=_longest([outage.longest for outage in outages]),
+            p99=round(percentile(latencies, 99), 4) if latencies else None,
+        )
+
+
+def _longest(seconds: Sequence[float]) -> float:
+    return round(max(seconds, default=0.0), 2)

@@ -1,0 +1,186 @@
+"""Take nodes away from the application, evict their pods early, and give the nodes back."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+
+from kubedrill.api import NODE_GRACE, CheckResult, Fault, Lab, NodeSnapshot, recovery
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.errors import TimedOut
+from kubedrill.kube import objects
+from kubedrill.kube.objects import Object
+from kubedrill.rehearsal.guards import Key
+from kubedrill.rehearsal.record import Eviction, Part
+from kubedrill.rehearsal.running import Application
+from kubedrill.report.formatting import count
+from kubedrill.scenario import bystanders
+
+# Seconds between NotReady, the eviction and the return of a node. Samples must tell these apart.
+_PAUSE = 2
+# Seconds for which new pods may wait for a workload that cannot come back.
+_WAIT_FOR_STUCK = 12
+
+
+def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    """Pick nodes or zones until every Service has lost a pod.
+
+    A place that has all pods of a Service comes first. Pods move, so each pick looks anew.
+
+    Args:
+        places: the nodes of each place.
+    """
+    hit: set[str] = set()
+    wiped: set[str] = set()
+    for _ in places:
+        pods = app.pods_by_row()
+        effects = {place: _effect(pods, nodes) for place, nodes in places.items()}
+        gains = {}
+        for place, (would_hit, would_wipe) in effects.items():
+            gains[place] = (len(set(would_wipe) - wiped), len(set(would_hit) - hit))
+        best = max(gains, key=lambda place: gains[place])
+        if gains[best] == (0, 0):
+            return
+        hit.update(effects[best][0])
+        wiped.update(effects[best][1])
+        yield best
+
+
+def _effect(
+    pods_by_row: Mapping[str, Sequence[Object]], lost: Sequence[str]
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the rows that lose a pod with some nodes, and those that lose all their pods."""
+    hit = []
+    wiped = []
+    for row, pods in pods_by_row.items():
+        lost_pods = _on(pods, lost)
+        if lost_pods:
+            hit.append(row)
+        if lost_pods and len(lost_pods) == len(pods):
+            wiped.append(row)
+    return tuple(hit), tuple(wiped)
+
+
+def lose(
+    lab: Lab, app: Application, situation: str, lost: Sequence[str], faults: Sequence[Fault]
+) -> Iterator[Part]:
+    """Inject faults that make nodes NotReady, and undo them once the application has settled."""
+    pods = app.pods_by_row()
+    grace = recovery.node_grace(lab)
+    hit, wiped = _effect(pods, lost)
+    part = Part(situation, lab.now(), hit, wiped)
+    yield part
+    with lab.fault(*faults, role="runs pods of yours"):
+        what = f"{', '.join(lost)}: NotReady"
+        lab.expect(what, lab.api.nodes, partial(_are_not_ready, lost), within=2 * grace + 20)
+        lab.hold(_PAUSE)
+        tolerations = _evict(lab, app.pods_on(lost))
+        evicted = lab.now()
+        _await_replacement(lab, app, lost)
+        stuck: list[str] = []
+        for workload in _stuck(lab.read(app.inventory), lost):
+            stuck += app.rows_of(workload)
+        delays = {}
+        for row in pods:
+            toleration = _shortest_toleration(_on(pods[row], lost), tolerations)
+            if toleration == math.inf:
+                stuck.append(row)
+            else:
+                delays[row] = NODE_GRACE - grace + toleration - _PAUSE
+        part.eviction = Eviction(evicted, lab.now(), delays, tuple(stuck))
+    lab.expect("the nodes take pods again", lab.api.nodes, _take_pods, within=120)
+    app.await_normal("all pods are ready again")
+
+
+def _evict(lab: Lab, pods: Sequence[Object]) -> dict[Key, float]:
+    """Delete pods now, as Kubernetes does when their toleration ends. Return these tolerations."""
+    tolerations = {}
+    names_by_namespace: dict[str, list[str]] = {}
+    for pod in pods:
+        seconds = bystanders.unreachable_for(pod)
+        if seconds < math.inf:
+            key = Key.of(pod)
+            tolerations[key] = seconds
+            names_by_namespace.setdefault(key.namespace, []).append(key.name)
+    number = count(len(tolerations), "pod")
+    longest = max(tolerations.values(), default=0)
+    lab.change(f"evicting {number} now; Kubernetes would wait up to {longest:g} s")
+    for namespace, names in names_by_namespace.items():
+        flags = (f"--namespace={namespace}", "--ignore-not-found", "--wait=false")
+        lab.kubectl_retrying("delete", "pods", *flags, *names)
+    return tolerations
+
+
+def _shortest_toleration(lost_pods: Sequence[Object], tolerations: Mapping[Key, float]) -> float:
+    """Return the seconds until Kubernetes evicts a row's first pod; infinite if it never does."""
+    if not lost_pods:  # the row may depend on any of the evicted pods
+        return min(tolerations.values(), default=0)
+    return min(tolerations.get(Key.of(pod), math.inf) for pod in lost_pods)
+
+
+def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
+    """Wait until the application has recovered as far as it can without the lost nodes."""
+    since = lab.now()
+
+    def is_replaced(inventory: Inventory) -> CheckResult:
+        waiting = []
+        for workload in inventory.workloads:
+            settled = _ready_elsewhere(workload, lost) + _unschedulable(workload)
+            if workload.kind == "Deployment" and settled < workload.replicas:
+                waiting.append(str(workload))
+        waited_enough = lab.now() - since > lab.cluster.limit(_WAIT_FOR_STUCK)
+        in_vain = waited_enough and bool(_stuck(inventory, lost))
+        return in_vain or not waiting, ", ".join(waiting)
+
+    def all_respond(failing: Sequence[str]) -> CheckResult:
+        return not failing, f"requests fail: {', '.join(failing)}"
+
+    try:
+        inventory = lab.expect_quietly(app.inventory, is_replaced, within=app.timeout / 2)
+        if _stuck(inventory, lost):
+            lab.hold(_PAUSE)
+        else:  # without a readiness probe, a pod is ready before it serves
+            lab.expect_quietly(app.failing_rows, all_respond, within=20)
+    except TimedOut as error:
+        evidence = "; ".join(error.evidence)
+        lab.say(f"the application does not recover without the lost nodes: {evidence}")
+
+
+def _stuck(inventory: Inventory, lost: Sequence[str]) -> list[Workload]:
+    """Return the workloads that have no pod, and get none."""
+    stuck = []
+    for workload in inventory.workloads:
+        if not workload.replicas or _ready_elsewhere(workload, lost):
+            continue
+        # Nothing replaces a StatefulSet's pod on a lost node.
+        if workload.kind != "Deployment" or _unschedulable(workload):
+            stuck.append(workload)
+    return stuck
+
+
+def _on(pods: Sequence[Object], nodes: Sequence[str]) -> list[Object]:
+    return [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
+
+
+def _ready_elsewhere(workload: Workload, lost: Sequence[str]) -> int:
+    return sum(pod["spec"]["nodeName"] not in lost for pod in workload.ready())
+
+
+def _unschedulable(workload: Workload) -> int:
+    without_node = [pod for pod in workload.pods if not pod["spec"].get("nodeName")]
+    return sum(bool(objects.why_waiting(pod)) for pod in without_node)
+
+
+def _are_not_ready(lost: Sequence[str], nodes: Sequence[NodeSnapshot]) -> CheckResult:
+    ready = [node.name for node in nodes if node.name in lost and node.ready]
+    return not ready, f"still Ready: {', '.join(ready) or 'none'}"
+
+
+def _take_pods(nodes: Sequence[NodeSnapshot]) -> CheckResult:
+    unusable = []
+    for node in nodes:
+        tainted = any("node.kubernetes.io/" in taint for taint in node.taints)
+        if tainted or not node.ready:
+            unusable.append(node.name)
+    return not unusable, ", ".join(unusable) or "all"

@@ -1,0 +1,74 @@
+"""A rehearsal in five steps: read, install, play, judge, report.
+
+Each step has a module of its name, and hands values to the next.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from kubedrill.rehearsal import installing, judging, playing, reading, reporting
+from kubedrill.rehearsal.reading import Plan
+from kubedrill.rehearsal.record import Played, Record
+from kubedrill.rehearsal.reporting import Result
+from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal.site import Site, prepare_site
+from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.lab import Lab
+from kubedrill.terminal.console import Console
+
+
+def rehearse(
+    settings: Settings,
+    drills: Sequence[Scenario],
+    console: Console,
+    *,
+    name: str,
+    keep: bool,
+    out: Path | None,
+) -> Result:
+    """Rehearse on the cluster of that name, or on a new one, which `keep` leaves running."""
+    plan = reading.read(settings, drills)  # 1. read
+    with reporting.reserve(out):
+        with prepare_site(plan, console, name=name, keep=keep) as site:
+            twice = settings.with_fixes and plan.manifests.has_fixes
+            result = _rehearse_once(plan, site, is_last=not twice)
+            fixed = None
+            if twice and result.run.cells:
+                console.say("the same events again, with the fixes")
+                fixed = _rehearse_once(plan.with_fixes(), site, is_last=True)
+        return reporting.finish(plan, result, fixed, out)
+
+
+def _rehearse_once(plan: Plan, site: Site, *, is_last: bool) -> Result:
+    """Run the events, then each drill. Return the first run, with the cells of all."""
+    results = []
+    for number, drill in enumerate(plan.runs, 1):
+        stays = is_last and number == len(plan.runs) and not site.borrowed
+        results.append(_run(plan, site, drill, stays=stays))
+        if drill is None and not results[0].run.cells:
+            break  # the application does not even start
+    first, *later = results
+    record = replace(first.record, later_runs=tuple(judging.outcome_of(item.run) for item in later))
+    run = judging.judge(first.run, first.samples, record)
+    return reporting.join(replace(first, run=run, record=record), later)
+
+
+def _run(plan: Plan, site: Site, drill: Scenario | None, *, stays: bool) -> Result:
+    """Run the events, or one drill. If `stays`, the application is not removed afterwards."""
+    played = Played()
+
+    def body(lab: Lab) -> None:
+        nonlocal played
+        with installing.install(lab, plan, site, stays=stays) as application:  # 2. install
+            played = playing.play(lab, application, plan, drill)  # 3. play
+
+    scenario = playing.as_drill(body, drill)
+    parts = playing.runner_parts(drill, cluster_goes=stays and not site.kept)
+    with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
+        advice = plan.manifests.advice
+        record = Record(plan.rows, plan.limits, advice, played, measured.ending, measured.doubts)
+        run = judging.judge(measured.run, measured.samples, record)  # 4. judge
+        return reporting.keep(measured, run, record, site.console)  # 5. report

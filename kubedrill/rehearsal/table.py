@@ -1,0 +1,174 @@
+"""Judge each cell of a rehearsal's table. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from kubedrill.checkup.findings import Disruption
+from kubedrill.rehearsal import causes, limits, requirements
+from kubedrill.rehearsal.event_kinds import EventKind, Nature
+from kubedrill.rehearsal.figures import MeasuredRow
+from kubedrill.rehearsal.record import Part, PlayedEvent, Record
+from kubedrill.results.run import Cell, CellState, Requirement
+
+# Rows that are checks, and no Services.
+VERIFY = "--verify"
+COMPLETES = "the event ends"
+# The key in `Requirement.rule` that ties a requirement to an event.
+_EVENT = "event"
+
+
+@dataclass(frozen=True)
+class Table:
+    """The cells of a run, and the requirements behind them."""
+
+    cells: tuple[Cell, ...]
+    requirements: tuple[Requirement, ...]
+
+
+def judge_table(rows: Sequence[MeasuredRow], record: Record) -> Table:
+    """Return the cells of each event: one for each row, then those of the checks."""
+    judge = _Judge(rows, record)
+    cells = []
+    for event in record.played.events:
+        for measured in rows:
+            cells.append(judge.service_cell(measured, event))
+        cells += judge.check_cells(event)
+    return Table(tuple(cells), tuple(judge.requirements))
+
+
+def is_of_a_cell(requirement: Requirement) -> bool:
+    """Return whether `judge_table` made a requirement, and not a drill."""
+    return _EVENT in requirement.rule
+
+
+class _Judge:
+    """Makes cells, and collects their requirements."""
+
+    def __init__(self, rows: Sequence[MeasuredRow], record: Record) -> None:
+        self._rows = rows
+        self._record = record
+        self.requirements: list[Requirement] = []
+
+    def service_cell(self, measured: MeasuredRow, event: PlayedEvent) -> Cell:
+        """Return what the clients of a row saw during an event, judged and explained."""
+        row = measured.row.name
+        if event.parts is None:
+            return Cell(row, event.kind.name, "not played")
+        parts = _parts_for(row, event)
+        cell = measured.cell(event.kind.name, [part.window for part in parts])
+        if not cell.failed and not any(row in part.hit for part in parts):
+            return replace(cell, state="not hit")
+
+        cell = self._hold_against_limits(cell, measured, event.kind, parts)
+        is_bad = cell.state in ("failed", "undecided", "known") and cell.failed > 0
+        sufferings = causes.find_sufferings(measured, parts)
+        if sufferings and cell.state == "ok":
+            cell = replace(cell, state="suffers")
+        notes = [*cell.notes, *(suffering.note for suffering in sufferings)]
+        advice = []
+        if is_bad:
+            advice = causes.cite(self._record.advice, measured.row.service, event.kind.disruption)
+        notes += [item.text for item in advice]
+        notes += causes.describe_defaults(measured, parts)
+        if is_bad and event.kind.nature is not Nature.DEPENDENCY:
+            needed = self._failed_dependencies(measured, event)
+            notes[:0] = [f"it needs {service}, whose requests failed, too" for service in needed]
+            if not advice and not needed:
+                notes.append(causes.UNKNOWN)
+        rules = dict.fromkeys(item.rule for item in advice)
+        return replace(cell, rules=tuple(rules), notes=tuple(notes))
+
+    def _hold_against_limits(
+        self, cell: Cell, measured: MeasuredRow, event: EventKind, parts: Sequence[Part]
+    ) -> Cell:
+        """Return a cell with its state, its missed limits, and the reasons of undecided ones."""
+        row = measured.row.name
+        wanted = self._record.limits.wanted(row, event)
+        conditions = self._record.played.conditions
+        judged = []
+        missed = []
+        for kind, limit in wanted.items():
+            allowed = self._record.limits.allowed(row, event, kind, limit)
+            states = set()
+            for period in requirements.periods(row, event, parts):
+                requirement = requirements.require(measured, kind, allowed, period, conditions)
+                self._add(requirement, event)
+                judged.append(requirement)
+                states.add(requirement.state)
+            is_known = states == {"met"} and allowed > limit and limits.exceeds(cell, kind, limit)
+            if is_known or "not met" in states:
+                missed.append(kind)
+
+        state = _state(judged, missed)
+        # A few failed requests beside a failing dependency are judged: they blame nobody.
+        failures_are_judged = limits.judges_failures(wanted) or event.nature is Nature.DEPENDENCY
+        if state == "ok" and cell.failed and not failures_are_judged:
+            state = "no limit"
+        undecided = [requirement for requirement in judged if requirement.state == "undecided"]
+        notes = tuple(_why_undecided(requirement) for requirement in undecided)
+        return replace(cell, state=state, missed=tuple(missed), notes=notes)
+
+    def _failed_dependencies(self, measured: MeasuredRow, event: PlayedEvent) -> list[str]:
+        """Return the Services that a row needs, and whose own requests failed during an event."""
+        needed = []
+        for played in self._record.played.events:
+            sufferings = causes.find_sufferings(measured, _parts_for(measured.row.name, played))
+            needed += [suffering.dependency.service for suffering in sufferings if suffering.needs]
+        windows = [part.window for part in event.parts or ()]
+        failing = [row.row.service for row in self._rows if row.cell("", windows).failed]
+        return [service for service in needed if service in failing]
+
+    def check_cells(self, event: PlayedEvent) -> list[Cell]:
+        """Return a cell for an event that did not end, and one for `--verify`."""
+        cells = []
+        if event.problem:
+            cell = self._check(COMPLETES, event.kind, COMPLETES, event.problem)
+            cells.append(replace(cell, notes=(*cell.notes, *self._blockers(event.kind))))
+        elif any(part.hit for part in event.parts or ()):
+            self._check(COMPLETES, event.kind, COMPLETES, "")
+        if event.verify_problem is not None:
+            cells.append(self._check(VERIFY, event.kind, f"{VERIFY} passes", event.verify_problem))
+        return cells
+
+    def _check(self, row: str, event: EventKind, text: str, problem: str) -> Cell:
+        """Require that a check had no problem, unless it had one in the baseline too."""
+        known = self._record.limits.excuses_check(row, event)
+        passes = known or not problem
+        self._add(Requirement(f"{event.name}: {text}", problem or "yes", passes), event)
+        if not problem:
+            return Cell(row, event.name, "ok")
+        state: CellState = "known" if known else "failed"
+        return Cell(row, event.name, state, missed=(limits.CHECK,), notes=(problem,))
+
+    def _blockers(self, event: EventKind) -> list[str]:
+        """Return the findings that may explain why an event did not end."""
+        if event.disruption is not Disruption.DRAIN:
+            return []
+        advice = self._record.advice
+        return [item.text for item in advice if Disruption.BLOCKED_DRAIN in item.explains]
+
+    def _add(self, requirement: Requirement, event: EventKind) -> None:
+        rule = {**requirement.rule, _EVENT: event.name}
+        self.requirements.append(replace(requirement, rule=rule))
+
+
+def _parts_for(row: str, event: PlayedEvent) -> list[Part]:
+    """Return the parts of an event that count for a row: all but the faults of its own pods."""
+    return [part for part in event.parts or () if part.dependency is None or row in part.hit]
+
+
+def _state(judged: Sequence[Requirement], missed: Sequence[str]) -> CellState:
+    states = {requirement.state for requirement in judged}
+    if "not met" in states:
+        return "failed"
+    if "undecided" in states:
+        return "undecided"
+    return "known" if missed else "ok"
+
+
+def _why_undecided(requirement: Requirement) -> str:
+    if requirement.excuse:
+        return f"{requirement.measured}; {requirement.excuse}"
+    return requirement.measured

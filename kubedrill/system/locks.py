@@ -1,0 +1,124 @@
+"""Let only one process at a time change a cluster, and tell whether a process is still running."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from kubedrill.errors import Busy
+from kubedrill.system import paths
+
+# Seconds to wait for a short operation of another process.
+_TURN = 60
+
+
+def only_one(name: str) -> contextlib.AbstractContextManager[None]:
+    """Lock a cluster, so that no other process of this user on this machine changes it.
+
+    Raises:
+        Busy: another process holds the lock.
+    """
+    return _locked(name, 0, f"using the cluster '{name}'", "wait until it ends, or use another cluster: --name OTHER")
+
+
+def directory(path: Path) -> contextlib.AbstractContextManager[None]:
+    """Lock a directory that a command will write to. Raise Busy if another process has done so."""
+    name = hashlib.sha256(os.fsencode(path.resolve())).hexdigest()[:16]
+    return _locked(f".{name}", 0, f"going to write to {path}", "name another directory")
+
+
+def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
+    """Lock a short operation. Other processes wait for their turn.
+
+    Raises:
+        Busy: the lock was not free within a minute.
+    """
+    # The names of clusters never begin with a dot, so this file is not the lock of a cluster.
+    return _locked(f".{what}", _TURN, f"changing {what}", "try again")
+
+
+@contextlib.contextmanager
+def _locked(name: str, seconds: float, doing: str, todo: str) -> Iterator[None]:
+    folder = paths.state() / "locks"
+    folder.mkdir(exist_ok=True)
+    from filelock import FileLock, Timeout
+
+    lock = FileLock(folder / f"{name}.lock", timeout=seconds)
+    try:
+        lock.acquire()
+    except Timeout:
+        raise Busy(
+            f"another kubedrill process is {doing}",
+            evidence=[f"it holds the lock {lock.lock_file}"],
+            todo=[todo, f"or see which process it is: fuser {lock.lock_file}"],
+        ) from None
+    try:
+        yield
+    finally:
+        lock.release()
+
+
+@dataclass(frozen=True)
+class Owner:
+    """Identity of a process, which a later process with the same number does not share.
+
+    Args:
+        started: clock ticks from the boot to the start of the process (proc(5), field 22 of stat).
+        boot: the kernel's id of the boot.
+    """
+
+    pid: int
+    started: int
+    boot: str
+
+    @classmethod
+    def me(cls, proc: Path = Path("/proc")) -> Owner:
+        """Return the identity of this process."""
+        found = _process(os.getpid(), proc)
+        return cls(os.getpid(), found[1] if found else 0, _boot(proc))
+
+    def is_alive(self, proc: Path = Path("/proc")) -> bool:
+        """Return whether the process is still running. A zombie does not count."""
+        if not proc.is_dir():  # macOS has no /proc
+            return is_running(self.pid)
+        found = _process(self.pid, proc)
+        return found is not None and found[0] not in "ZX" and found[1] == self.started and _boot(proc) == self.boot
+
+
+def is_running(pid: int) -> bool:
+    """Return whether there is a process with this number."""
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return False
+    except PermissionError:  # it belongs to another user
+        return True
+    return True
+
+
+def _process(pid: int, proc: Path) -> tuple[str, int] | None:
+    """Return the state and the start time of a process, or None if the process is missing."""
+    with contextlib.suppress(OSError, ValueError, IndexError):
+        # The program's name is in parentheses, and may itself contain blanks and parentheses.
+        fields = (proc / str(pid) / "stat").read_text().rpartition(")")[2].split()
+        return fields[0], int(fields[19])
+    return None
+
+
+def _boot(proc: Path) -> str:
+    with contextlib.suppress(OSError):
+        return (proc / "sys/kernel/random/boot_id").read_text().strip()
+    return ""
+
+
+@contextlib.contextmanager
+def file_lock(path: str | Path) -> Iterator[None]:
+    """Hold a lock file, and wait for it as long as it takes."""
+    from filelock import FileLock  # slow to import, and `status` needs none
+
+    with FileLock(path):
+        yield

@@ -1,0 +1,129 @@
+"""Folders for caches, state and the files of the repository (XDG base directory specification, freedesktop.org)."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shlex
+import time
+from pathlib import Path
+
+from kubedrill.errors import KubedrillError
+
+_PACKAGE = Path(__file__).resolve().parents[1]
+
+
+def repository() -> Path:
+    """Return the folder that holds images/, scenarios/, tasks.py and Vagrantfile.
+
+    This is the checkout, or the copy of these files in an installed wheel.
+    """
+    return _PACKAGE / "shipped" if is_installed() else _PACKAGE.parent
+
+
+def is_installed() -> bool:
+    """Return whether this is an installed wheel, not a checkout. setup.py adds `shipped` only to wheels."""
+    return (_PACKAGE / "shipped").is_dir()
+
+
+def cache() -> Path:
+    """Return the folder for builds that can be repeated. All checkouts of this user share it."""
+    return _xdg("XDG_CACHE_HOME", ".cache")
+
+
+def state() -> Path:
+    """Return the folder for locks, logs and other state of this user's clusters. Only its owner may enter it."""
+    folder = _xdg("XDG_STATE_HOME", ".local/state")
+    # Older versions left it open. This fails for a folder of another user, or on a read-only disk.
+    with contextlib.suppress(OSError):
+        if folder.stat().st_mode & 0o077:
+            folder.chmod(0o700)
+    return folder
+
+
+def known_home() -> Path | None:
+    """Return this user's home folder. None if HOME is not set and this machine does not know the user."""
+    try:
+        return Path.home()
+    except RuntimeError:
+        return None
+
+
+def home() -> Path:
+    """Return this user's home folder.
+
+    Raises:
+        KubedrillError: the user has none.
+    """
+    if (found := known_home()) is None:
+        raise KubedrillError(
+            "this user has no home directory",
+            evidence=[f"HOME is not set, and /etc/passwd lacks the user {os.getuid()}"],
+            todo=["export HOME=DIRECTORY, a directory that you can write to"],
+        )
+    return found
+
+
+def folders() -> tuple[Path, Path]:
+    """Return the folders of `cache` and `state`, which may be missing."""
+    return _folder("XDG_CACHE_HOME", ".cache"), _folder("XDG_STATE_HOME", ".local/state")
+
+
+def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
+    """Create a folder that is named after the current time, between two other parts of its name.
+
+    If another process has just taken that name, the folder gets the next second that is free.
+    """
+    moment = time.time()
+    while True:
+        folder = parent / f"{before}{time.strftime('%Y%m%d-%H%M%S', time.localtime(moment))}{after}"
+        try:
+            folder.mkdir(parents=True)
+        except FileExistsError:
+            moment += 1
+        else:
+            return folder
+
+
+def write_whole(file: Path, text: str) -> None:
+    """Replace the text of a file in one step, and create missing folders. A full disk leaves the file as it was."""
+    file.parent.mkdir(parents=True, exist_ok=True)
+    unfinished = file.with_name(f".{file.name}-{os.urandom(4).hex()}")
+    try:
+        unfinished.write_text(text)
+        unfinished.replace(file)
+    finally:
+        unfinished.unlink(missing_ok=True)
+
+
+def as_root(command: str) -> str:
+    """Return the line by which a user runs a command as root, with this user's caches and state.
+
+    sudo sets HOME to root's, so the command would otherwise build into root's cache.
+    """
+    parents = {"XDG_CACHE_HOME": cache().parent, "XDG_STATE_HOME": state().parent}
+    settings = " ".join(f"{name}={shlex.quote(str(folder))}" for name, folder in parents.items())
+    return f'sudo env "PATH=$PATH" {settings} {command}; {take_over()}'
+
+
+def take_over() -> str:
+    """Return the line by which a user takes over the caches and state that a command left as root."""
+    return f'sudo chown -R "$(id -u)" {" ".join(shlex.quote(str(folder)) for folder in folders())}'
+
+
+def _folder(variable: str, fallback: str) -> Path:
+    base = os.environ.get(variable, "")
+    return (Path(base) if base.startswith("/") else home() / fallback) / "kubedrill"
+
+
+def _xdg(variable: str, fallback: str) -> Path:
+    folder = _folder(variable, fallback)
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        raise KubedrillError(
+            f"cannot create the directory {folder}",
+            evidence=[str(error)],
+            todo=[f"set {variable} to a directory that you can write to"],
+        ) from error
+    return folder

@@ -1,0 +1,328 @@
+"""Run commands on this machine. The only module that calls subprocess."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import signal
+import subprocess
+import tempfile
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TextIO
+
+from kubedrill.errors import CommandFailed, MissingPrerequisite
+from kubedrill.system import endings, live_line
+
+
+@dataclass(frozen=True)
+class Result:
+    """Exit status and output of a command."""
+
+    status: int
+    stdout: str
+    stderr: str
+
+    @property
+    def output(self) -> str:
+        """Both streams, standard output first."""
+        return self.stdout + self.stderr
+
+
+def pasteable(argv: Sequence[str], env: Mapping[str, str] | None = None, cwd: Path | None = None) -> str:
+    """Return the line that a person would type to run the same command."""
+    settings = [f"{key}={shlex.quote(without_logins(value))}" for key, value in (env or {}).items()]
+    line = " ".join([*settings, shlex.join(argv)])
+    return f"cd {shlex.quote(str(cwd))} && {line}" if cwd else line
+
+
+def without_logins(text: str) -> str:
+    """Return a text in which URLs have no names and passwords."""
+    return re.sub(r"(?<=://)[^/@\s]+@", "", text)
+
+
+def run(
+    argv: Sequence[str],
+    *,
+    env: Mapping[str, str] | None = None,
+    cwd: Path | None = None,
+    stdin: str | None = None,
+    check: bool = True,
+    timeout: float | None = None,
+    log: Path | None = None,
+) -> Result:
+    """Run a command on this machine and wait until it ends.
+
+    Args:
+        env: variables to set in addition to those of this process.
+        stdin: text for standard input. Without it, standard input is empty, not the terminal.
+        timeout: seconds until the command is stopped.
+        log: a file that receives both streams while the command runs. The result's stdout is then the text of this
+            file.
+
+    Raises:
+        CommandFailed: the exit status was not 0 (with `check`), or the command ran out of time.
+        MissingPrerequisite: the program is missing.
+        FileNotFoundError: `cwd` or the folder of `log` is missing.
+    """
+    line = pasteable(argv, env, cwd)
+    full_env = {**os.environ, **env} if env else None
+    try:
+        if log is not None:
+            with log.open("w") as sink:
+                done = subprocess.run(
+                    list(argv),
+                    env=full_env,
+                    cwd=cwd,
+                    input=stdin,
+                    text=True,
+                    timeout=timeout,
+                    stdout=sink,
+                    stderr=subprocess.STDOUT,
+                    stdin=None if stdin is not None else subprocess.DEVNULL,
+                )
+            result = Result(done.returncode, log.read_text(errors="replace"), "")
+        else:
+            captured = subprocess.run(
+                list(argv),
+                env=full_env,
+                cwd=cwd,
+                input=stdin or "",
+                text=True,
+                timeout=timeout,
+                capture_output=True,
+                errors="replace",
+            )
+            result = Result(captured.returncode, captured.stdout, captured.stderr)
+    except FileNotFoundError as error:
+        if error.filename != argv[0]:  # cwd or the folder of log is missing
+            raise
+        raise _missing(argv[0], line) from error
+    except subprocess.TimeoutExpired as error:
+        output = log.read_text(errors="replace") if log is not None else _text(error.stdout) + _text(error.stderr)
+        raise CommandFailed(line, None, output, "this machine") from error
+    if check and result.status != 0:
+        raise CommandFailed(line, result.status, result.output, "this machine")
+    return result
+
+
+def pipe(
+    argv: Sequence[str], *, source: Path | None = None, sink: Path | None = None, timeout: float | None = None
+) -> Result:
+    """Run a command that reads bytes from a file, or writes bytes to a file, of any size.
+
+    Args:
+        source: the file for standard input, which is empty without it.
+        sink: the file for standard output, which is discarded without it.
+        timeout: seconds until the command is stopped.
+
+    Returns:
+        The exit status and standard error.
+
+    Raises:
+        CommandFailed: the command ran out of time.
+    """
+    with contextlib.ExitStack() as files:
+        stdin = files.enter_context(source.open("rb")) if source else subprocess.DEVNULL
+        stdout = files.enter_context(sink.open("wb")) if sink else subprocess.DEVNULL
+        try:
+            done = subprocess.run(list(argv), stdin=stdin, stdout=stdout, stderr=subprocess.PIPE, timeout=timeout)
+        except subprocess.TimeoutExpired as error:
+            raise CommandFailed(pasteable(argv), None, _text(error.stderr), "this machine") from error
+    return Result(done.returncode, "", done.stderr.decode(errors="replace"))
+
+
+def interactive(argv: Sequence[str]) -> int:
+    """Run a command on the user's own terminal, and return its exit status.
+
+    Ctrl-C reaches the command too. The command may have to clean up, so this function waits instead of killing it.
+    SIGTERM to this process, or a closed terminal, is passed on as Ctrl-C.
+    """
+    return attended(argv).status
+
+
+@dataclass(frozen=True)
+class Ending:
+    """Exit status of a command on the user's terminal, and whether the user interrupted it.
+
+    Args:
+        status: the exit status; if below 0, the signal that ended the command.
+        interrupted: whether this process received Ctrl-C, SIGTERM or SIGHUP meanwhile. The exit status of a command
+            does not tell.
+    """
+
+    status: int
+    interrupted: bool = False
+
+
+def attended(argv: Sequence[str]) -> Ending:
+    """Run a command as `interactive` does, and also return whether the user interrupted it."""
+    return _attended(argv)
+
+
+def _attended(argv: Sequence[str], stdin: int | None = None, stderr: int | None = None) -> Ending:
+    process: subprocess.Popen[bytes] | None = None
+    interrupted = passed_on = False
+
+    def told(number: int, _frame: object) -> None:
+        nonlocal interrupted, passed_on
+        interrupted = True
+        # `timeout` sends SIGTERM twice, and a second Ctrl-C would interrupt the clean-up that the first one began.
+        if number != signal.SIGINT and process is not None and not passed_on:
+            passed_on = True
+            process.send_signal(signal.SIGINT)
+
+    # A KeyboardInterrupt instead of this handler could lose the status of a command that ends at that moment. The
+    # handler is set before the command starts, because a command inherits ignored signals: a process that a script
+    # starts in the background ignores Ctrl-C.
+    before = {
+        number: signal.signal(number, told)
+        for number in endings.SIGNALS
+        if number == signal.SIGINT or signal.getsignal(number) != signal.SIG_IGN
+    }
+    try:
+        with live_line.suspended():
+            process = subprocess.Popen(list(argv), stdin=stdin, stderr=stderr)
+            if interrupted and not passed_on:
+                process.send_signal(signal.SIGINT)
+            status = process.wait()
+    except FileNotFoundError as error:
+        raise _missing(argv[0]) from error
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+    return Ending(status, interrupted)
+
+
+def attached(argv: Sequence[str], *, added: str = "") -> int:
+    """Run a program on this process's standard streams that only carries the streams of a command elsewhere.
+
+    Args:
+        added: the line that the program adds to standard error if the command fails, with {} for the exit status. It is
+            left out, because the command did not print it.
+
+    Returns:
+        The exit status; if a signal ended the program, 128 and its number, as a shell says it.
+    """
+    stdin = None if may_read(0) else subprocess.DEVNULL
+    if not added:
+        return _as_of_shell(_attended(argv, stdin=stdin).status)
+    ours, theirs = os.pipe()
+    held: list[bytes] = []
+    begin = added.partition("{}")[0].encode()
+    copier = threading.Thread(target=lambda: held.append(_copied(ours, 2, begin)), daemon=True)
+    copier.start()
+    try:
+        status = _as_of_shell(_attended(argv, stdin=stdin, stderr=theirs).status)
+    finally:
+        os.close(theirs)
+        copier.join()
+        os.close(ours)
+    if held[0] != added.format(status).encode():
+        os.write(2, held[0])
+    return status
+
+
+def _as_of_shell(status: int) -> int:
+    return 128 - status if status < 0 else status
+
+
+def _copied(source: int, sink: int, mark: bytes) -> bytes:
+    """Copy a stream until it ends, and return the end from `mark` on, which is not copied."""
+    held = b""
+    while piece := os.read(source, 1 << 16):
+        held += piece
+        found = re.search(rb"%b\d*\n?\Z" % re.escape(mark), held)
+        begun = (size for size in range(min(len(mark), len(held)), 0, -1) if held.endswith(mark[:size]))
+        keep = len(held) - found.start() if found else next(begun, 0)
+        with contextlib.suppress(OSError):  # nobody reads it, but the program must not block
+            os.write(sink, held[: len(held) - keep])
+        held = held[len(held) - keep :]
+    return held
+
+
+def on_terminal(stream: TextIO | None) -> bool:
+    """Return whether a standard stream is a terminal that this process may use."""
+    return stream is not None and stream.isatty() and may_read(stream.fileno())
+
+
+def may_read(number: int) -> bool:
+    """Return whether this process may read a file. If it read its terminal in the background, it would be stopped."""
+    try:
+        return not os.isatty(number) or os.tcgetpgrp(number) == os.getpgrp()
+    except OSError:  # it is a terminal, but not the one that controls this process
+        return True
+
+
+@dataclass(frozen=True)
+class Daemon:
+    """Process that outlives this one. Calling this object returns the exit status, or None while the process runs."""
+
+    pid: int
+    poll: Callable[[], int | None]
+
+    def __call__(self) -> int | None:
+        """Return the exit status, or None while the process runs."""
+        return self.poll()
+
+
+def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemon:
+    """Start a service that outlives this process, in a session of its own.
+
+    Args:
+        log: a file to which both output streams are appended.
+        tied: give it a standard input that ends with this process.
+
+    Raises:
+        MissingPrerequisite: the program is missing.
+    """
+    try:
+        with log.open("a") as sink:
+            process = subprocess.Popen(
+                list(argv),
+                stdin=subprocess.PIPE if tied else subprocess.DEVNULL,
+                stdout=sink,
+                stderr=sink,
+                start_new_session=True,
+            )
+    except FileNotFoundError as error:
+        raise _missing(argv[0]) from error
+    return Daemon(process.pid, process.poll)
+
+
+@contextlib.contextmanager
+def beside(argv: Sequence[str]) -> Iterator[Callable[[], Result]]:
+    """Run a command during a block, and yield a function that waits for its result.
+
+    The result's stdout has both streams. If the command outlasts the block, it is ended.
+    """
+    with tempfile.TemporaryFile("w+", errors="replace") as output:
+        process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+
+        def await_result() -> Result:
+            status = process.wait()
+            output.seek(0)
+            return Result(status, output.read(), "")
+
+        try:
+            yield await_result
+        finally:
+            process.terminate()
+            process.wait()
+
+
+def _missing(program: str, line: str = "") -> MissingPrerequisite:
+    evidence = [f"$ {line}"] if line else []
+    return MissingPrerequisite(
+        f"there is no command '{program}' on this machine", evidence=evidence, todo=["run: invoke setup"]
+    )
+
+
+def _text(stream: str | bytes | None) -> str:
+    if stream is None:
+        return ""
+    return stream if isinstance(stream, str) else stream.decode(errors="replace")

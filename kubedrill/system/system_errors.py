@@ -1,0 +1,110 @@
+"""Explain why this computer refuses something: a full disk, a read-only folder, a missing right, a limit."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import tempfile
+from pathlib import Path
+
+from kubedrill.errors import KubedrillError, MissingPrerequisite
+from kubedrill.system import paths
+
+# A run, its logs and locks need this much at least.
+_ROOM = 2**20
+OTHER_FOLDERS = "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
+_ELSEWHERE = f"or {OTHER_FOLDERS}"
+# What a user can change. Other errors of the system are mistakes in kubedrill, whose traceback is needed.
+_REASONS = {
+    errno.ENOSPC: ("a disk of this machine is full", ("make room: invoke prune", _ELSEWHERE)),
+    errno.EDQUOT: ("this user's disk quota is used up", ("make room: invoke prune", _ELSEWHERE)),
+    errno.EROFS: ("a directory of this machine is read-only", (OTHER_FOLDERS,)),
+    errno.EIO: ("a disk of this machine has errors", ("see: dmesg", _ELSEWHERE)),
+    errno.ESTALE: ("a network disk of this machine is gone", ("mount it again", _ELSEWHERE)),
+    errno.ENOTDIR: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
+    errno.EEXIST: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
+    errno.EFBIG: ("this process may not write such a large file", ("raise the limit: ulimit -f unlimited",)),
+    errno.ENOMEM: ("this machine has no memory left", ("remove clusters: invoke status; invoke down --name NAME",)),
+    errno.EMFILE: ("this process may not open more files", ("raise the limit: ulimit -n 4096",)),
+    errno.ENFILE: ("this machine cannot open more files", ("see: sysctl fs.file-nr fs.file-max",)),
+}
+
+
+def explained(error: OSError | RuntimeError) -> KubedrillError | None:
+    """Return an error that names the cause and the next step. None if a user cannot change the cause."""
+    evidence = [str(error)]
+    if isinstance(error, RuntimeError):
+        if "start new thread" not in str(error):
+            return None
+        return KubedrillError(
+            "this process may not start more threads",
+            evidence=evidence,
+            todo=["raise the limit: ulimit -u, or --pids-limit of this container"],
+        )
+    if error.errno == errno.ENOENT and error.filename is None and not _has_folder():
+        return KubedrillError("the current directory no longer exists", evidence=evidence, todo=["cd"])
+    if error.errno in (errno.EACCES, errno.EPERM):
+        todo = [f"if a command with sudo created it: {paths.take_over()}"]
+        return KubedrillError("this user lacks the permission for a file", evidence=evidence, todo=todo)
+    if error.errno == errno.ENOENT and error.filename is None and "temporary" in str(error):  # from tempfile
+        return KubedrillError(
+            "no directory for temporary files can be written",
+            evidence=evidence,
+            todo=["make room in /tmp, or use another directory: export TMPDIR=DIRECTORY"],
+        )
+    if error.errno not in _REASONS:
+        return None
+    what, todo_ = _REASONS[error.errno]
+    if error.errno == errno.ENOSPC:
+        evidence += _full()  # a failed write does not name its file
+    return KubedrillError(what, evidence=evidence, todo=todo_)
+
+
+def problem_with(folder: Path) -> str:
+    """Return why a run could not be written to a folder. Empty if it could."""
+    try:
+        with tempfile.TemporaryFile(dir=folder) as probe:
+            probe.write(bytes(_ROOM))
+    except OSError as error:
+        return f"{folder}: {error.strerror or error}"
+    return ""
+
+
+def unwritable() -> tuple[str, ...]:
+    """Return why builds, runs and locks could not be written, a line for each folder. Nothing is created."""
+    places = (next(one for one in (folder, *folder.parents) if one.exists()) for folder in paths.folders())
+    return tuple(dict.fromkeys(problem for place in places if (problem := problem_with(place))))
+
+
+def require_writable(*folders: Path) -> None:
+    """Raise if a folder cannot be written. Called before work that would be in vain.
+
+    Raises:
+        MissingPrerequisite: a folder is read-only or full, or belongs to another user.
+    """
+    if problems := [problem for folder in folders if (problem := problem_with(folder))]:
+        raise MissingPrerequisite(
+            "kubedrill cannot write to its directories",
+            evidence=problems,
+            todo=["make room there, or take the directories over if another user owns them", _ELSEWHERE],
+        )
+
+
+def _has_folder() -> bool:
+    try:
+        return Path.cwd().exists()
+    except FileNotFoundError:
+        return False
+
+
+def _full() -> list[str]:
+    """Return the folders that kubedrill writes to and whose disk is full."""
+    found = []
+    for folder in (*paths.folders(), Path(os.environ.get("TMPDIR") or "/tmp")):
+        with contextlib.suppress(OSError):
+            there = next(one for one in (folder, *folder.parents) if one.exists())
+            status = os.statvfs(there)
+            if status.f_bavail * status.f_frsize < _ROOM:
+                found.append(f"no space is left in {folder}")
+    return found

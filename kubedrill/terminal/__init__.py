@@ -1,0 +1,1 @@
+"""Output for people: the console, safe text, and the program's name in hints."""

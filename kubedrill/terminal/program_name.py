@@ -1,0 +1,97 @@
+"""Write commands in hints as the user must type them: with `invoke` or `kubedrill`, and with the cluster's name.
+
+Texts in the code say `invoke`. Everything that shows them to a person (console, pytest, pages, reports) passes them
+through `hinted`.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+
+from kubedrill.system import paths
+
+NAME = "kubedrill"
+# This variable tells child processes, such as pytest, that the user called `kubedrill`.
+VARIABLE = "KUBEDRILL_CALLED"
+# The cluster of a command without --name, and the variable that names another one.
+DEFAULT_CLUSTER, CLUSTER_VARIABLE = "lab", "KUBEDRILL_NAME"
+# All commands. Hints are printed below the CLI, too, so they cannot ask the declarations. Importing
+# the commands fails if these two lists differ from them.
+ON_ONE_CLUSTER = (
+    "add-node",
+    "addons",
+    "checkpoint",
+    "components",
+    "course --break",
+    "course --check",
+    "course --exam",
+    "course --hint",
+    "course --solution",
+    "course --undo",
+    "dashboard",
+    "down",
+    "exec",
+    "kubeconfig",
+    "load",
+    "logs",
+    "pause",
+    "registry",
+    "remove-node",
+    "restore",
+    "resume",
+    "shell",
+    "start",
+    "stop",
+    "upgrade",
+)
+OTHER_TASKS = (
+    "bench",
+    "build",
+    "checkup",
+    "doctor",
+    "heal",
+    "matrix",
+    "measure",
+    "prune",
+    "rehearse",
+    "report",
+    "scenario",
+    "setup",
+    "status",
+    "test",
+    "up",
+)
+TASKS = tuple(sorted({form.split()[0] for form in ON_ONE_CLUSTER + OTHER_TASKS}))
+# Only the names of tasks match. A cluster's own messages, such as "failed to invoke webhook", stay unchanged.
+_TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)})(?![-\w]))")
+# A command that works on one cluster, and names none yet. In backticks it is only mentioned.
+_FOR_A_CLUSTER = re.compile(
+    rf"(?<!`)\binvoke (?=(?:{'|'.join(ON_ONE_CLUSTER)})(?![-\w]))[-\w]+"
+    r"(?![-\w])(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"
+)
+_cluster = ""
+
+
+def called() -> None:
+    """Make hints name the program `kubedrill`, in this process and in those that it starts."""
+    os.environ[VARIABLE] = "yes"
+
+
+def program() -> str:
+    """Return the program that the user calls."""
+    return NAME if os.environ.get(VARIABLE) or paths.is_installed() else "invoke"
+
+
+def about(cluster: str) -> None:
+    """Make hints name this cluster from now on, if they would not find it without its name. '' for no cluster."""
+    global _cluster
+    plain = cluster == DEFAULT_CLUSTER and os.environ.get(CLUSTER_VARIABLE, "") in ("", cluster)
+    _cluster = cluster if not plain and re.fullmatch(r"[a-z0-9][a-z0-9-]*", cluster) else ""
+
+
+def hinted(text: str) -> str:
+    """Return the text with the cluster's name in its commands, and with `kubedrill` if the user calls that program."""
+    if _cluster:
+        text = _FOR_A_CLUSTER.sub(rf"\g<0> --name {_cluster}", text)
+    return _TASK.sub(f"{NAME} ", text) if program() == NAME else text

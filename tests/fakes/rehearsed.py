@@ -1,0 +1,112 @@
+"""A rehearsal as stored values: one minute with ten requests a second for each Service."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+import yaml
+from shop_objects import BARE, SERVICE, deployment
+
+from kubedrill.application.files import Manifest
+from kubedrill.application.objects import objects
+from kubedrill.probes import own_service
+from kubedrill.rehearsal import judging, limits
+from kubedrill.rehearsal.event_kinds import EventKind
+from kubedrill.rehearsal.events import EVENTS
+from kubedrill.rehearsal.limits import Limits
+from kubedrill.rehearsal.manifests import Manifests
+from kubedrill.rehearsal.record import Conditions, Part, Played, PlayedEvent, Record, Row
+from kubedrill.results import availability
+from kubedrill.results.run import Cell, Lane, Run, Sample
+from kubedrill.scenario.run_verdict import Ending
+
+CART = "shop/cart"
+DB = "shop/db"
+PROBES = {name: own_service.of_service(f"{name}:80/") for name in (CART, DB)}
+DRILL = "pod-network"
+HIT = Part("it happens", 10, (CART,), end=50)
+Samples = Sequence[Sample]
+
+
+def manifests(*items: Mapping[str, Any], namespace: str = "") -> Manifests:
+    """Return objects as if they stood in a.yaml."""
+    return Manifests(objects([Manifest("a.yaml", yaml.safe_dump_all(items))]), namespace)
+
+
+# One pod without a readiness probe, a preStop hook or a budget.
+WEAK = manifests(deployment(1, containers=[BARE]), SERVICE)
+
+
+def requests(
+    failed: Collection[int] = (),
+    *,
+    slow: Collection[int] = (),
+    unsent: Collection[int] = (),
+    detail: str = "",
+) -> list[Sample]:
+    """Return 600 requests. Number N is sent after N tenths of a second, and takes 10 or 500 ms."""
+    samples = []
+    for number in range(600):
+        start = number / 10
+        end = start + (0.5 if number in slow else 0.01)
+        if number in failed:
+            samples.append(Sample(start, end, "failed", detail))
+        elif number not in unsent:
+            samples.append(Sample(start, end, "ok"))
+    return samples
+
+
+def kind_of(name: str) -> EventKind:
+    return EVENTS[name].kind if name in EVENTS else EventKind.of_drill(name)
+
+
+def event(name: str, *parts: Part, **more: Any) -> PlayedEvent:
+    """Return an event that hits the cart from second 10 to 50, unless parts are given."""
+    return PlayedEvent(kind_of(name), parts or (HIT,), **more)
+
+
+def measured(samples: Mapping[str, Samples], **more: Any) -> Run:
+    """Return the run that has these samples, by row, before it is judged."""
+    lanes = []
+    figures = []
+    for row, of_row in samples.items():
+        lane = Lane(PROBES[row].lane, row, 0.1, "service", "new")
+        lanes.append(lane)
+        figures.append(availability.figures(lane, of_row, [(10, 50)], 60))
+    about = ("rehearse", "", "inconclusive", "not judged", "2026-01-01T00:00:00+00:00", 60)
+    return Run(*about, {}, "v1", "", lanes=tuple(lanes), figures=tuple(figures), **more)
+
+
+def by_lane(samples: Mapping[str, Samples]) -> dict[str, Samples]:
+    return {PROBES[row].lane: of_row for row, of_row in samples.items()}
+
+
+def record_of(
+    rows: Collection[str],
+    *events: PlayedEvent,
+    within: Sequence[str] = (),
+    baseline: Sequence[Cell] = (),
+    conditions: Conditions | None = None,
+    application: Manifests = WEAK,
+    **more: Any,
+) -> Record:
+    given = limits.parse_within(within, PROBES, [*EVENTS, DRILL])
+    return Record(
+        rows=tuple(Row(row, row, PROBES[row].lane) for row in rows),
+        limits=Limits(given, tuple(baseline)),
+        advice=application.advice,
+        played=Played(events, conditions or Conditions()),
+        **{"ending": Ending(), **more},
+    )
+
+
+def judge(samples: Samples | Mapping[str, Samples], *events: PlayedEvent, **more: Any) -> Run:
+    """Judge the samples of the cart, or of several rows."""
+    by_row = samples if isinstance(samples, Mapping) else {CART: samples}
+    return judging.judge(measured(by_row), by_lane(by_row), record_of(by_row, *events, **more))
+
+
+def cell(samples: Samples, played: str | PlayedEvent, **more: Any) -> Cell:
+    """Return the cart's cell in one event."""
+    return judge(samples, event(played) if isinstance(played, str) else played, **more).cells[0]

@@ -1,0 +1,373 @@
+"""A cluster in memory for whole rehearsals. Its pods move when an event tells them to."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+import yaml
+
+from kubedrill import report
+from kubedrill.api import Drain, KillNode, NodeSnapshot, Partition
+from kubedrill.errors import TimedOut
+from kubedrill.host.cpu import CpuLog
+from kubedrill.rehearsal import adjustments, events, installing, node_loss, steps
+from kubedrill.rehearsal.reporting import Result
+from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal.site import Site
+from kubedrill.results import availability
+from kubedrill.results import run as runs
+from kubedrill.results.run import Lane, Requirement, Run, Sample
+from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.run_verdict import Ending, Inconclusive, Unmet
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
+
+WORKERS = ("worker-1", "worker-2", "worker-3")
+TOLERATION = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
+Item = dict[str, Any]
+
+
+def application(name: str, replicas: int, kind: str = "Deployment", **pod: Any) -> list[Item]:
+    """Return a workload and its Service, in the namespace shop."""
+    metadata = {"name": name, "namespace": "shop"}
+    labels = {"app": name}
+    container = {"name": name, "image": name, "ports": [{"containerPort": 80}]}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [container], **pod}}
+    spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
+    service = {"selector": labels, "ports": [{"port": 80}]}
+    return [
+        {"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec},
+        {"apiVersion": "v1", "kind": "Service", "metadata": dict(metadata), "spec": service},
+    ]
+
+
+class ScriptedCluster:
+    """Stands for the cluster, its runner, and the `Lab` of each run.
+
+    A Service is down while it, or one that it `needs`, has no pod on a running node. Time passes
+    only in pauses and waits.
+
+    Attributes:
+        existing: objects that the cluster has before the rehearsal.
+        data_at_risk: by node, the data that a drain would delete.
+        never_ready: texts of expectations that do not come true.
+        did: faults, changes and kubectl commands, in order.
+        applied: the objects of each installation.
+        removed: the names of objects that were deleted afterwards.
+    """
+
+    namespace = "drill"
+
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.directory = directory
+        self.existing: list[Item] = []
+        self.data_at_risk: dict[str, list[str]] = {}
+        self.needs: dict[str, str] = {}
+        self.never_ready: set[str] = set()
+        self.zones = {"worker-1": "a", "worker-2": "b", "worker-3": "c"}
+        self.did: list[str] = []
+        self.applied: list[list[Item]] = []
+        self.removed: list[str] = []
+        self.runner_parts: list[runner.Parts | None] = []
+        self._numbers = itertools.count()
+        self._nodes = [SimpleNamespace(name=name, run=self._tail) for name in ("plane", *WORKERS)]
+        self.cluster = SimpleNamespace(
+            nodes=self._nodes,
+            slow=1,
+            spec=SimpleNamespace(name="lab"),
+            limit=lambda seconds: seconds,
+            admin_conf=lambda: "the kubeconfig",
+        )
+        self.api = SimpleNamespace(items=self._list, nodes=self._node_states, pods=lambda *_: [])
+        self._patch(monkeypatch)
+
+    def rehearse(
+        self,
+        *items: Item,
+        name: str = "",
+        keep: bool = False,
+        drills: Sequence[Scenario] = (),
+        out: Path | None = None,
+        **settings: Any,
+    ) -> Result:
+        file = self.directory / "a.yaml"
+        file.write_text(yaml.safe_dump_all(items))
+        wanted = Settings((str(file),), **settings)
+        return steps.rehearse(wanted, drills, Console(), name=name, keep=keep, out=out)
+
+    def _patch(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        def prepare_site(_: object, console: Console, *, name: str, keep: bool) -> Any:
+            return contextlib.nullcontext(Site(self, console, frozenset(), bool(name), keep))
+
+        def service_fault(what: str) -> SimpleNamespace:
+            return SimpleNamespace(of=lambda _, service, *delay: (what, service))
+
+        def at_risk(_: object, node: str) -> list[str]:
+            return self.data_at_risk.get(node, [])
+
+        monkeypatch.setenv("XDG_STATE_HOME", str(self.directory))
+        monkeypatch.setattr(report, "render", lambda run, _: f"page of {run.drill}")
+        monkeypatch.setattr(report, "index", lambda _: None)
+        monkeypatch.setattr(steps, "prepare_site", prepare_site)
+        monkeypatch.setattr(runner, "measure", self._measure)
+        monkeypatch.setattr(adjustments, "journalled", self._journalled)
+        monkeypatch.setattr(installing, "UserManifests", self._apply)
+        monkeypatch.setattr(installing.user_data, "evicted", at_risk)
+        monkeypatch.setattr(events, "require_drainable", lambda *_: None)
+        monkeypatch.setattr(events, "ServiceDown", service_fault("down"))
+        monkeypatch.setattr(events, "SlowService", service_fault("slow"))
+        monkeypatch.setattr(node_loss.recovery, "node_grace", lambda _: 8)
+
+    # The runner
+
+    @contextlib.contextmanager
+    def _measure(self, drill: Scenario, *_: object, parts: runner.Parts | None) -> Iterator[Any]:
+        self._begin_run()
+        self.runner_parts.append(parts)
+        ending = Ending()
+        try:
+            drill.body(self)
+        except Unmet as error:
+            ending = Ending(str(error))
+        except Inconclusive as error:
+            ending = Ending.of(error)
+        folder = runner.runs() / f"{next(self._numbers)}-{drill.name}"
+        folder.mkdir(parents=True)
+        lanes = tuple(Lane(lane, lane, 0.1, "service", "new") for lane in self._samples)
+        run = Run(
+            *(drill.name, drill.title, "inconclusive", "", "", self.now(), {}, "", ""),
+            lanes=lanes,
+            figures=tuple(self.figures(lane.name) for lane in lanes),
+            requirements=tuple(self.requirements),
+            notes=tuple(self.notes),
+        )
+
+        def keep(final: Run) -> None:
+            runs.save(final, folder)
+            report.write(final, {}, folder)
+
+        yield runner.Measured(run, folder, self._samples, ending, (), keep)
+
+    def _begin_run(self) -> None:
+        self._tenths = 0
+        self._objects: list[Item] = []
+        self._lost: set[str] = set()
+        self._down = ""
+        self._probed: dict[str, Item] = {}
+        self._samples: dict[str, list[Sample]] = {}
+        self.notes: list[str] = []
+        self.requirements: list[Requirement] = []
+        self.hit_by_drill = True
+        watched = SimpleNamespace(found=self._probed.get, was_hit=lambda _: self.hit_by_drill, down_times=lambda _: [])
+        self.services = SimpleNamespace(watched=watched)
+        self.monitor = SimpleNamespace(
+            samples=lambda: self._samples,
+            names=list,
+            unasked=lambda _: "",
+            cores=CpuLog(self.now, lambda: None, 2),
+        )
+
+    # Kubernetes
+
+    def _apply(self, files: Sequence[Any], _: Console) -> SimpleNamespace:
+        items = [json.loads(line) for file in files for line in file.text.splitlines()]
+        self.applied.append(json.loads(json.dumps(items)))
+        for item in items:
+            item["metadata"]["uid"] = str(next(self._numbers))
+            self._objects.append(item)
+            if item["kind"] in ("Deployment", "StatefulSet"):
+                item["status"] = {"updatedReplicas": item["spec"]["replicas"]}
+        return SimpleNamespace(finish=lambda _: self._schedule())
+
+    def _schedule(self) -> None:
+        """Give each workload its pods, on the running nodes that have the fewest of them."""
+        for workload in self._of_kind("Deployment", "StatefulSet"):
+            name = workload["metadata"]["name"]
+            pods = self._pods(name)
+            for _ in range(workload["spec"]["replicas"] - len(pods)):
+                used = [pod["spec"]["nodeName"] for pod in self._pods(name)]
+                spec = workload["spec"]["template"]["spec"]
+                allowed = spec.get("nodeSelector", {}).get("node", " ".join(WORKERS)).split()
+                free = [node for node in allowed if node not in self._lost]
+                if free:
+                    self._objects.append(self._new_pod(workload, min(free, key=used.count)))
+
+    def _new_pod(self, workload: Item, node: str) -> Item:
+        name = workload["metadata"]["name"]
+        uid = str(next(self._numbers))
+        owner = {"kind": workload["kind"], "name": name}
+        if workload["kind"] == "Deployment":
+            owner = {"kind": "ReplicaSet", "name": f"{name}-1"}
+        metadata = {"name": f"{name}-{uid}", "namespace": "shop", "uid": uid}
+        spec = {"tolerations": [{**TOLERATION, "tolerationSeconds": 300}]}
+        return {
+            "kind": "Pod",
+            "metadata": {**metadata, "labels": {"app": name}, "ownerReferences": [owner]},
+            "spec": {**spec, **workload["spec"]["template"]["spec"], "nodeName": node},
+            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        }
+
+    def _of_kind(self, *kinds: str) -> list[Item]:
+        return [item for item in self._objects if item["kind"] in kinds]
+
+    def _pods(self, name: str) -> list[Item]:
+        return [pod for pod in self._of_kind("Pod") if pod["metadata"]["labels"]["app"] == name]
+
+    def _list(self, path: str, **_: object) -> list[Item]:
+        return [item for item in self._objects if path.endswith(f"/{item['kind'].lower()}s")]
+
+    def _node_states(self) -> list[NodeSnapshot]:
+        states = []
+        for node in WORKERS:
+            labels = {"topology.kubernetes.io/zone": self.zones.get(node, "")}
+            ready = node not in self._lost
+            states.append(NodeSnapshot(node, ready, "", False, False, (), "", "", labels=labels))
+        return states
+
+    def _serves(self, name: str) -> bool:
+        running = [pod for pod in self._pods(name) if pod["spec"]["nodeName"] not in self._lost]
+        needed = self.needs.get(name)
+        return bool(running) and self._down != name and (not needed or self._serves(needed))
+
+    def _tail(self, *_: object, **__: object) -> shell.Result:
+        lines = []
+        for lane, samples in self._samples.items():
+            for sample in samples[-5:]:
+                lines.append(f"now stdout F {json.dumps({'lane': lane, **vars(sample)})}\n")
+        return shell.Result(0, "".join(lines), "")
+
+    @contextlib.contextmanager
+    def _journalled(self, _: object, change: Any) -> Iterator[None]:
+        try:
+            yield
+        finally:
+            for item in yaml.safe_load_all(getattr(change, "manifest", "")):
+                self.removed.append(f"{item['kind']} {item['metadata']['name']}")
+
+    # What `Lab` offers
+
+    def now(self) -> float:
+        return self._tenths / 10
+
+    def hold(self, seconds: float) -> None:
+        for _ in range(round(10 * seconds)):
+            for lane, samples in self._samples.items():
+                serves = self._serves(self._probed[lane]["metadata"]["name"])
+                samples.append(Sample(self.now(), self.now() + 0.01, "ok" if serves else "failed"))
+            self._tenths += 1
+
+    def baseline(self, seconds: float, **_: object) -> None:
+        self._samples.update({lane: [] for lane in self._probed})
+        self.hold(seconds)
+
+    def figures(self, lane: str) -> Any:
+        about = Lane(lane, lane, 0.1, "service", "new")
+        return availability.figures(about, self._samples[lane], [(3, self.now())], self.now())
+
+    def add_service(self, probe: Any) -> None:
+        for service in self._of_kind("Service"):
+            if probe.name.startswith(f"shop/{service['metadata']['name']}:"):
+                self._probed[probe.lane] = service
+
+    @contextlib.contextmanager
+    def fault(self, *faults: Any, role: str) -> Iterator[None]:
+        for fault in faults:
+            if isinstance(fault, Drain | KillNode | Partition):
+                self.did.append(f"{type(fault).__name__} {fault.node}")
+                self._lost.add(fault.node)
+            else:
+                self.did.append(" ".join(fault))
+                self._down = fault[1].removeprefix("shop/") if fault[0] == "down" else ""
+        if isinstance(faults[0], Drain):
+            on_node = [pod for pod in self._of_kind("Pod") if pod["spec"]["nodeName"] in self._lost]
+            self._replace([pod["metadata"]["name"] for pod in on_node], after=1)
+        else:
+            self.hold(8 if self._lost else 0)
+        yield
+        self._lost.clear()
+        self._down = ""
+        self._schedule()
+
+    def _replace(self, pods: Sequence[str], *, after: float) -> None:
+        self._objects = [item for item in self._objects if item["metadata"]["name"] not in pods]
+        self.hold(after)
+        self._schedule()
+
+    def kubectl(self, verb: str, *arguments: str, stdin: str = "", check: bool = True) -> Any:
+        output = ""
+        if verb == "api-versions":
+            output = "v1\napps/v1\npolicy/v1\napiextensions.k8s.io/v1\nnetworking.k8s.io/v1\n"
+        elif verb == "get":
+            output = self._get(stdin)
+        elif verb == "logs":
+            output = "starting\nno database\n"
+        else:
+            self.did.append(" ".join([verb, *arguments]))
+        if verb == "delete":
+            stateful = {item["metadata"]["name"] for item in self._of_kind("StatefulSet")}
+            self._replace([pod for pod in arguments if pod.split("-")[0] not in stateful], after=2)
+        return shell.Result(0, output, "")
+
+    kubectl_retrying = kubectl
+
+    def _get(self, manifest: str) -> str:
+        """Respond as kubectl does: nothing for no object, and no list for a single one."""
+        matches = []
+        for wanted in yaml.safe_load_all(manifest):
+            for item in self.existing:
+                is_named = item["metadata"].items() <= wanted["metadata"].items()
+                if item["kind"] == wanted["kind"] and is_named:
+                    matches.append(item)
+        if not matches:
+            return ""
+        return json.dumps(matches[0] if len(matches) == 1 else {"items": matches})
+
+    def expect_quietly(self, read: Callable, check: Callable, *, within: float) -> Any:
+        deadline = self.now() + within
+        while True:
+            state = read()
+            holds, why = check(state)
+            self.hold(1)
+            if holds:
+                return state
+            if self.now() > deadline:
+                raise TimedOut("not in time", evidence=[why])
+
+    def expect(self, what: str, read: Callable, check: Callable, **limits: float) -> Any:
+        if what in self.never_ready:
+            self.hold(1)
+            raise Unmet(f"not seen: {what}")
+        try:
+            return self.expect_quietly(read, check, within=limits["within"])
+        except TimedOut as error:
+            raise Unmet(f"{what}: {error.evidence[0]}") from error
+
+    def read(self, read: Callable) -> Any:
+        return read()
+
+    def control_planes(self) -> list[Any]:
+        return self._nodes[:1]
+
+    def workers(self) -> list[Any]:
+        return self._nodes[1:]
+
+    def note(self, text: str) -> None:
+        self.notes.append(text)
+
+    def require(self, text: str, ok: bool, measured: str) -> None:
+        self.requirements.append(Requirement(text, measured, ok))
+
+    def say(self, text: str) -> None:
+        pass
+
+    change = say
+
+    def verify(self) -> None:
+        pass

@@ -1,0 +1,94 @@
+"""Guesses of seconds on two idle cores. Nothing here is measured: see measured.json for that."""
+
+from __future__ import annotations
+
+from kubedrill.course import catalogue
+
+# Before the first planned test of a run: installation, unit tests and the first build.
+PREPARATION = 10 * 60
+# A part of a file may have to bring up the cluster that another test was measured with.
+CLUSTER = 30
+
+# What a turn builds first on a new machine. Tests are measured where that is built already.
+BUILDS = {
+    "contract/*[vagrant": 480,
+    "test_address_drill.py": 120,
+    "test_bench_peer.py": 120,
+    "test_broken_first_run.py": 120,
+    "test_containerd_store.py": 45,
+    "test_course_commands.py*[upgrade: ": 180,
+    "test_external_etcd_upgrade.py": 180,
+    "test_minikube.py": 180,
+    "test_newest_version.py": 900,
+    "test_official_packages.py": 360,
+    "test_shop.py": 240,
+    "test_stock_kernel.py": 45,
+    "test_upgrade_": 180,
+    **{f"test_repairs.py*[{lab.name}: ": 300 for lab in catalogue.repairs() if lab.tools},
+}
+
+
+def _guess_lab(lab: catalogue.Repair) -> float:
+    needs_own_cluster = lab.checkpoint or lab.level == 4
+    if needs_own_cluster:
+        return 240
+    return 60 + lab.settles / 2
+
+
+# For each test that was never measured. The first pattern that means a test counts.
+TESTS: dict[str, float] = {
+    "browser/": 3,
+    "ci/": 0.5,
+    "contract/*[docker": 1.5,
+    "contract/*[kubernetes": 4,
+    "contract/*[vagrant": 6,
+    "contract/": 0.1,
+    "packaging/*dependencies_alone": 45,
+    "packaging/": 2,
+    "test_applications.py": 30,
+    "test_broken_first_run.py": 60,
+    "test_checker_in_container.py": 10,
+    "test_checkup.py*nothing_old": 15,
+    "test_checkup.py": 130,
+    "test_components_of_nodes.py": 8,
+    "test_containerd_store.py": 90,
+    "test_control_plane_drills.py*[configuration-change": 420,
+    "test_control_plane_drills.py": 240,
+    "test_course_commands.py*invoke scenario hello": 40,
+    "test_course_commands.py*invoke scenario pod-network": 40,
+    "test_course_commands.py*invoke scenario": 230,
+    "test_course_commands.py": 15,
+    "test_dashboard_live.py": 20,
+    "test_down.py": 15,
+    "test_drills.py*a_saved_run": 3,
+    "test_drills.py*on_itself": 600,
+    "test_drills.py": 70,
+    "test_external_etcd_upgrade.py": 240,
+    "test_faults_on_nodes.py": 18,
+    "test_first_light.py": 7,
+    "test_loaded_cluster.py": 180,
+    "test_long_pause.py": 270,
+    "test_lost_members.py": 210,
+    "test_manual.py": 25,
+    "test_minikube.py": 60,
+    "test_newest_version.py": 120,
+    "test_official_packages.py": 40,
+    "test_quick_start.py": 270,
+    "test_rehearse.py*planted": 420,
+    "test_rehearse.py": 170,
+    "test_rehearse_verdicts.py": 180,
+    **{f"test_repairs.py::test_a_lab[{lab.name}: ": _guess_lab(lab) for lab in catalogue.repairs()},
+    "test_repairs.py*an_exam": 480,
+    "test_repairs.py": 30,
+    "test_saved_builds.py": 8,
+    "test_selfhosting_single.py": 420,
+    "test_several_control_planes.py": 25,
+    "test_shop.py": 45,
+    "test_slow_drills.py": 400,
+    "test_stock_kernel.py": 20,
+    "test_stop_and_restore.py": 40,
+    "test_upgrade_behind_balancer.py": 900,
+    "test_upgrade_drill.py": 180,
+}
+# For all others: most are drills.
+USUAL = 120

@@ -1,0 +1,181 @@
+"""Compute the plan of a CI run from the tests, their seconds and the changed paths. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from planning import estimates, tables, times
+from planning.names import file_of, matches, shorten
+
+# CI ends a run after 90 minutes, and .ci/run wants its tests to end after 82.
+_PLANNED, _LATEST = 70 * 60, 82 * 60
+# Seconds for all planned tests.
+BUDGET = _PLANNED - estimates.PREPARATION
+# Seconds for the first choices: they must end in time on a machine that is twice as slow.
+FIRST_BUDGET = _LATEST / 2 - estimates.PREPARATION
+# .github/workflows/nightly.yml lists their numbers.
+SLICES = 32
+
+
+class MissingTests(Exception):
+    """Tests that a run must not leave out were not collected."""
+
+
+@dataclass(frozen=True)
+class Turn:
+    """Tests that run together, since they share a cluster or depend on one another.
+
+    Args:
+        tests: the seconds of each, in their order. The first one includes the turn's builds.
+        estimated: whether one of the tests was never measured.
+    """
+
+    name: str
+    tests: Mapping[str, float]
+    estimated: bool
+
+    @property
+    def seconds(self) -> float:
+        return sum(self.tests.values())
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The turns of one run.
+
+    Args:
+        required: first choices of which no test may be skipped.
+        changed: the other first choices, which changed paths ask for.
+        later: the basics, more of what changed paths ask for, and the slice. They run if there
+            is time.
+        no_time: what changed paths ask for, or the slice has, but does not fit.
+    """
+
+    required: list[Turn]
+    changed: list[Turn]
+    later: list[Turn]
+    no_time: list[Turn]
+
+    @property
+    def first_choices(self) -> list[Turn]:
+        return self.required + self.changed
+
+    @property
+    def turns(self) -> list[Turn]:
+        """All that are to run, in their order."""
+        return self.first_choices + self.later
+
+
+def group_tests(tests: Iterable[str], measured: Mapping[str, float]) -> list[Turn]:
+    """Give each test one turn."""
+    groups: dict[str, list[str]] = {}
+    for test in tests:
+        groups.setdefault(_name_turn(test), []).append(test)
+    return [_make_turn(name, members, measured) for name, members in groups.items()]
+
+
+def _name_turn(test: str) -> str:
+    for name, patterns in tables.PARTS.items():
+        if matches(test, patterns):
+            return name
+    return file_of(test)
+
+
+def _make_turn(name: str, tests: Sequence[str], measured: Mapping[str, float]) -> Turn:
+    seconds = {test: measured.get(test, times.estimate_test(test)) for test in tests}
+    estimated = any(test not in measured for test in tests)
+    seconds[tests[0]] += times.estimate_builds(tests)
+    in_tests_cluster = "/" not in file_of(tests[0])
+    if in_tests_cluster and (estimated or name in tables.PARTS):
+        seconds[tests[0]] += estimates.CLUSTER
+    return Turn(name, seconds, estimated)
+
+
+def select(turns: Sequence[Turn], patterns: Iterable[str]) -> list[Turn]:
+    """Return the turns that the patterns mean, in the order of the patterns."""
+    selected: list[Turn] = []
+    for pattern in patterns:
+        for turn in _without(turns, selected):
+            if any(matches(test, [pattern]) for test in turn.tests):
+                selected.append(turn)
+    return selected
+
+
+def total(turns: Iterable[Turn]) -> float:
+    """Return the seconds of all these turns."""
+    return sum(turn.seconds for turn in turns)
+
+
+def make_slices(turns: Sequence[Turn]) -> list[list[Turn]]:
+    """Divide the turns that do not run each time into slices of about the same length."""
+    each_time = select(turns, tables.ALWAYS + tables.BASICS)
+    slices: list[list[Turn]] = [[] for _ in range(SLICES)]
+    for turn in sorted(_without(turns, each_time), key=lambda turn: -turn.seconds):
+        shortest = min(slices, key=total)
+        shortest.append(turn)
+    return slices
+
+
+def make_plan(turns: Sequence[Turn], number: int, changed_paths: Collection[str]) -> Plan:
+    """Plan a run.
+
+    Args:
+        number: chooses the slice. Numbers that follow one another give all slices.
+
+    Raises:
+        MissingTests: a required test is not among the turns.
+    """
+    required = _select_required(turns, changed_paths)
+    asked = _without(select(turns, _patterns_for(changed_paths)), required)
+    basics = select(turns, tables.BASICS)
+
+    changed: list[Turn] = []
+    for turn in asked:
+        first = [*required, *changed, turn]
+        with_basics = first + _without(basics, first)
+        if total(first) <= FIRST_BUDGET and total(with_basics) <= BUDGET:
+            changed.append(turn)
+
+    # The rest of what was asked for goes by slice too, so that not always the same is left out.
+    slices = make_slices(turns)
+    waiting = []
+    for offset in range(SLICES):
+        waiting += [turn for turn in slices[(number + offset) % SLICES] if turn in asked]
+    waiting += _without(slices[number % SLICES], asked)
+
+    later = _without(basics, changed)
+    no_time = []
+    for turn in _without(waiting, required + changed):
+        if total([*required, *changed, *later, turn]) <= BUDGET:
+            later.append(turn)
+        else:
+            no_time.append(turn)
+    return Plan(required, changed, later, no_time)
+
+
+def _select_required(turns: Sequence[Turn], changed_paths: Collection[str]) -> list[Turn]:
+    patterns = list(tables.ALWAYS)
+    if any(path.startswith(tables.BUILDER_PATHS) for path in changed_paths):
+        patterns += tables.BUILDER
+    for pattern in patterns:
+        if not select(turns, [pattern]):
+            raise MissingTests(f"{pattern} is required, but was not collected")
+    return select(turns, patterns)
+
+
+def _patterns_for(changed_paths: Collection[str]) -> list[str]:
+    """Return the patterns of the tests that these paths ask for, the most important first."""
+    patterns: list[str] = []
+    for start, tests in tables.CHANGES.items():
+        if any(path.startswith(start) for path in changed_paths):
+            patterns += tests
+    for path in sorted(changed_paths):
+        if path.startswith("tests/") and path.endswith(".py"):
+            patterns.append(f"{shorten(path)}::")
+    return patterns
+
+
+def _without(turns: Iterable[Turn], others: Iterable[Turn]) -> list[Turn]:
+    names = {turn.name for turn in others}
+    return [turn for turn in turns if turn.name not in names]

@@ -1,0 +1,157 @@
+"""What each CI run runs, what a change runs, and which files are split into several turns.
+
+Tests are meant by patterns: see names.py. A pattern that means one test of a turn means the turn.
+"""
+
+from __future__ import annotations
+
+from kubedrill.course import catalogue
+
+# First in each run. The run fails if one of these tests is skipped.
+ALWAYS = (
+    "test_drills.py*passes[hello]",
+    "test_rehearse_verdicts.py",
+    "test_checkup.py*[one-replica]",
+)
+
+# One kernel and one Docker can hide a fault of the build. So if one of these paths changed, the
+# tests of the builder follow, and must not be skipped either.
+BUILDER_PATHS = (
+    "images/",
+    "kubedrill/images/",
+    "kubedrill/host/base_images.py",
+    "tests/cluster/debian_13.py",
+    "tests/cluster/second_docker.py",
+    "tests/cluster/stock_kernel",
+    "tests/cluster/tiny_inputs.py",
+    "tests/cluster/test_broken_first_run.py",
+    "tests/cluster/test_containerd_store.py",
+    "tests/cluster/test_stock_kernel.py",
+)
+BUILDER = ("test_stock_kernel.py", "test_containerd_store.py")
+
+# In each run, after the first choices.
+BASICS = (
+    "test_first_light.py",
+    "test_down.py",
+    "test_faults_on_nodes.py",
+    "test_stop_and_restore.py",
+    "contract/*[docker",
+    "contract/*[fake",
+    "contract/test_kept_open.py",
+    "browser/",
+    "ci/",
+    "packaging/",
+)
+
+_LABS = [lab.name for lab in catalogue.repairs()]
+_LESSON = "test_course_commands.py*[{}: "
+_LAB = "test_repairs.py*[{}: "
+
+# The start of a changed path, and the tests that it asks for; the most important first. A changed
+# test file asks for its own tests, after all these.
+CHANGES: dict[str, tuple[str, ...]] = {
+    "kubedrill/rehearsal/": ("test_rehearse.py*a_named_cluster", "test_rehearse.py"),
+    "kubedrill/checkup/": ("test_checkup.py*nothing_old", "test_checkup.py"),
+    "kubedrill/application/": ("test_refusals.py", "test_rehearse.py", "test_checkup.py", "test_apply_at_creation.py"),
+    "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
+    "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
+    "kubedrill/faults/": ("test_faults_on_nodes.py",),
+    "kubedrill/scenario/": ("test_drills.py*[drain", "test_released_drills.py"),
+    "kubedrill/results/": ("test_drills.py*[drain", "test_checker_in_container.py"),
+    "kubedrill/probes/": ("test_drills.py*[drain",),
+    "kubedrill/cli/": ("test_manual.py", "test_quick_start.py"),
+    "kubedrill/images/": ("test_broken_first_run.py", "test_saved_builds.py", "test_base_image.py"),
+    "images/": ("test_broken_first_run.py", "test_official_packages.py"),
+    "kubedrill/clusters/upgrade": ("test_upgrade_drill.py",),
+    "kubedrill/clusters/scaling.py": ("test_scale_drill.py", "test_lost_members.py"),
+    "kubedrill/clusters/hollow_": ("test_many_nodes_drill.py",),
+    "kubedrill/config/": ("test_production_cluster.py",),
+    "kubedrill/kube/": ("test_applications.py",),
+    "kubedrill/host/": ("test_slow_computer.py",),
+    "kubedrill/system/": ("test_down.py",),
+    "kubedrill/terminal/": ("test_manual.py",),
+    "kubedrill/report/": ("browser/test_page.py",),
+    "kubedrill/remote/": ("test_minikube.py",),
+    "kubedrill/providers/docker/": ("contract/*[docker", "test_other_computer.py"),
+    "kubedrill/providers/kubernetes/": ("test_in_pods.py", "contract/*[kubernetes"),
+    "kubedrill/providers/vagrant/": ("contract/*[vagrant",),
+    "kubedrill/inspect/": ("test_components_of_nodes.py",),
+    "kubedrill/dashboard/": ("test_dashboard_live.py",),
+    "kubedrill/addons/": ("test_addon_drill.py",),
+    "kubedrill/bench/": ("test_bench_peer.py",),
+    "kubedrill/matrix/": ("ci/test_nightly.py",),
+    "kubedrill/course/": ("test_repairs.py*an_exam", _LESSON.format("up")),
+    "README.md": ("test_quick_start.py",),
+    "scenarios/access.py": ("test_operations_drills.py",),
+    "scenarios/addon_manager.py": ("test_addon_drill.py",),
+    "scenarios/certificates.py": ("test_operations_drills.py",),
+    "scenarios/cold_restart.py": ("test_stop_and_restore.py", "test_engine_drill.py"),
+    "scenarios/configuration_change.py": ("test_control_plane_drills.py*[configuration-change",),
+    "scenarios/database_node.py": ("test_application_drills.py",),
+    "scenarios/dns.py": ("test_control_plane_drills.py*[dns",),
+    "scenarios/drain.py": ("test_drills.py*[drain",),
+    "scenarios/etcd_disaster.py": ("test_etcd_drills.py",),
+    "scenarios/ha_failover.py": ("test_drills.py*fails[ha-failover",),
+    "scenarios/hello.py": ("test_drills.py*fails[hello",),
+    "scenarios/images.py": ("test_operations_drills.py",),
+    "scenarios/many_nodes.py": ("test_many_nodes_drill.py",),
+    "scenarios/memory_pressure.py": ("test_production_cluster.py",),
+    "scenarios/network_policy.py": ("test_application_drills.py",),
+    "scenarios/node_failure.py": ("test_drills.py*[node-failure", "test_slow_drills.py"),
+    "scenarios/partition.py": ("test_etcd_drills.py",),
+    "scenarios/pod_network.py": ("test_drills.py*[pod-network",),
+    "scenarios/scale.py": ("test_scale_drill.py",),
+    "scenarios/selfhosting.py": ("test_drills.py*on_itself", "test_selfhosting_single.py"),
+    "scenarios/slow_network.py": ("test_slow_network.py",),
+    "scenarios/static_pods.py": ("test_control_plane_drills.py*[static-pods",),
+    "scenarios/upgrade.py": ("test_upgrade_drill.py",),
+    "scenarios/zone_failure.py": ("test_production_cluster.py",),
+    **{f"kubedrill/course/labs/{lab}.toml": (_LAB.format(lab),) for lab in _LABS},
+}
+
+
+def _lessons(*lessons: str) -> tuple[str, ...]:
+    return tuple(_LESSON.format(lesson) for lesson in lessons)
+
+
+# The tests of a file share a cluster, and may depend on one another: they are one turn. These
+# parts of long files need no other test, and are turns of their own. The rest of a file is one.
+PARTS: dict[str, tuple[str, ...]] = {
+    "hello and ha-failover": (
+        "test_drills.py*passes[hello]",
+        "test_drills.py*passes[ha-failover]",
+        "test_drills.py*a_saved_run",
+    ),
+    "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
+    "selfhosting": ("test_drills.py*on_itself",),
+    "a rehearsal on a named cluster": ("test_rehearse.py*a_named_cluster",),
+    "a rehearsal of planted weaknesses": ("test_rehearse.py*planted",),
+    "one patch of checkup": ("test_checkup.py*[one-replica]",),
+    "checkup's patches after a release": ("test_checkup.py*nothing_old",),
+    "checkup's rules of budgets": (
+        "test_checkup.py*[never-evicted]",
+        "test_checkup.py*[no-budget]",
+    ),
+    "configuration-change": ("test_control_plane_drills.py*[configuration-change",),
+    "dns": ("test_control_plane_drills.py*[dns",),
+    "static-pods": ("test_control_plane_drills.py*[static-pods",),
+    "a fake provider": ("contract/*[fake",),
+    "the provider docker": ("contract/*[docker",),
+    "the provider kubernetes": ("contract/*[kubernetes",),
+    "the provider vagrant": ("contract/*[vagrant",),
+    "lessons from static-pods": _lessons("static-pods", "dns", "add-ons", "dashboard"),
+    "lessons from ha-up": _lessons("ha-up", "ha-failover", "selfhosting"),
+    "lessons from scale": _lessons("scale", "drain", "node-failure", "configuration-change"),
+    "lessons from api": _lessons(
+        "api",
+        "images",
+        "access",
+        "grow",
+        "upgrade",
+        "etcd",
+        "logs",
+        "down",
+    ),
+    **{f"lab {lab}": (_LAB.format(lab),) for lab in _LABS},
+}

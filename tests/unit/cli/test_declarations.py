@@ -1,0 +1,150 @@
+"""A command is declared in one place, and an omission fails at import."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import invoke
+import pytest
+from invoke.collection import Collection
+from invoke.config import Config
+from invoke.context import Context
+
+from kubedrill.cli import catalogue, tasks
+from kubedrill.cli import help as help_texts
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group, InvalidDeclaration
+from kubedrill.cli.task import UNNAMED, Command, MayNameNode, MustName, task
+
+COMMANDS = dict(Collection.from_module(tasks).tasks)
+COMPLETE: dict[str, Any] = {
+    "group": Group.NODES,
+    "rank": 2,
+    "cluster": Cluster.ONLY_ONE,
+    "effect": "reboot {cluster}",
+    "help": {"name": "which cluster", "hard": "cut the power"},
+}
+
+
+def reboot(_: Context, name: str = UNNAMED, hard: bool = False) -> None:
+    """Reboot all nodes.
+
+    Examples:
+        invoke reboot
+    """
+
+
+def declare(**changes: Any) -> Command:
+    return task(**(COMPLETE | changes))(reboot)
+
+
+@pytest.mark.parametrize("option", COMPLETE)
+def test_no_fact_has_a_default(option: str) -> None:
+    options = {name: value for name, value in COMPLETE.items() if name != option}
+    with pytest.raises(TypeError, match=option):
+        task(**options)
+
+
+@pytest.mark.parametrize(
+    ("changes", "problem"),
+    [
+        ({"effect": ""}, "empty effect"),
+        ({"effect": ByFlag(READS_ONLY, hard="")}, "empty effect"),
+        ({"effect": "reboot {node}"}, "no parameter 'node', which effect= names"),
+        ({"effect": ByFlag("reboot", soft="ask")}, "no parameter 'soft', which effect= names"),
+        ({"help": {"name": "which cluster"}}, "no help for 'hard'"),
+        ({"help": {"name": "which cluster", "hard": ""}}, "no help for 'hard'"),
+        ({"help": COMPLETE["help"] | {"soft": "ask"}}, "no parameter 'soft', which help= names"),
+        ({"values": {"wait": "DURATION"}}, "no parameter 'wait', which values= names"),
+        ({"values": {"hard": "HOW"}}, "names a value for 'hard', which takes none"),
+        ({"iterable": ["node"]}, "no parameter 'node', which iterable= names"),
+        ({"optional": ["node"]}, "no parameter 'node', which optional= names"),
+        ({"klass": MayNameNode}, "no parameter 'node', which klass= names"),
+        ({"cluster": ByFlag(Cluster.NAMED, all=Cluster.NAMED)}, "'all', which cluster= names"),
+        ({"cluster": Cluster.NONE}, "has the parameter 'name', but declares Cluster.NONE"),
+        ({"cluster": Cluster.OWN_CHOICE}, "must not be UNNAMED"),
+    ],
+)
+def test_a_wrong_declaration_is_refused(changes: dict[str, Any], problem: str) -> None:
+    with pytest.raises(InvalidDeclaration, match=f"^the command 'reboot' .*{problem}"):
+        declare(**changes)
+
+
+def test_a_function_needs_examples_and_the_name_of_its_cluster() -> None:
+    def reboot_all(_: Context) -> None:
+        """Reboot all nodes."""
+
+    with pytest.raises(InvalidDeclaration, match=r"no parameter 'name'; .*'Examples:'"):
+        task(**(COMPLETE | {"help": {}}))(reboot_all)
+
+
+def test_a_new_command_appears_in_its_group() -> None:
+    overview = help_texts.overview(COMMANDS | {"reboot": declare()})
+    assert "Nodes:        exec, add-node, reboot, remove-node," in overview
+
+
+@pytest.mark.parametrize(
+    ("changes", "problem"),
+    [
+        ({}, "'reboot' must be added to ON_ONE_CLUSTER"),
+        ({"name": "status"}, "'status' must be added to ON_ONE_CLUSTER"),
+        ({"cluster": Cluster.OPTIONAL}, "'reboot' must be added to OTHER_TASKS"),
+        ({"cluster": ByFlag(Cluster.OPTIONAL, hard=Cluster.NAMED)}, "'reboot --hard' must be"),
+    ],
+)
+def test_hints_must_know_a_new_command(changes: dict[str, Any], problem: str) -> None:
+    with pytest.raises(InvalidDeclaration, match=problem):
+        catalogue.require_known_to_hints([*COMMANDS.values(), declare(**changes)])
+
+
+def test_hints_must_forget_a_removed_command() -> None:
+    commands = [command for name, command in COMMANDS.items() if name != "bench"]
+    with pytest.raises(InvalidDeclaration, match="'bench' must be removed from OTHER_TASKS"):
+        catalogue.require_known_to_hints(commands)
+
+
+MODULE = '''
+from kubedrill.cli.declaration import READS_ONLY, Cluster, Group
+from kubedrill.cli.task import task
+from kubedrill.cli.tasks import up
+
+@task(group=Group.NODES, rank=1, cluster=Cluster.NONE, effect=READS_ONLY, help={})
+def greet(_):
+    """Examples:"""
+'''
+
+
+@pytest.fixture
+def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Return the directory of the empty package `more_tasks`."""
+    directory = tmp_path / "more_tasks"
+    directory.mkdir()
+    monkeypatch.syspath_prepend(tmp_path)
+    importlib.invalidate_caches()
+    yield directory
+    for name in [name for name in sys.modules if name.startswith("more_tasks")]:
+        del sys.modules[name]
+
+
+def test_the_commands_of_a_new_module_are_offered(package: Path) -> None:
+    (package / "first.py").write_text(MODULE)
+    assert list(catalogue.collect(package.name, [str(package)])) == ["greet"]
+
+
+def test_two_commands_of_one_name_are_refused(package: Path) -> None:
+    (package / "first.py").write_text(MODULE)
+    (package / "second.py").write_text(MODULE)
+    with pytest.raises(InvalidDeclaration, match="'greet' is declared twice"):
+        catalogue.collect(package.name, [str(package)])
+
+
+def test_a_users_task_of_a_released_class_obeys_dry(capsys: pytest.CaptureFixture[str]) -> None:
+    @invoke.task(klass=MustName)
+    def deploy_shop(_: Context, version: str) -> None:
+        pytest.fail("a dry run changed something")
+
+    deploy_shop(Context(Config(overrides={"run": {"dry": True}})), "2")
+    assert capsys.readouterr().out.endswith("this would run deploy-shop\n")

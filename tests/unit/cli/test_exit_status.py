@@ -1,0 +1,72 @@
+"""The exit status of a command: a CI job takes it for the verdict."""
+
+from __future__ import annotations
+
+import errno
+import functools
+import sys
+from collections.abc import Callable
+
+import pytest
+
+from kubedrill.cli.exit_status import ERROR, friendly
+from kubedrill.errors import KubedrillError
+
+gating = functools.partial(friendly, failed=ERROR)
+EXPLAINED = [
+    (KubedrillError("no such cluster"), "no such cluster"),
+    (PermissionError(errno.EACCES, "denied"), "lacks the permission"),
+    (RuntimeError("can't start new thread"), "may not start more threads"),
+]
+
+
+def raise_error(error: BaseException) -> None:
+    """Fail as a command."""
+    raise error
+
+
+def status_of(command: Callable[..., None], *arguments: object, **flags: object) -> object:
+    """Run a command that exits, and return its status."""
+    with pytest.raises(SystemExit) as caught:
+        command(*arguments, **flags)
+    return caught.value.code
+
+
+@pytest.mark.parametrize("wrap", [friendly, gating])
+def test_the_status_is_what_the_command_returns(wrap: Callable[..., Callable[..., None]]) -> None:
+    assert status_of(wrap(lambda first, *, second: first + second), 1, second=2) == 3
+    assert wrap(lambda: 0)() is None
+    assert wrap(lambda: None)() is None
+
+
+@pytest.mark.parametrize(("wrap", "status"), [(friendly, 1), (gating, 2)])
+@pytest.mark.parametrize(("error", "message"), EXPLAINED)
+def test_an_error_is_printed_and_is_not_taken_for_a_result(
+    wrap: Callable[..., Callable[..., None]],
+    status: int,
+    error: Exception,
+    message: str,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert status_of(wrap(raise_error), error) == status
+    assert message in capsys.readouterr().err
+
+
+def test_a_bug_keeps_its_traceback() -> None:
+    with pytest.raises(RuntimeError, match="a bug"):
+        friendly(raise_error)(RuntimeError("a bug"))
+
+
+def test_an_interrupted_command_does_not_succeed() -> None:
+    assert status_of(gating(raise_error), KeyboardInterrupt()) == 130
+
+
+def test_a_command_keeps_its_help() -> None:
+    assert friendly(raise_error).__doc__ == raise_error.__doc__
+
+
+def test_python_decides_on_bytecode_not_invoke(monkeypatch: pytest.MonkeyPatch) -> None:
+    forbidden = bool(sys.flags.dont_write_bytecode)
+    monkeypatch.setattr(sys, "dont_write_bytecode", not forbidden)
+    friendly(lambda: None)()
+    assert sys.dont_write_bytecode is forbidden

@@ -1,0 +1,129 @@
+"""No flag of `up` is accepted and ignored."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from fake_provider import FakeProvider
+from invoke.context import Context
+
+from kubedrill.cli import tasks
+from kubedrill.cli.commands import clusters
+from kubedrill.cli.declaration import InvalidDeclaration
+from kubedrill.cli.tasks.clusters import run_up
+from kubedrill.clusters import cluster
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.errors import InvalidSpec
+
+Request = Callable[..., dict[str, Any]]
+PARAMETERS = inspect.signature(tasks.up.body).parameters
+DEFAULTS = {name: parameter.default for name, parameter in PARAMETERS.items()}
+
+
+class Requested(Exception):
+    """Ends `up` before it creates anything."""
+
+
+@pytest.fixture
+def request_of(monkeypatch: pytest.MonkeyPatch) -> Request:
+    """Return a function that gives the spec and the options with which `up` would begin."""
+
+    def stop(_place: object, spec: ClusterSpec, _console: object, **options: Any) -> None:
+        raise Requested(options | {"spec": spec})
+
+    place = cluster.Platform(None, FakeProvider(), frozenset())
+    monkeypatch.setattr(cluster, "lab", lambda _: place)
+    monkeypatch.setattr(clusters, "bring_up", stop)
+
+    def call_up(flags: dict[str, Any]) -> None:
+        if flags.keys() <= PARAMETERS.keys():
+            tasks.up(Context(), **flags)
+        else:  # as if the flag had been added to the task
+            run_up(**(DEFAULTS | flags))
+
+    def request(**flags: Any) -> dict[str, Any]:
+        with pytest.raises(Requested) as stopped:
+            call_up(flags)
+        return stopped.value.args[0]
+
+    return request
+
+
+def test_without_flags_nothing_is_set(request_of: Request) -> None:
+    """A flag with another default would override the user's file, and an existing cluster."""
+    assert request_of()["spec"].model_fields_set == set()
+
+
+@pytest.mark.parametrize(
+    ("flag", "typed", "value"),
+    [
+        ("name", "shop", "shop"),
+        ("control_planes", "3", 3),
+        ("workers", "0", 0),
+        ("hollow", "5", 5),
+        ("zones", "2", 2),
+        ("etcd", "external", "external"),
+        ("ip_family", "dual", "dual"),
+        ("load_balancer", True, True),
+        # These keys have no flag yet.
+        ("proxy_mode", "nftables", "nftables"),
+        ("pod_subnet", "10.8.0.0/16", "10.8.0.0/16"),
+        ("feature_gates", "A=true", {"A": True}),
+    ],
+)
+def test_a_flag_sets_the_key_of_its_name(flag: str, typed: Any, value: Any, request_of: Request) -> None:
+    spec = request_of(**{flag: typed})["spec"]
+    assert spec.model_fields_set == {flag}
+    assert getattr(spec, flag) == value
+
+
+@pytest.mark.parametrize(
+    ("flag", "value"),
+    [("source", "modules"), ("keep", True), ("bare", True), ("delete_data", True)],
+)
+def test_an_option_reaches_the_bring_up(flag: str, value: Any, request_of: Request) -> None:
+    assert request_of(**{flag: value}) == request_of() | {flag: value}
+
+
+def test_context_and_image_describe_the_host_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    requests = []
+    monkeypatch.setattr(clusters, "up", lambda _, config, flags, **options: requests.append(flags))
+    tasks.up(Context(), context="prod")
+    tasks.up(Context(), image="nodes:1")
+    assert requests == [
+        {"host_cluster": {"context": "prod"}},
+        {"host_cluster": {"image": "nodes:1"}},
+    ]
+
+
+def test_only_given_flags_override_the_file(request_of: Request, tmp_path: Path) -> None:
+    file = tmp_path / "shop.yaml"
+    file.write_text("{workers: 4, zones: 2, loadBalancer: true}")
+    spec = request_of(config=str(file), zones="0")["spec"]
+    assert (spec.workers, spec.zones, spec.load_balancer) == (4, 0, True)
+
+
+def test_a_flag_that_is_no_key_fails_even_if_it_is_not_given(request_of: Request) -> None:
+    with pytest.raises(InvalidDeclaration, match="'colour', which is no field of ClusterSpec"):
+        request_of(colour=None)
+
+
+@pytest.mark.parametrize("flag", ["control_planes", "workers", "hollow", "zones"])
+def test_a_count_must_be_a_number(flag: str) -> None:
+    problem = f"--{flag.replace('_', '-')}: 'many' is not a number"
+    with pytest.raises(InvalidSpec, match=re.escape(problem)):
+        clusters.typed({flag: "many"})
+
+
+def test_apply_runs_no_hook_for_deletion(request_of: Request, tmp_path: Path, capsys: pytest.CaptureFixture) -> None:
+    for hook in ("pre-install", "pre-delete"):
+        metadata = f"{{name: {hook}, annotations: {{helm.sh/hook: {hook}}}}}"
+        (tmp_path / f"{hook}.yaml").write_text(f"apiVersion: batch/v1\nkind: Job\nmetadata: {metadata}")
+    (manifest,) = request_of(apply=[str(tmp_path)])["manifests"]
+    assert "pre-install" in manifest.text
+    assert "Job pre-delete" in capsys.readouterr().out

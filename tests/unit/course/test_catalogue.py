@@ -1,0 +1,117 @@
+"""The files of the labs, and how a mistake in one is told."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from documented import DOCS
+
+from kubedrill.course import catalogue, curriculum, exam, overview, pages
+from kubedrill.course.catalogue import Repair
+from kubedrill.course.syllabus import LANGUAGES, lesson_page, lessons
+from kubedrill.errors import InvalidSpec
+from kubedrill.system import paths
+from kubedrill.terminal import terminal_text
+
+REPAIRS = catalogue.repairs()
+LAB = (catalogue.FOLDER / "pods-wait.toml").read_text("utf-8")
+
+
+@pytest.mark.parametrize("repair", REPAIRS, ids=lambda one: one.name)
+def test_a_lab(repair: Repair) -> None:
+    assert [str(fault) for fault in repair.faults("lab")] or repair.then or repair.task
+    assert repair.title
+    assert repair.find, "its solution must show how the cause is found"
+    assert repair.checkpoint or "packages" not in repair.tools
+    assert not repair.drill or (paths.repository() / "scenarios" / f"{repair.drill.replace('-', '_')}.py").exists()
+    told = [repair.title, repair.report, repair.teaches, *repair.hints, *(question.says for question in repair.ask)]
+    assert all(text.keys() == set(LANGUAGES) for text in told)
+    assert all(re.search(r"[\u4e00-\u9fff]", text["zh"]) for text in told)
+    assert repair.wrong, "its test needs a tempting wrong repair"
+    for question in repair.ask:
+        assert question.run or question.pods
+    shown = "\n".join([*pages.report(repair, "lab", "en"), *pages.solution(repair, "lab", "zh")])
+    assert not re.search(r"{(worker|control)", shown)
+
+
+def test_names_are_those_of_no_lesson() -> None:
+    names = [*(one.name for one in (*REPAIRS, *lessons())), *curriculum.domains(), overview.LESSONS, exam.NAME]
+    assert len(names) == len(set(names))
+
+
+def test_the_list_has_symptoms_and_what_is_solved() -> None:
+    shown = list(pages.contents(REPAIRS, {"pods-wait": 95.0}, "en"))
+    (line,) = [one for one in shown if "pods-wait" in one]
+    assert line.split(maxsplit=1) == [
+        "pods-wait",
+        "No new pod starts (level 1, about 5 min, solved in 1 min 35 s)",
+    ]
+    assert [one.level for one in REPAIRS] == sorted(one.level for one in REPAIRS)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "says"),
+    [
+        ('zh = "任何', 'xx = "任何', "missing in zh"),
+        ('covers = ["components"]', 'covers = ["component"]', "did you mean 'components'"),
+        ("level = 1", "level = 9", "level"),
+        ("minutes = 5", "minuts = 5", "minuts"),
+    ],
+)
+def test_a_mistake_in_a_lab(old: str, new: str, says: str) -> None:
+    assert old in LAB
+    with pytest.raises(ValueError, match=says):
+        catalogue.read("mine", LAB.replace(old, new))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "says"),
+    [('kind = "ChangeFile"', 'kind = "Chang"', "no fault 'Chang'"), ("gone = true", "gone = 7", "gone")],
+)
+def test_a_mistake_in_a_fault(old: str, new: str, says: str) -> None:
+    with pytest.raises(ValueError, match=says):
+        catalogue.read("mine", LAB.replace(old, new)).faults("lab")
+
+
+def test_the_lab_of_the_manual() -> None:
+    (text,) = re.findall(r"```toml\n(.*?)```", (DOCS / "writing-a-lab.md").read_text("utf-8"), flags=re.DOTALL)
+    assert [str(fault) for fault in catalogue.read("idle-node", text).faults("lab")] == ["cordon worker-1"]
+
+
+def test_an_unknown_lab() -> None:
+    with pytest.raises(InvalidSpec, match="did you mean 'pods-wait'"):
+        catalogue.find("pods-wit")
+
+
+def test_the_manual_maps_each_of_the_27_topics_to_its_labs() -> None:
+    rows = re.findall(r"^\|[^|]*\| ([^|]+) \| (`.*`) \|$", (DOCS / "course.md").read_text("utf-8"), flags=re.MULTILINE)
+    wanted = [
+        (domain.topics[topic]["en"], ", ".join(f"`{one.name}`" for one in REPAIRS if topic in one.covers))
+        for topic, domain in curriculum.topics().items()
+    ]
+    assert rows == wanted
+    assert len(rows) == 27
+    assert sum(domain.weight for domain in curriculum.domains().values()) == 100
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_first_page_has_every_name_and_fits_a_screen(language: str) -> None:
+    page = "\n".join(overview.first_page(REPAIRS, lessons(), {"old-data": 9.0, "of-another-version": 1.0}, language))
+    assert len(terminal_text.wrapped(page, 80).splitlines()) <= 24
+    assert {one.name for one in (*REPAIRS, *lessons())} - set(page.split()) == {"old-data"}
+    assert re.search(r"\[###\.{7}\] .*1( of |/)3.*\n.*old-data\*", page)
+
+
+def test_what_the_exam_makes_you_type_begins_with_a_task() -> None:
+    typed = {one.name: one for one in lessons() if one.labs}
+    assert typed.keys() == {"drain", "upgrade", "static-pods", "dns", "etcd"}
+    for lesson in typed.values():
+        page = "\n".join(lesson_page(lesson, "en"))
+        for lab in map(catalogue.find, lesson.labs):
+            assert lab.task
+            assert page.index(f"--break {lab.name}") < page.index(f"scenario {lab.drill}")
+
+
+def test_a_manifest_in_a_solution_can_be_pasted() -> None:
+    assert "END" in list(pages.solution(catalogue.find("new-kind"), "lab", "en"))

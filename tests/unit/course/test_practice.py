@@ -1,0 +1,168 @@
+"""Questions to a cluster, and what is kept about a learner's lab, on nodes that live in memory."""
+
+from __future__ import annotations
+
+import json
+import re
+
+import faulty_world
+import pytest
+from fake_node import Call, FakeNode
+from faulty_world import NO, World
+
+from kubedrill.clusters import fault_journals
+from kubedrill.course import catalogue, pages, practice, shop, steps
+from kubedrill.course.catalogue import Question
+from kubedrill.course.practice import Practice, Unnamed
+from kubedrill.course.questions import ask
+from kubedrill.errors import KubedrillError
+from kubedrill.faults import Cordon, inject
+from kubedrill.results.run import Gap
+from kubedrill.system.shell import Result
+
+world = faulty_world.world  # fixture
+SAYS = {"en": "it works", "zh": "它能工作"}
+REPAIR = catalogue.find("no-room")
+
+
+def told(world: World, question: Question) -> tuple[bool, str]:
+    return ask(world.cluster, "lab", question, within=0.1)
+
+
+class TestAsk:
+    def test_a_command(self, world: World) -> None:
+        question = Question(says=SAYS, run="kubectl get node {worker-1}")
+        assert told(world, question)[0]
+        assert world.lines()[-1].endswith("kubectl get node lab-worker-1")
+
+    @pytest.mark.parametrize(
+        ("result", "seen"),
+        [
+            (Result(1, "first\nreplicas: 2\n", ""), "replicas: 2"),
+            (Result(1, "replicas: none\n", "Error: not found\n"), "Error: not found"),
+            (Result(7, "", "curl: refused\ncommand terminated with exit code 7\n"), "curl: refused"),
+            (Result(1, "a\x1b[2Jb", ""), "a [2Jb"),
+            (Result(3, "", ""), "exit status 3"),
+        ],
+    )
+    def test_a_failure_says_what_was_seen(self, world: World, result: Result, seen: str) -> None:
+        world.before = lambda _node, _call: result
+        assert told(world, Question(says=SAYS, run="true")) == (False, seen)
+
+    def test_a_command_on_a_node(self, world: World) -> None:
+        assert told(world, Question(says=SAYS, run="true", at="worker-2"))[0]
+        assert [line.partition(":")[0] for line in world.lines()] == ["worker-2"]
+
+    def test_a_success_that_does_not_last(self, world: World) -> None:
+        world.before = lambda _node, _call: NO if len(world.lines()) > 2 else None
+        good, seen = told(world, Question(says=SAYS, run="true", stays=30))
+        assert not good
+        assert re.search(r" \(\+\d+ s\)$", seen)
+
+    def test_new_pods(self, world: World) -> None:
+        second = ["Pending"]
+
+        def answer(_node: FakeNode, call: Call) -> Result | None:
+            if asked := re.search(r"get .* pods --selector asked-by=(\w+)", call.line):
+                state = second.pop() if len(second) > 1 else second[0]
+                return Result(0, f"ask-{asked[1]}-1 Running \nask-{asked[1]}-2 {state}\n", "")
+            return Result(0, "", "")
+
+        world.before = answer
+        question = Question(says=SAYS, pods=["worker-1", "worker-2"])
+        assert told(world, question) == (False, "lab-worker-2: Pending")
+        second[:] = ["Running", *3 * ["Pending ContainerCreating"]]
+        assert told(world, question)[0], "a kubelet that works on a pod gets more time"
+        assert "kubectl delete " in world.lines()[-1]
+
+
+def test_the_cause_stays_unnamed(world: World) -> None:
+    with inject(Unnamed(Cordon("worker-1"), "no-room"), world.cluster, world.journal):
+        pass
+    ((entry,), _) = world.journal.read()
+    assert entry.fault == "the lab no-room"
+    assert not re.search("cordon", f"{entry.fault} {entry.means}")
+
+
+def test_what_is_kept(tmp_path: object) -> None:
+    assert practice.current("lab") is None
+    practice.note("lab", Practice("no-room", 100.0, hints=1))
+    assert practice.current("lab") == Practice("no-room", 100.0, hints=1)
+    with pytest.raises(KubedrillError, match="a lab is open in lab"):
+        fault_journals.require_no_lab("lab")
+    practice.record(Practice("no-room", 100.0, solved=160.0))
+    practice.record(Practice("no-room", 100.0, solved=190.0))
+    assert practice.solved() == {"no-room": 60.0}
+    practice.close("lab")
+    assert practice.current("lab") is None
+    fault_journals.require_no_lab("lab")
+
+
+def test_what_the_repair_cost() -> None:
+    gap = Gap(1.0, 1.2, 1.4, 5.4, 4.0, bad=20)
+    assert list(pages.end(REPAIR, 460, 1, [gap], "en"))[:2] == [
+        "solved after 7 min 40 s; hints used: 1",
+        "the shop was down for 4.2 s meanwhile (at most 4.4 s)",
+    ]
+    assert "no customer of the shop noticed anything" in list(pages.end(REPAIR, 60, 0, [], "en"))
+    assert list(pages.end(REPAIR, 60, 0, None, "en")) == [
+        "solved after 1 min 0 s; hints used: 0",
+        "the next lab undoes this one: invoke course --break",
+        "to undo the lab: invoke course --undo",
+    ]
+
+
+def test_commands_name_another_cluster_than_the_usual_one() -> None:
+    told = "Repair it: invoke shell NODE. Then: invoke course --check"
+    assert pages.for_cluster(told, "lab") == told
+    named = "Repair it: invoke shell NODE --name ha. Then: invoke course --check --name ha"
+    assert pages.for_cluster(told, "ha") == named
+
+
+def test_hints_come_one_after_another() -> None:
+    shown = [pages.hint(REPAIR, number, "lab", "en") for number in (1, 2, 3)]
+    assert shown[0].startswith("hint 1 of 2: ")
+    assert "--solution" in shown[2]
+
+
+def test_a_lab_that_was_done_with_its_solution_is_not_solved() -> None:
+    practice.record(Practice("no-room", 100.0, solved=160.0, peeked=True))
+    assert practice.solved() == {}
+    assert "with the solution" in next(pages.end(REPAIR, 60, 0, None, "en", peeked=True))
+
+
+def test_the_lab_of_an_older_version_opens() -> None:
+    file = fault_journals.lab_file("lab")
+    file.parent.mkdir(parents=True)
+    file.write_text('{"lab": "no-room", "since": 100.0, "hints": 1, "solved": 0.0}')
+    assert practice.current("lab") == Practice("no-room", 100.0, hints=1)
+
+
+@pytest.mark.parametrize(
+    ("lab", "downtime", "advice"),
+    [("shop-closed", False, ""), ("api-refuses", False, "up to 2 min"), ("drain-waits", True, "--break drain-waits")],
+)
+def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
+    repair = catalogue.find(lab)
+    said = "".join(pages.advice(repair, [(practice.UNNOTICED if downtime else repair.ask[0], (False, ""))], "en"))
+    assert advice in said
+    assert bool(said) == bool(advice)
+
+
+def test_the_changes_of_an_edit() -> None:
+    step = "vim a.yaml\n#   spec:\n# +   paused: true\n# ...\n# - port: 80\n# + port: 8080\n# ...\n# - gone"
+    assert steps.changes(step) == [("spec:", "spec:\n  paused: true"), ("port: 80", "port: 8080"), ("gone", "")]
+    assert steps.changes("kubectl get pods # - all") == []
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "noticed"),
+    [("ok unknown unknown ok", False), ("ok failed ok", True), (12 * "ok unknown ", True), ("ok", False)],
+)
+def test_what_customers_notice(world: World, outcomes: str, noticed: bool) -> None:
+    samples = [
+        {"lane": "web", "start": 100 + number / 5, "end": 100.1 + number / 5, "outcome": outcome, "detail": ""}
+        for number, outcome in enumerate([*outcomes.split(), *20 * ["ok"]])
+    ]
+    world.before = lambda _node, _call: Result(0, "".join(f"- stdout F {json.dumps(one)}\n" for one in samples), "")
+    assert bool(shop.missed(world.cluster, "control-plane-1", 100, samples[-1]["end"])) == noticed

@@ -1,0 +1,29 @@
+"""A wrong declaration of an event fails at import."""
+
+from __future__ import annotations
+
+import pytest
+from kubedrill.checkup.findings import Disruption
+from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.events import event
+
+VALID = {"name": "a", "nature": Nature.CRASH, "default_limit": 1, "disruption": Disruption.OTHER}
+
+
+def yields_nothing(*_: object) -> None:
+    """Break nothing."""
+
+
+@pytest.mark.parametrize(
+    ("wrong", "words"),
+    [
+        ({"name": "Two words"}, "lowercase"),
+        ({"nature": "typo"}, "Nature"),
+        ({"disruption": "typo"}, "Disruption"),
+        ({"default_limit": -1}, "at least 0"),
+        ({}, "yield a Part"),
+    ],
+)
+def test_a_wrong_event_is_refused(wrong: dict, words: str) -> None:
+    with pytest.raises(ValueError, match=words):
+        event(**VALID | wrong)(yields_nothing)

@@ -1,0 +1,152 @@
+"""What a rehearsal applies and deletes, and which of a user's clusters it refuses."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from kubedrill.errors import KubedrillError
+from kubedrill.rehearsal import installing
+from kubedrill.results.run import Run
+from kubedrill.system import shell
+from scripted_cluster import Item, ScriptedCluster, application
+
+WEB = application("web", 2)
+VOLUME = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}}
+
+
+def named(kind: str, name: str, namespace: str = "") -> Item:
+    metadata = {"name": name, "namespace": namespace} if namespace else {"name": name}
+    return {"apiVersion": "v1", "kind": kind, "metadata": metadata}
+
+
+def custom(group: str, kind: str) -> Item:
+    return {**named(kind, "a", "shop"), "apiVersion": f"{group}/v1"}
+
+
+def database(**spec: Any) -> list[Item]:
+    stateful_set, service = application("db", 2, "StatefulSet")
+    stateful_set["spec"].update(volumeClaimTemplates=[{"metadata": {"name": "data"}}], **spec)
+    return [stateful_set, service]
+
+
+def rehearse(cluster: ScriptedCluster, *items: Item, name: str = "lab", **more: Any) -> Run:
+    return cluster.rehearse(*items, name=name, event=("rollout",), **more).run
+
+
+def kinds(cluster: ScriptedCluster) -> list[str]:
+    return [item["kind"] for item in cluster.applied[0]]
+
+
+def test_a_users_cluster_loses_exactly_what_the_rehearsal_brought(cluster: ScriptedCluster) -> None:
+    assert rehearse(cluster, *database()).verdict == "passed"
+    assert kinds(cluster) == ["Namespace", "StatefulSet", "Service"]
+    assert cluster.removed == [
+        "Namespace shop",
+        "StatefulSet db",
+        "Service db",
+        "PersistentVolumeClaim data-db-0",
+        "PersistentVolumeClaim data-db-1",
+    ]
+
+
+@pytest.mark.parametrize("in_files", [[], [named("Namespace", "shop")]])
+def test_a_users_namespace_is_neither_changed_nor_deleted(
+    cluster: ScriptedCluster, in_files: list[Item]
+) -> None:
+    cluster.existing = [named("Namespace", name) for name in ("default", "shop")]
+    cluster.existing.append(named("Service", "web", "other"))
+    assert rehearse(cluster, *in_files, *WEB).verdict == "passed"
+    assert kinds(cluster) == ["Deployment", "Service"]
+    assert cluster.removed == ["Deployment web", "Service web"]
+
+
+@pytest.mark.parametrize(
+    ("existing", "words"),
+    [
+        ([named("Service", "db", "shop")], "has Service db already"),
+        ([named("PersistentVolume", "disk")], "has PersistentVolume disk already"),
+        ([named("PersistentVolumeClaim", "data-db-6", "shop")], "Claim data-db-6 already"),
+        (
+            [
+                named("StatefulSet", "db", "shop"),
+                named("Namespace", "shop"),
+                named("Service", "db", "shop"),
+            ],
+            "has Service db, StatefulSet db already",
+        ),
+    ],
+)
+def test_a_cluster_with_the_users_objects_is_refused(
+    cluster: ScriptedCluster, existing: list[Item], words: str
+) -> None:
+    cluster.existing = existing
+    run = rehearse(cluster, *database(ordinals={"start": 5}), VOLUME)
+    assert (run.verdict, words in run.reason) == ("inconclusive", True)
+    assert (cluster.applied, cluster.removed, cluster.did) == ([], [], [])
+
+
+def test_a_cluster_with_data_that_a_drain_deletes_is_refused(cluster: ScriptedCluster) -> None:
+    cluster.data_at_risk = {"worker-1": ["the emptyDir of a"], "worker-3": ["the pod b"]}
+    run = rehearse(cluster, *WEB)
+    assert run.verdict == "inconclusive"
+    assert "would delete data of other pods: the emptyDir of a; the pod b;" in run.reason
+    assert (cluster.applied, cluster.did) == ([], [])
+
+
+def test_a_new_cluster_is_not_guarded_and_keeps_the_application(cluster: ScriptedCluster) -> None:
+    cluster.existing = [named("Service", "web", "shop")]
+    cluster.data_at_risk = {"worker-1": ["the emptyDir of a"]}
+    assert rehearse(cluster, *WEB, name="").verdict == "passed"
+    assert (kinds(cluster), cluster.removed) == (["Namespace", "Deployment", "Service"], [])
+
+
+def test_objects_without_their_crd_are_left_out_with_a_note(cluster: ScriptedCluster) -> None:
+    crd = {**custom("apiextensions.k8s.io", "CustomResourceDefinition"), "spec": {"group": "my.io"}}
+    lacking = [custom("other.io", "Monitor"), custom("other.io", "Alert")]
+    kept = [crd, custom("my.io", "Mine"), custom("aps", "Typo"), custom("networking.k8s.io", "Net")]
+    run = rehearse(cluster, *WEB, *lacking, *kept)
+    assert run.notes == ("left out, since the cluster lacks their CRDs: Alert, Monitor",)
+    assert kinds(cluster)[3:] == ["CustomResourceDefinition", "Mine", "Typo", "Net"]
+    assert cluster.removed[3:] == ["CustomResourceDefinition a", "Net a"]
+
+
+def test_a_refused_object_fails_the_run_and_the_rest_is_removed(
+    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object) -> None:
+        raise KubedrillError("apply failed", evidence=["bad port", "bad name"])
+
+    monkeypatch.setattr(installing, "UserManifests", refuse)
+    run = rehearse(cluster, *WEB)
+    assert (run.verdict, run.cells) == ("failed", ())
+    assert run.reason == "the API refuses the manifests: bad port; bad name"
+    assert cluster.removed == ["Namespace shop", "Deployment web", "Service web"]
+
+
+def test_nothing_is_applied_if_the_cluster_cannot_be_examined(
+    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def kubectl(*_: str, stdin: str, check: bool) -> shell.Result:
+        assert check is False
+        return shell.Result(1, "", "no such kind\nat all\n")
+
+    monkeypatch.setattr(cluster, "kubectl", kubectl)
+    run = rehearse(cluster, *WEB)
+    assert run.reason == "the API refuses the manifests: no such kind; at all"
+    assert (cluster.applied, cluster.removed) == ([], [])
+
+
+def test_the_removal_applies_nothing_itself() -> None:
+    """Its stubs would replace the objects."""
+    (plan,) = installing._Removal("kind: Service").plans(None, "")
+    assert plan.inject == ()
+    assert plan.undo[0].stdin == "kind: Service"
+
+
+def test_a_hook_for_deletion_is_left_out_with_a_note(cluster: ScriptedCluster) -> None:
+    hook = named("ConfigMap", "last", "shop")
+    hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-delete"}
+    run = rehearse(cluster, *WEB, hook)
+    assert run.notes == ("left out, Helm's hooks that no installation runs: ConfigMap last",)
+    assert "ConfigMap" not in kinds(cluster)

@@ -1,0 +1,306 @@
+"""Whole rehearsals on a scripted cluster: what each event does, and what comes of it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from kubedrill.checkup.findings import Disruption
+from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.rehearsal import events
+from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.record import Dependency
+from kubedrill.rehearsal.reporting import Result
+from kubedrill.results import run as runs
+from kubedrill.scenario import Scenario
+from kubedrill.scenario.caretaker import Caretaker
+from scripted_cluster import TOLERATION, ScriptedCluster, application
+
+WEB = application("web", 2)
+LONE = application("web", 1)
+DATABASE = application("db", 1, "StatefulSet", nodeSelector={"node": "worker-3"})
+TWO_EVENTS = ("rollout", "drain")
+
+
+def states(result: Result, row: str = "shop/web") -> dict[str, str]:
+    return {cell.event: cell.state for cell in result.run.cells if cell.service == row}
+
+
+def notes_of(result: Result, row: str) -> list[str]:
+    return [note for cell in result.run.cells if cell.service == row for note in cell.notes]
+
+
+def drill(name: str, *, passes: bool = True, samples: bool = True) -> Scenario:
+    def body(lab: Any) -> None:
+        if samples:
+            lab.baseline(3)
+        lab.require("DNS works", passes, "so it seems")
+
+    return Scenario(name, "A drill.", "", body)
+
+
+class TestEvents:
+    def test_two_pods_pass_all_events(self, cluster: ScriptedCluster) -> None:
+        result = cluster.rehearse(*WEB)
+        assert (result.run.drill, result.run.verdict) == ("rehearse", "passed")
+        played = states(result)
+        moving = ("rollout", "drain", "node-failure", "zone-failure")
+        assert [played[event] for event in moving] == 4 * ["ok"]
+        assert played["dependency"] == "not hit"
+        assert cluster.did[0] == "rollout restart --namespace=shop deployment/web"
+        assert runs.load(result.directory).cells == result.run.cells
+
+    def test_one_pod_fails_whenever_it_is_lost(self, cluster: ScriptedCluster) -> None:
+        result = cluster.rehearse(*LONE, event=("drain", "node-failure", "zone-failure"))
+        assert result.run.verdict == "failed"
+        assert list(states(result).values()) == 3 * ["failed"]
+        crash = result.record.played.events[1].parts[0]
+        assert (crash.hit, crash.wiped) == (("shop/web",), ("shop/web",))
+        assert crash.eviction.default_delays == {"shop/web": 340}
+        assert "would be down for about 6 minutes" in notes_of(result, "shop/web")[-1]
+        told = [step for step in result.run.steps if step.kind == "fail"]
+        assert told[0].text.startswith("NOT MET: own-shop-web-80: never down (drain)")
+
+    def test_parts_follow_each_other_without_a_gap(self, cluster: ScriptedCluster) -> None:
+        result = cluster.rehearse(*WEB, event=("drain",))
+        assert cluster.did == ["Drain worker-1", "Drain worker-2", "Drain worker-3"]
+        first, second, last = result.record.played.events[0].parts
+        assert (first.end, second.end) == (second.start, last.start)
+        assert last.end == result.run.duration
+
+    def test_a_node_without_pods_is_not_drained(self, cluster: ScriptedCluster) -> None:
+        result = cluster.rehearse(*DATABASE, event=("drain",))
+        assert (cluster.did, states(result, "shop/db")) == (["Drain worker-3"], {"drain": "failed"})
+
+    def test_nodes_die_until_each_service_has_lost_a_pod(self, cluster: ScriptedCluster) -> None:
+        result = cluster.rehearse(*WEB, *DATABASE, event=("node-failure",))
+        killed = [line for line in cluster.did if line.startswith("Kill")]
+        assert killed == ["KillNode worker-3", "KillNode worker-1"]
+        assert "it is down until the node is back" in notes_of(result, "shop/db")[-1]
+
+    def test_a_pod_that_is_never_evicted_waits_for_its_node(self, cluster: ScriptedCluster) -> None:
+        patient = application("web", 1, tolerations=[TOLERATION])
+        result = cluster.rehearse(*patient, event=("node-failure",), timeout="10s")
+        assert cluster.did == ["KillNode worker-1"]
+        assert "it is down until the node is back" in notes_of(result, "shop/web")[-1]
+
+    def test_a_zone_is_cut_off_with_all_its_nodes(self, cluster: ScriptedCluster) -> None:
+        cluster.zones["worker-3"] = "b"
+        cluster.rehearse(*DATABASE, event=("zone-failure",))
+        assert cluster.did[:2] == ["Partition worker-2", "Partition worker-3"]
+
+    def test_without_zones_nothing_passes(self, cluster: ScriptedCluster) -> None:
+        cluster.zones = {"worker-1": "a", "worker-2": "a"}
+        result = cluster.rehearse(*WEB, event=("zone-failure",))
+        assert (result.run.verdict, cluster.did) == ("inconclusive", [])
+        assert result.run.notes[0].startswith("zone-failure is left out")
+
+    def test_a_service_suffers_from_the_one_that_it_needs(self, cluster: ScriptedCluster) -> None:
+        cluster.needs = {"web": "db"}
+        result = cluster.rehearse(*WEB, *DATABASE, event=("dependency", "node-failure"))
+        assert cluster.did[:4] == ["down shop/web", "slow shop/web", "down shop/db", "slow shop/db"]
+        assert states(result) == {"dependency": "suffers", "node-failure": "failed"}
+        assert states(result, "shop/db")["dependency"] == "ok"
+        assert "it needs shop/db, whose requests failed, too" in notes_of(result, "shop/web")
+        assert result.record.played.events[0].parts[-1].dependency == Dependency("shop/db", 0.25)
+
+    def test_a_second_service_of_the_same_pods_is_no_dependency(
+        self, cluster: ScriptedCluster
+    ) -> None:
+        peers = {**WEB[1], "metadata": {"name": "peers", "namespace": "shop"}}
+        cluster.rehearse(*WEB, peers, event=("dependency",))
+        assert cluster.did == []
+
+    def test_a_paused_workload_is_not_restarted(self, cluster: ScriptedCluster) -> None:
+        paused = application("web", 2)
+        paused[0]["spec"]["paused"] = True
+        result = cluster.rehearse(*paused, event=("rollout",))
+        assert (cluster.did, states(result)) == ([], {"rollout": "not hit"})
+        assert result.run.notes[0].startswith("shop/web is not restarted")
+
+
+class TestEventsThatDoNotEnd:
+    def test_a_refused_drain_fails(
+        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        def refuse(_: object, node: str, *__: object) -> None:
+            raise KubedrillError(f"a budget blocks {node}")
+
+        monkeypatch.setattr(events, "require_drainable", refuse)
+        result = cluster.rehearse(*WEB, event=("drain", "rollout"))
+        assert result.run.verdict == "failed"
+        assert states(result) == {"drain": "not hit", "rollout": "ok"}
+        assert notes_of(result, "the event ends") == ["a budget blocks worker-1"]
+
+    def test_a_drain_that_runs_out_of_time_fails(
+        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        def time_out(*_: object, role: str) -> None:
+            raise CommandFailed("kubectl drain", 1, "evicting\nglobal timeout\n", "plane")
+
+        monkeypatch.setattr(cluster, "fault", time_out)
+        result = cluster.rehearse(*WEB, event=("drain",))
+        assert result.run.verdict == "failed"
+        (note,) = notes_of(result, "the event ends")
+        assert note == "the drain of worker-1 did not end: global timeout"
+
+    def test_no_event_follows_one_without_a_recovery(self, cluster: ScriptedCluster) -> None:
+        cluster.never_ready = {"the new pods serve"}
+        result = cluster.rehearse(*WEB, event=TWO_EVENTS, verify="true")
+        assert result.run.verdict == "failed"
+        assert states(result) == {"rollout": "ok", "drain": "not played"}
+        assert notes_of(result, "the event ends") == ["not seen: the new pods serve"]
+        assert states(result, "--verify") == {}
+
+    @pytest.mark.parametrize("wait", ["all workloads are ready", "all Services respond"])
+    def test_an_application_that_does_not_start_fails_at_once(
+        self, cluster: ScriptedCluster, wait: str
+    ) -> None:
+        cluster.never_ready = {wait}
+        result = cluster.rehearse(*LONE, drills=[drill("dns")], with_fixes=True)
+        assert (result.run.verdict, result.run.cells) == ("failed", ())
+        assert result.run.reason.startswith(f"not seen: {wait}")
+        assert (len(cluster.applied), (result.directory / "fixes").exists()) == (1, False)
+
+
+class TestVerify:
+    def test_it_runs_around_each_event_with_this_clusters_kubeconfig(
+        self, cluster: ScriptedCluster, tmp_path: Path
+    ) -> None:
+        check = 'echo $KUBEDRILL_WHEN $KUBEDRILL_EVENT $KUBEDRILL_NAME $(cat "$KUBECONFIG") >>log'
+        result = cluster.rehearse(*WEB, event=TWO_EVENTS, verify=check, directory=tmp_path)
+        assert states(result, "--verify") == {"rollout": "ok", "drain": "ok"}
+        assert (tmp_path / "log").read_text().splitlines() == [
+            "before rollout lab the kubeconfig",
+            "after rollout lab the kubeconfig",
+            "before drain lab the kubeconfig",
+            "after drain lab the kubeconfig",
+        ]
+
+    @pytest.mark.parametrize(
+        ("failure", "note"),
+        [
+            ("exit 1", "--verify ended with status 1"),
+            ("seq 5; exit 3", "--verify ended with status 3: 3 | 4 | 5"),
+            ("exec sleep 9", "--verify did not end within 0.3 s"),
+        ],
+    )
+    def test_a_failure_after_an_event_fails_the_run(
+        self, cluster: ScriptedCluster, failure: str, note: str
+    ) -> None:
+        check = f"[ $KUBEDRILL_WHEN = before ] || {{ {failure}; }}"
+        timeout = "300ms" if "sleep" in failure else "1m"
+        result = cluster.rehearse(*WEB, event=("rollout",), verify=check, timeout=timeout)
+        assert (result.run.verdict, notes_of(result, "--verify")) == ("failed", [note])
+
+    def test_a_failure_between_events_fails_the_later_one(self, cluster: ScriptedCluster) -> None:
+        check = '[ "$KUBEDRILL_WHEN $KUBEDRILL_EVENT" != "before drain" ]'
+        result = cluster.rehearse(*WEB, event=TWO_EVENTS, verify=check)
+        assert states(result, "--verify") == {"rollout": "ok", "drain": "failed"}
+        assert notes_of(result, "--verify")[0].startswith("even before the event, --verify ended")
+
+    @pytest.mark.parametrize("event", ["rollout", "dns"])
+    def test_a_failure_before_any_fault_blames_nobody(
+        self, cluster: ScriptedCluster, event: str
+    ) -> None:
+        result = cluster.rehearse(*WEB, event=(event,), drills=[drill("dns")], verify="false")
+        assert (result.run.verdict, cluster.did) == ("inconclusive", [])
+        assert result.run.reason.startswith("before any fault, --verify ended with status 1")
+
+
+class TestFurtherDrills:
+    def test_a_failed_drill_fails_the_rehearsal(
+        self, cluster: ScriptedCluster, tmp_path: Path
+    ) -> None:
+        drills = [drill("dns", passes=False), drill("access")]
+        out = tmp_path / "out"
+        result = cluster.rehearse(*WEB, event=("rollout",), drills=drills, out=out)
+        assert (result.run.verdict, runs.load(out).verdict) == ("failed", "failed")
+        assert result.run.reason.startswith("not met: DNS works: so it seems; dns: failed;")
+        assert states(result) == {"rollout": "ok", "dns": "ok", "access": "ok"}
+        assert (out / "drill-dns.html").read_text() == "page of dns"
+        assert len(result.record.later_runs) == 2
+
+    def test_only_the_last_run_leaves_the_application(self, cluster: ScriptedCluster) -> None:
+        cluster.rehearse(*WEB, event=("rollout",), drills=[drill("dns")])
+        assert (len(cluster.applied), cluster.removed.count("Service web")) == (2, 1)
+        of_events, of_drill = cluster.runner_parts
+        assert (of_events.caretaker, of_drill) == (Caretaker, None)
+
+    @pytest.mark.parametrize(
+        ("flags", "cleans"), [({}, False), ({"keep": True}, True), ({"name": "lab"}, True)]
+    )
+    def test_the_probe_pod_stays_only_in_a_cluster_that_goes(
+        self, cluster: ScriptedCluster, flags: dict, cleans: bool
+    ) -> None:
+        cluster.rehearse(*WEB, event=("rollout",), **flags)
+        assert (cluster.runner_parts[0].caretaker is Caretaker) == cleans
+
+    def test_a_drill_alone_has_verify_and_may_miss_all_pods(self, cluster: ScriptedCluster) -> None:
+        def body(lab: Any) -> None:
+            drill("dns").body(lab)
+            lab.hit_by_drill = False
+
+        check = "[ $KUBEDRILL_WHEN = before ]"
+        drills = [Scenario("dns", "", "", body)]
+        result = cluster.rehearse(*WEB, event=("dns",), drills=drills, verify=check)
+        assert (result.run.drill, result.run.verdict) == ("dns", "failed")
+        assert states(result) == {"dns": "not hit"}
+
+    def test_a_drill_without_samples_gives_no_verdict(self, cluster: ScriptedCluster) -> None:
+        drills = [drill("dns", samples=False), drill("access")]
+        result = cluster.rehearse(*WEB, event=("dns", "access"), drills=drills)
+        assert (result.run.verdict, states(result)) == ("inconclusive", {"access": "ok"})
+        assert result.run.reason.startswith("dns has no probe pod")
+
+
+class TestFixes:
+    def test_the_fixes_get_a_table_but_not_the_verdict(
+        self, cluster: ScriptedCluster, tmp_path: Path
+    ) -> None:
+        out = tmp_path / "out"
+        result = cluster.rehearse(
+            *LONE, event=("drain",), with_fixes=True, out=out, allow=("one-replica:web",)
+        )
+        assert (result.run.verdict, result.run.notes, result.directory) == ("failed", (), out)
+        assert [cell.state for cell in runs.load(out).with_fixes] == ["ok"]
+        assert runs.load(out / "with-fixes").verdict == "passed"
+        assert (out / "fixes" / "kustomization.yaml").exists()
+        assert "PodDisruptionBudget" in [item["kind"] for item in cluster.applied[1]]
+        assert cluster.removed.count("Service web") == 1
+        assert not (out / "rehearsal.json").exists()
+
+    def test_fixes_that_do_not_help_are_told(self, cluster: ScriptedCluster) -> None:
+        result = cluster.rehearse(*LONE, event=("drain",), with_fixes=True)
+        outcome, held_back = result.run.notes
+        assert outcome == "with the fixes: 1 failed of 1 cells"
+        assert held_back.endswith("--allow one-replica:shop/web")
+
+    def test_without_the_flag_fixes_are_written_and_not_played(
+        self, cluster: ScriptedCluster
+    ) -> None:
+        result = cluster.rehearse(*LONE, event=("rollout",))
+        assert (len(cluster.applied), (result.directory / "fixes").exists()) == (1, True)
+
+    def test_without_a_safe_fix_nothing_is_played_twice(self, cluster: ScriptedCluster) -> None:
+        owned = application("web", 1)
+        owned[0]["metadata"]["ownerReferences"] = [{"kind": "Shop", "name": "a"}]
+        result = cluster.rehearse(*owned, event=("rollout",), with_fixes=True)
+        assert (len(cluster.applied), (result.directory / "fixes").exists()) == (1, False)
+        assert result.run.notes[0].startswith("no change is safe")
+
+
+class TestDeclaration:
+    @pytest.mark.parametrize("nature", [Nature.PLANNED, Nature.CRASH])
+    def test_an_event_that_could_never_fail_is_refused(self, nature: Nature) -> None:
+        with pytest.raises(ValueError, match="needs a default_limit"):
+            events.event("new", nature=nature, default_limit=None, disruption=Disruption.OTHER)
+
+    def test_an_event_needs_a_new_name_and_a_docstring(self) -> None:
+        about = {"nature": Nature.PLANNED, "default_limit": 0, "disruption": Disruption.OTHER}
+        with pytest.raises(ValueError, match="declared twice"):
+            events.event("drain", **about)(events.drain)
+        with pytest.raises(ValueError, match="needs a docstring"):
+            events.event("new", **about)(lambda lab, app: iter(()))
+        assert "new" not in events.EVENTS

@@ -1,0 +1,109 @@
+"""Which verdict follows from an ending, requirements and doubts, and what the reason names."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from kubedrill.results.run import Requirement
+from kubedrill.scenario.run_verdict import (
+    Ending,
+    Excuse,
+    Inconclusive,
+    Judged,
+    busy,
+    judge,
+    verdict,
+)
+
+MET = Requirement("DNS is up", "0 s", True, {"kind": "gap", "lane": "dns"})
+MISSED = Requirement("API is up", "9 s", False, {"kind": "gap", "lane": "api"})
+LOST = Requirement("no lost write", "2", False, {"kind": "writes"}, proven=True)
+LATE = Requirement("web is up", "late", False, {"kind": "gap", "lane": "web"}, undecided="busy")
+CLOSE = Requirement("db is back", "close", False, {"kind": "within"}, undecided="other")
+SLEPT = Requirement("awake", "slept", False, {"kind": "awake"}, undecided="other")
+DEAD = Requirement("probes work", "never", False, {"kind": "answered"}, undecided="other")
+FINISHED = Ending()
+TIMED_OUT = Ending("timed out")
+STARVED = Ending("starved", untrustworthy=True, cause="busy")
+
+
+def test_a_run_passes_if_it_has_requirements_and_all_are_met() -> None:
+    assert judge(FINISHED, [MET], []) == Judged("passed", "1 requirement met")
+    assert judge(FINISHED, [MET, MET], []) == Judged("passed", "2 requirements met")
+    empty = judge(FINISHED, [], [])
+    assert (empty.verdict, empty.cause) == ("inconclusive", "other")
+    assert "no requirements" in empty.reason
+
+
+def test_an_untrustworthy_ending_comes_before_all_else() -> None:
+    assert judge(STARVED, [LOST], ["a doubt"]) == Judged("inconclusive", "starved", "busy")
+
+
+def test_a_busy_host_does_not_explain_a_dead_probe() -> None:
+    expected = Judged("inconclusive", "probes work: never; starved", "other")
+    assert judge(STARVED, [DEAD], []) == expected
+
+
+def test_doubts_come_before_a_proven_failure() -> None:
+    expected = Judged("inconclusive", "first; second", "other")
+    assert judge(TIMED_OUT, [LOST, MISSED], ["first", "second"]) == expected
+
+
+def test_a_proven_failure_comes_before_sleep_and_stands_alone() -> None:
+    expected = Judged("failed", "awake: slept; not met: no lost write: 2")
+    assert judge(TIMED_OUT, [MISSED, LOST, SLEPT], []) == expected
+
+
+def test_sleep_explains_errors_and_missed_limits() -> None:
+    expected = Judged("inconclusive", "awake: slept; probes work: never", "other")
+    assert judge(TIMED_OUT, [MISSED, SLEPT, DEAD], []) == expected
+
+
+def test_an_error_fails_a_run_even_with_a_dead_probe() -> None:
+    assert judge(TIMED_OUT, [MISSED, DEAD], []) == Judged("failed", "probes work: never; timed out")
+
+
+def test_missed_limits_come_before_undecided_ones() -> None:
+    missed_too = replace(CLOSE, undecided="")
+    reason = "probes work: never; not met: API is up: 9 s; db is back: close"
+    expected = Judged("failed", reason, lanes=("api",))
+    assert judge(FINISHED, [MET, LATE, MISSED, missed_too, DEAD], []) == expected
+
+
+@pytest.mark.parametrize(
+    ("more", "reason", "cause"),
+    [
+        ([MET], "web is up: late", "busy"),
+        ([CLOSE], "web is up: late; db is back: close", "other"),
+        ([DEAD], "probes work: never; web is up: late", "other"),
+    ],
+)
+def test_the_host_is_the_cause_only_if_it_explains_all_that_is_undecided(
+    more: list[Requirement],
+    reason: str,
+    cause: str,
+) -> None:
+    assert judge(FINISHED, [LATE, *more], []) == Judged("inconclusive", reason, cause, ("web",))
+
+
+def test_an_ending_keeps_the_excuse_of_its_error() -> None:
+    error = Inconclusive("no pod", busy("cores were full"))
+    expected = Ending("no pod (cores were full)", untrustworthy=True, late=True, cause="busy")
+    assert Ending.of(error, late=True) == expected
+    assert Ending.of(Inconclusive("no pod")) == Ending("no pod", untrustworthy=True, cause="other")
+
+
+def test_cores_that_were_not_busy_are_no_excuse() -> None:
+    assert busy("") is None
+    assert busy("cores were full") == Excuse("cores were full", "busy")
+
+
+def test_late_samples_excuse_only_failures_that_are_not_proven() -> None:
+    late = ["first", "second"]
+    assert verdict(FINISHED, [MISSED], [], late) == ("inconclusive", "first; second")
+    assert verdict(FINISHED, [MISSED], [])[0] == "failed"
+    assert verdict(FINISHED, [MISSED, LOST], [], late)[0] == "failed"
+    assert verdict(FINISHED, [MET], [], late) == ("passed", "1 requirement met")
+    assert verdict(FINISHED, [MET], ["a doubt"], late) == ("inconclusive", "a doubt")

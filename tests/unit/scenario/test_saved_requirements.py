@@ -1,0 +1,150 @@
+"""A saved requirement is judged again by the rule that it was made with."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from kubedrill.results import availability
+from kubedrill.results.availability import Restored, WritesCheck
+from kubedrill.results.linearizability import Judgement
+from kubedrill.results.run import Lane, LaneFigures, Requirement, Sample
+from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
+
+LANE = Lane("own-web", "Web", 0.1, "service", "new")
+RESTORED = Restored(revision=7, at=5)
+INTACT = WritesCheck(9, (), (), 0, 0)
+LINEARIZABLE = Judgement("linearizable", "all of it", 20, 9)
+Times = tuple[float, float]
+
+
+def sample_lane(
+    *,
+    refused: Times = (0, 0),
+    timed_out: Times = (0, 0),
+    silent: Times = (0, 0),
+) -> list[Sample]:
+    """Ten requests a second for 15 s. They succeed except in these times."""
+    samples = []
+    for number in range(150):
+        start = number / 10
+        if refused[0] <= start < refused[1]:
+            samples.append(Sample(start, start + 0.01, "failed", availability.REFUSED))
+        elif timed_out[0] <= start < timed_out[1]:
+            samples.append(Sample(start, start + 0.05, "unknown"))
+        elif not silent[0] <= start < silent[1]:
+            samples.append(Sample(start, start + 0.01, "ok"))
+    return samples
+
+
+def add_up(samples: list[Sample]) -> LaneFigures:
+    """The figures of the lane."""
+    return availability.figures(LANE, samples, [], 15)
+
+
+def judge_again(requirement: Requirement, samples: list[Sample]) -> Requirement:
+    """Judge a requirement again, after its rule has been through JSON."""
+    saved = replace(requirement, rule=json.loads(json.dumps(requirement.rule)))
+    figures = {LANE.name: add_up(samples), "other": replace(add_up(samples), lane="other")}
+    return rules.again(
+        saved,
+        {LANE.name: LANE.title},
+        figures,
+        {RESTORED: INTACT}.__getitem__,
+        {RESTORED: LINEARIZABLE}.__getitem__,
+        {LANE.name: samples},
+    )
+
+
+def make_requirements(samples: list[Sample]) -> list[Requirement]:
+    """One requirement of each kind that follows from samples, and with each option."""
+    figures = add_up(samples)
+    return [
+        rules.gap("Web", figures, 1, None),
+        rules.gap("Web", figures, 1, (8, 15), "at the end"),
+        rules.gap("Web", figures, 0, None, unseen=5),
+        rules.gap("Web", figures, 1, None, in_a_row=50),
+        rules.no_failure("Web", figures, unseen=5),
+        rules.never_together("servers", [figures, replace(figures, lane="other")]),
+        RequestLimit(FAILURES, LANE.name, 1).judge("Web", samples),
+        RequestLimit(LATENCY, LANE.name, 1, (2, 9)).judge("Web", samples),
+    ]
+
+
+GOOD = sample_lane()
+REFUSED = sample_lane(refused=(3, 6))
+TIMED_OUT = sample_lane(timed_out=(3, 6))
+
+
+@pytest.mark.parametrize("samples", [REFUSED, sample_lane(silent=(3, 6))], ids=["down", "late"])
+def test_new_samples_give_what_the_drill_would_have_got(samples: list[Sample]) -> None:
+    judged = [judge_again(requirement, samples) for requirement in make_requirements(GOOD)]
+    assert judged == make_requirements(samples)
+
+
+def test_writes_are_judged_again_with_their_restore() -> None:
+    lost = rules.writes(replace(INTACT, lost=(1,)), RESTORED)
+    assert judge_again(lost, GOOD) == rules.writes(INTACT, RESTORED)
+    unknown = rules.linearizable(replace(LINEARIZABLE, result="unknown"), RESTORED)
+    assert judge_again(unknown, GOOD) == rules.linearizable(LINEARIZABLE, RESTORED)
+
+
+def test_rules_of_older_versions_get_defaults() -> None:
+    late = sample_lane(silent=(3, 6))
+    rule = {"kind": "gap", "lane": LANE.name, "at_most": 0, "between": None}
+    old = Requirement("Web: never away", "", True, rule)
+    assert judge_again(old, late) == rules.gap("Web", add_up(late), 0, None)
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [{}, {"kind": "within"}, {"kind": "no-failure", "lane": "not-sampled"}],
+)
+def test_what_does_not_follow_from_samples_stays(rule: dict[str, str]) -> None:
+    requirement = Requirement("it is back", "9 s", False, rule)
+    assert judge_again(requirement, GOOD) == requirement
+
+
+def judge_excused(
+    requirement: Requirement,
+    samples: list[Sample],
+    cause: str = "busy",
+) -> tuple[str, str, str]:
+    """The state, cause and excuse of a requirement that was saved with an excuse."""
+    judged = judge_again(rules.excused(requirement, "an excuse", cause), samples)
+    return judged.state, judged.undecided, judged.excuse
+
+
+ONE_SECOND = rules.gap("Web", add_up(GOOD), 1, None)
+NO_FAILURE = rules.no_failure("Web", add_up(GOOD))
+EXCUSED = ("undecided", "busy", "an excuse")
+
+
+def test_an_excuse_stays_as_long_as_the_limit_is_missed() -> None:
+    assert judge_excused(ONE_SECOND, TIMED_OUT) == EXCUSED
+    assert judge_excused(ONE_SECOND, GOOD) == ("met", "", "")
+
+
+def test_a_kept_limit_stays_undecided_if_no_pod_was_hit() -> None:
+    """Stored runs have these words, so they must not change."""
+    untested = rules.excused(ONE_SECOND, "the drill hit none of its pods")
+    assert judge_again(untested, GOOD) == untested
+
+
+def test_busy_cores_do_not_excuse_refused_connections() -> None:
+    assert judge_excused(ONE_SECOND, REFUSED) == ("not met", "", "")
+    assert judge_excused(NO_FAILURE, sample_lane(refused=(3, 3.2))) == ("not met", "", "")
+    assert judge_excused(ONE_SECOND, REFUSED, "other") == ("undecided", "other", "an excuse")
+
+
+def test_refusals_count_only_in_outages_that_miss_the_limit() -> None:
+    short_refusal = sample_lane(refused=(1, 1.5), timed_out=(9, 12))
+    assert judge_excused(ONE_SECOND, short_refusal) == EXCUSED
+    second_half = rules.gap("Web", add_up(GOOD), 1, (8, 15))
+    early_refusal = sample_lane(refused=(1, 4), timed_out=(9, 12))
+    assert judge_excused(second_half, early_refusal) == EXCUSED
+    too_close_to_tell = sample_lane(refused=(3, 4))
+    assert judge_excused(ONE_SECOND, too_close_to_tell) == EXCUSED
