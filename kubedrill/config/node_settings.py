@@ -201,6 +201,9 @@ class NodeSettings(Frozen):
         )
 
 
+_NO_SETTINGS = NodeSettings()
+
+
 def _merged(base: Any, own: Any) -> Any:
     if isinstance(own, Mapping):
         return {**base, **own}
@@ -240,7 +243,8 @@ class VmSettings(Frozen):
 def settings_of(nodes: Mapping[str, NodeSettings], key: str) -> NodeSettings:
     """Return the settings of the node control-plane-N or worker-N, including those of its role."""
     role = key.rpartition("-")[0]
-    return nodes.get(key, NodeSettings()).over(nodes.get(role, NodeSettings()))
+    of_role = nodes.get(role, _NO_SETTINGS)
+    return nodes[key].over(of_role) if key in nodes else of_role
 
 
 def port_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]) -> list[tuple[str, str]]:

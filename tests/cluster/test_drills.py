@@ -17,7 +17,7 @@ from kubedrill.faults import DropForward, LeftOut
 from kubedrill.results import linearizability
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
-from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario import Scenario, runner, workload
 from kubedrill.scenario.caretaker import NoCleanUp
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.monitor import Monitor
@@ -32,6 +32,7 @@ Drilled = Callable[[Scenario], tuple[Run, Path]]
 TOKEN = "opensesame"
 # A Service that every cluster has, in place of one of the user's own. Without a path: TLS would load the API server.
 OWN = Watching.of([], ["default/kubernetes:443"], headers=[f'X-Key: "{TOKEN}"'])
+WATCHING = ("hello", "ha-failover")
 
 
 @pytest.fixture
@@ -40,7 +41,18 @@ def drilled(request: pytest.FixtureRequest, lab: Cluster, console: Console) -> D
     ends_invoke_test = request.node is request.session.items[-1] and request.node.nodeid.endswith(FIRST_DRILLS[-1])
     cluster_goes = ends_invoke_test and not request.config.getoption("--on")
     parts = runner.Parts(Lab, Monitor, NoCleanUp) if cluster_goes else None
-    return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name == "hello" else None, parts=parts)
+    return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name in WATCHING else None, parts=parts)
+
+
+def hello_then_failover(lab: Lab) -> None:
+    """Make all checks of `hello` within `ha-failover`, so that `invoke test` needs only one run."""
+    first, second = workload.run_hello(lab, 2)
+    lab.assume_true("the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}")
+    function("hello").__globals__["_look"](lab, first, second)
+    function("ha-failover")(lab)
+    first_fault = lab.spans[0].injected
+    for lane in ("service", "pod-service", "pod-dns"):
+        lab.require_downtime(lane, 0, between=(first_fault - 7, first_fault - 2), when="before any fault")
 
 
 @pytest.mark.parametrize(
@@ -60,7 +72,8 @@ def test_the_drill_passes(drilled: Drilled, name: str) -> None:
 
 def passes(drilled: Drilled, name: str) -> None:
     """Run a drill, which must pass, and look at what it left."""
-    run, folder = drilled(DRILLS[name])
+    drill = DRILLS[name]
+    run, folder = drilled(replace(drill, body=hello_then_failover) if name == "ha-failover" else drill)
     demand(run, "passed")
     assert {phase.name for phase in run.phases} >= {"assumptions", "baseline", "verify"}
     # On a busy machine each lane is asked twice a second, for a quarter of a minute in the shortest drill.
@@ -68,7 +81,7 @@ def passes(drilled: Drilled, name: str) -> None:
     assert history.load(folder) == run
     assert (folder / "junit.xml").exists()
     assert (folder / "index.html").stat().st_size > 100_000
-    own = {OWN.services[0].lane} if run.drill == "hello" else set()
+    own = {OWN.services[0].lane} if run.drill in WATCHING else set()
     assert {"api-write", *own} <= {lane.name for lane in run.lanes}
     if own:
         assert "it is unknown whether a pod of default/kubernetes was hit" in run.reason

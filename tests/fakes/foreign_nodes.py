@@ -104,7 +104,9 @@ class FakeKubectl:
             return Result(0, json.dumps({"items": self.system}), "")
         if arguments[:2] == ("get", "horizontalpodautoscalers"):
             return Result(1, "", "Error from server (Forbidden)")
-        asked = [one for one in yaml.safe_load_all(stdin or "") if one["kind"] == "SelfSubjectAccessReview"]
+        asked = [
+            one for one in yaml.load_all(stdin or "", yaml.CSafeLoader) if one["kind"] == "SelfSubjectAccessReview"
+        ]
         return Result(0, "".join(f"{json.dumps(self._may(one['spec']['resourceAttributes']))}\n" for one in asked), "")
 
     def _may(self, asked: dict[str, Any]) -> bool:

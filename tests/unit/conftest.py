@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import functools
 import gc
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+
+from kubedrill.images import digest
+from kubedrill.system import paths
 
 
 def pytest_collection_finish() -> None:
@@ -40,4 +44,22 @@ def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
             patch.delenv(variable, raising=False)
         # A task that a test runs by mistake must not find this computer's clusters.
         patch.setenv("DOCKER_HOST", f"unix://{nobodys_home}/docker.sock")
+        yield
+
+
+_IMAGES = paths.repository() / "images"
+_hash_tree = digest.of_tree
+_hash_tree_once = functools.cache(digest.of_tree)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _images_are_hashed_once() -> Iterator[None]:
+    """No test changes the checkout's images/, and hashing it was a tenth of all tests' work."""
+
+    def of_tree(folder: Path, **options: tuple[str, ...]) -> str:
+        hash_tree = _hash_tree_once if folder.is_relative_to(_IMAGES) else _hash_tree
+        return hash_tree(folder, **options)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(digest, "of_tree", of_tree)
         yield

@@ -18,10 +18,10 @@ from kubedrill.results import porcupine
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console, raw
 
-# Tests of drills that run without any flag: one that breaks nothing, and one that kills control planes.
-FIRST_DRILLS = tuple(f"cluster/test_drills.py::test_the_drill_passes[{drill}]" for drill in ("hello", "ha-failover"))
+# The test on a cluster that runs without any flag. It makes the checks of `hello` first.
+FIRST_DRILLS = ("cluster/test_drills.py::test_the_drill_passes[ha-failover]",)
 # Unit tests that only compute, so that a busy CPU cannot fail them. Without any
-# flag they run beside the first drills, which mostly wait.
+# flag they take the CPU time that the other tests and the drill leave.
 BESIDE_DRILLS = (
     "application",
     "bench",
@@ -35,7 +35,8 @@ BESIDE_DRILLS = (
     "report",
     "repository",
 )
-_QUICK = "not vagrant and not slow"
+# Rewriting the assertions of all modules in each process takes longer than a thousand tests.
+_QUICK = ("-m", "not vagrant and not slow", "--assert=plain", "--showlocals")
 # What `invoke test` leaves out, each with its command.
 LEFT_OUT = (
     "These were the first tests. For more:",
@@ -131,14 +132,13 @@ def _require_checkout() -> None:
 def _first_tests(console: Console, tests: Path) -> int:
     """Run all quick unit tests and the first drills, and name the tests that are left out."""
     later = [tests / "unit" / name for name in BESIDE_DRILLS]
-    status = _unit_tests(tests, *(f"--ignore={path}" for path in later), "-m", _QUICK)
-    if status != 0:
-        return status
-    with shell.beside(["nice", "-n", "19", *_command(*later, "--quiet", "-m", _QUICK)]) as await_result:
-        status = _first_drills(console, tests)
+    with shell.beside(["nice", "-n", "19", *_command(*later, "--quiet", *_QUICK)]) as await_result:
+        status = _unit_tests(tests, *(f"--ignore={path}" for path in later), *_QUICK)
+        if status == 0:
+            status = _first_drills(console, tests)
         if status != 0:
             return status
-        console.line("The other unit tests, which ran beside the drills:")
+        console.line("The other unit tests, which ran beside these:")
         result = await_result()
     raw(result.output)
     if result.status == 0:
@@ -161,7 +161,7 @@ def _first_drills(console: Console, tests: Path) -> int:
     if building.compiler_or_none() is not None:
         porcupine.ensure(console.say)
     # Show what the drills say while they run.
-    return _pytest(*(tests / drill for drill in FIRST_DRILLS), "--capture=no")
+    return _pytest(*(tests / drill for drill in FIRST_DRILLS), "--capture=no", *_QUICK)
 
 
 def _pytest(*arguments: str | Path) -> int:

@@ -225,7 +225,7 @@ def test(
     more: bool = False,
     host: str | bool | None = None,
 ) -> int:
-    """Run kubedrill's unit tests, and two drills.
+    """Run kubedrill's unit tests, and a drill.
 
     It first installs and builds what they need.
 

@@ -28,7 +28,7 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     def interactive(argv: list[str]) -> int:
         arguments = argv[argv.index("pytest") + 1 :]
         kind = OTHERS if any(word.startswith("--ignore=") and word.endswith("unit") for word in arguments) else UNIT
-        if "-m" not in arguments:
+        if "-m" not in arguments or "--capture=no" in arguments:
             done.append((kind, arguments[-1]) if kind == OTHERS else DRILLS)
             return 0
         done.append((kind, *arguments[arguments.index("-m") + 1 :]))
@@ -45,9 +45,9 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     return done
 
 
-def test_without_flags_two_drills_run_and_the_rest_is_named(ran: list[Any], capsys: pytest.CaptureFixture[str]) -> None:
+def test_without_flags_a_drill_runs_and_the_rest_is_named(ran: list[Any], capsys: pytest.CaptureFixture[str]) -> None:
     assert testing.test(Console(), **FLAGS) == 0
-    assert ran == [(UNIT, QUICK), "build for the first drills", DRILLS]
+    assert ran == [(UNIT, QUICK, "--assert=plain", "--showlocals"), "build for the first drills", DRILLS]
     assert capsys.readouterr().out.splitlines()[-len(testing.LEFT_OUT) :] == list(testing.LEFT_OUT)
 
 

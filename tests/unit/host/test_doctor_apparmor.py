@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config.spec import load_mapping
-from kubedrill.host import apparmor, doctor, facts
+from kubedrill.host import apparmor, doctor, facts, setup_vms
 from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.system import paths
@@ -21,6 +21,7 @@ def loaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(apparmor, "LOADED", tmp_path / "policy" / "profiles")
     monkeypatch.setattr(facts, "kvm", lambda: facts.Kvm(True, "it ran"))
     monkeypatch.setattr(facts, "kernel_features", tuple)
+    monkeypatch.setattr(setup_vms, "unavailable", str)
     return apparmor.LOADED
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any
 
 import pytest
@@ -14,6 +15,7 @@ from kubedrill.remote.rights import Right, Rule
 from kubedrill.system.shell import Result
 
 
+@functools.cache
 def granted(text: str, namespace: str) -> set[tuple[str, str, str, str]]:
     """The rights of all roles that a YAML binds in a namespace, or with '' in the whole cluster."""
     found = set()
