@@ -39,6 +39,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
         spread: whether hello is spread over the zones; False is a negative control.
     """
     zone, victim, lost = _choose(lab)
+    names_fail = _allow_for_dns(lab, zone, lost)
     others = [node.name for node in lab.cluster.nodes if node.name not in lost]
     for name in lost:
         bystanders.assume_killable(lab, name, TOLERATE + 60)
@@ -61,7 +62,8 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     for probe, how, between in (("pod-service", "is cut off", cut), ("service", "has no power", dead)):
         when = f"while {zone} {how}"
         # Until its nodes are NotReady, kube-proxy sends every third connection to the lost zone. Those fail.
-        lab.require_downtime(probe, 5, between=between, when=when, by_chance=True)
+        limit = 5 + names_fail if probe == "pod-service" else 5
+        lab.require_downtime(probe, limit, between=between, when=when, by_chance=True)
         start, end = between
         down = max((to - at for at, to in lab.figures(unspread).windows if at < end and to > start), default=0)
         lab.require(f"the application in one zone is down {when}", down > 5, f"for {down:.1f} s")
@@ -77,7 +79,10 @@ def _choose(lab: Lab) -> tuple[str, str, list[str]]:
     lab.assume_true(
         "workers are in several zones", len(known) > 1, ", ".join(known) or "none has a zone (up --zones 3)"
     )
-    target = lab.target(lab.aim(workers[::-1]) or Target(workers[-1], "is the last worker"))
+    with_dns = {zones.get(node) for node in _dns_nodes(lab)}
+    without_dns = [Target(name, "is in a zone without CoreDNS") for name in workers if zones[name] not in with_dns]
+    default = without_dns[-1] if without_dns else Target(workers[-1], "is the last worker")
+    target = lab.target(lab.aim(workers[::-1]) or default)
     zone = zones[target.node]
     lost = [node.name for node in lab.cluster.nodes if zones.get(node.name) == zone]
     members, planes = names(etcd.etcd_nodes(lab.cluster.nodes)), names(lab.control_planes())
@@ -87,6 +92,22 @@ def _choose(lab: Lab) -> tuple[str, str, list[str]]:
         lost = [name for name in lost if name not in spared]
     lab.fact(f"nodes of {zone}", ", ".join(lost))
     return zone, target.node, lost
+
+
+def _dns_nodes(lab: Lab) -> set[str]:
+    pods = lab.read(lambda: lab.api.pods("kube-system", "k8s-app=kube-dns"))
+    return {pod.node for pod in pods if not pod.deleting}
+
+
+def _allow_for_dns(lab: Lab, zone: str, lost: Sequence[str]) -> float:
+    """Return the seconds for which names may fail if the zone is lost.
+
+    Each lookup sends several queries. While half of them go to a lost pod of CoreDNS, nearly no lookup succeeds.
+    """
+    if _dns_nodes(lab).isdisjoint(lost):
+        return 0
+    lab.note(f"{zone} has a pod of CoreDNS, so pods can resolve few names until its node is NotReady")
+    return recovery.node_grace(lab) + 5
 
 
 def _await_unspread(lab: Lab, lost: Sequence[str]) -> None:
