@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from kubedrill.application import parsing
+from kubedrill.application import parsing, rendering
 from kubedrill.application.omissions import Omission
+from kubedrill.application.rendering import Chart
 from kubedrill.config import config_file
 from kubedrill.errors import InvalidSpec
 
@@ -25,16 +26,22 @@ CORRECT_IT = "correct the file, or leave it out"
 
 _STDIN_PATH = "-"
 _SUFFIXES = (".yaml", ".yml", ".json")
-_RENDER_KUSTOMIZATION = "render it first, and pass the result as '-': kubectl kustomize DIRECTORY"
-_RENDER_CHART = "render a chart first, and pass the result as '-': helm template NAME CHART"
+_RENDER_KUSTOMIZATION = "name its directory alone, so that `kubectl kustomize` renders it"
+_RENDER_CHART = "name a chart with --chart, or pass the output of `helm template` as '-'"
 
 
 @dataclass(frozen=True)
 class Manifest:
-    """The text of one file with Kubernetes objects. `name` is its path as the user wrote it."""
+    """The text of one file with Kubernetes objects.
+
+    Args:
+        name: its path as the user wrote it, or the command that rendered it.
+        source: the kustomization from which it was rendered; '' if there is none.
+    """
 
     name: str
     text: str
+    source: str = ""
 
     @cached_property
     def documents(self) -> list[parsing.Node]:
@@ -46,10 +53,18 @@ class Manifest:
         return [document for document in documents if not _is_helms_remark(document.value)]
 
 
-def read(paths: Sequence[str], leave_out: Callable[[Omission], None]) -> list[Manifest]:
-    """Return the manifests at some paths, in order.
+def read(
+    paths: Sequence[str],
+    leave_out: Callable[[Omission], None],
+    charts: Sequence[Chart] = (),
+    namespace: str = "",
+) -> list[Manifest]:
+    """Return the manifests of some charts, then those at some paths, in order.
 
-    Directories are searched at any depth, and '-' is standard input.
+    Directories are searched at any depth, unless they are a kustomization. '-' is standard input.
+
+    Args:
+        namespace: that of the charts' releases.
 
     Raises:
         InvalidSpec: a path has no manifest, a file holds something else, or a limit is exceeded.
@@ -57,6 +72,9 @@ def read(paths: Sequence[str], leave_out: Callable[[Omission], None]) -> list[Ma
     if list(paths).count(_STDIN_PATH) > 1:
         raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
     reader = _Reader(leave_out)
+    for chart in charts:
+        text = rendering.render_chart(chart, namespace)
+        reader.add_data(f"helm template {chart.path}", text.encode())
     for path in paths:
         reader.add_path(path)
     return reader.manifests
@@ -74,8 +92,13 @@ class _Reader:
     def add_path(self, path: str) -> None:
         """Add the manifests of a file or a directory. Raise if it has none."""
         count_before = len(self.manifests)
-        for file in self._find_files(path):
-            self._add_file(file)
+        kustomization = None if path in (_STDIN_PATH, "") else rendering.find_kustomization(path)
+        if kustomization and not _holds_fixes(kustomization.parent):
+            data = rendering.render_kustomization(kustomization).encode()
+            self.add_data(f"kubectl kustomize {kustomization.parent}", data, str(kustomization))
+        else:
+            for file in self._find_files(path):
+                self.add_data(_name_path(file), _read_bytes(file, self._bytes_left + 1))
         if len(self.manifests) == count_before:
             suffixes = ", ".join(_SUFFIXES)
             raise InvalidSpec(
@@ -83,17 +106,16 @@ class _Reader:
                 todo=[f"name a file, or a directory with files that end with {suffixes}"],
             )
 
-    def _add_file(self, path: str) -> None:
-        data = _read_bytes(path, self._bytes_left + 1)
+    def add_data(self, name: str, data: bytes, source: str = "") -> None:
+        """Add the content of one file, unless it has no document."""
         self._bytes_left -= len(data)
         if self._bytes_left < 0 or len(self.manifests) == MAX_FILES:
             limits = f"{MAX_MIB} MiB and {MAX_FILES} files"
             raise InvalidSpec(
-                f"manifests may have {limits} in all; {path} is beyond that",
+                f"manifests may have {limits} in all; {name} is beyond that",
                 todo=["name fewer files, and apply the others with kubectl"],
             )
-        name = _name_path(path)
-        manifest = Manifest(name, config_file.decoded(data, name))
+        manifest = Manifest(name, config_file.decoded(data, name), source)
         for document in manifest.documents:
             _require_object(manifest, document)
             self._values_left -= document.size

@@ -11,6 +11,7 @@ from kubedrill.application import files, parsing
 from kubedrill.application.files import Manifest
 from kubedrill.application.metadata import api_group
 from kubedrill.application.omissions import Omission
+from kubedrill.application.rendering import Chart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
@@ -30,6 +31,7 @@ class Located(dict[str, Any]):
         file: the path as the user wrote it, or `files.STDIN`.
         line: the line of its first key, from 1.
         template: the file of a Helm chart from which it was rendered; '' if there is none.
+        source: the kustomization from which it was rendered; '' if there is none.
         names_namespace: whether the file names the object's namespace.
         written: the object as the file has it, without defaults. It must not be changed.
         replaces: earlier definitions of the same object that differ from this one.
@@ -39,6 +41,7 @@ class Located(dict[str, Any]):
     file = ""
     line = 1
     template = ""
+    source = ""
     names_namespace = False
     written: Object = {}  # noqa: RUF012
     replaces: Sequence[Located] = ()
@@ -82,15 +85,15 @@ class Installation(NamedTuple):
     omissions: list[Omission]
 
 
-def read(paths: Sequence[str], namespace: str = "") -> Installation:
-    """Read files, directories and standard input. `namespace` is that of objects without one.
+def read(paths: Sequence[str], namespace: str = "", charts: Sequence[Chart] = ()) -> Installation:
+    """Read files, directories, standard input and charts. `namespace` is for objects without one.
 
     Raises:
         InvalidSpec: a file cannot be read, holds something else, or exceeds a limit.
     """
     omissions: list[Omission] = []
     by_identity: dict[object, Located] = {}
-    for item in objects(files.read(paths, omissions.append)):
+    for item in objects(files.read(paths, omissions.append, charts, namespace)):
         title = f"{item['kind']} {item.name}"
         if _is_never_installed(item):
             omissions.append(Omission("Helm's hooks that no installation runs", title))
@@ -150,6 +153,7 @@ def objects(manifests: Sequence[Manifest]) -> list[Located]:
                 item.file = manifest.name
                 item.line = getattr(written, "line", document.line)
                 item.template = template
+                item.source = manifest.source
                 _fill_object(item, written)
                 items.append(item)
     return items

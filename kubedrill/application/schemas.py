@@ -50,6 +50,16 @@ def _list_groups() -> set[str]:
     return {key.rpartition("/")[0] for key in _load()["kinds"]}
 
 
+def list_stable_kinds() -> list[str]:
+    """Return APIVERSION/KIND of each kind that is neither alpha nor beta."""
+    kinds = []
+    for key in _load()["kinds"]:
+        api_version, kind = key.split()
+        if api_version.rpartition("/")[2].removeprefix("v").isdecimal():
+            kinds.append(f"{api_version}/{kind}")
+    return kinds
+
+
 def is_built_in(item: Object) -> bool:
     """Return whether an object is meant for Kubernetes itself, and not for a CRD."""
     group = api_group(item)

@@ -73,6 +73,8 @@ def _locate(finding: Finding, charts: Charts) -> Object:
     line = item.line_of(field)
     if item.template:  # the rendered file is seldom in the repository
         path, line = charts.locate(item, field)
+    elif item.source:
+        path, line = Path(item.source), 1
     physical = {"artifactLocation": {"uri": _as_uri(path)}, "region": {"startLine": line}}
     return {"physicalLocation": physical, **logical}
 

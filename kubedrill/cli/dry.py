@@ -19,8 +19,8 @@ def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
 
 
 def _describe_cluster(flags: Mapping[str, Any]) -> str:
-    if flags.get("filename") and "patch" in flags:
-        return ", ".join(flags["filename"])
+    if (flags.get("filename") or flags.get("chart")) and "patch" in flags:
+        return ", ".join(filter(None, [flags["chart"], *(flags["filename"] or ())]))
     if flags.get("context") and not flags.get("provider"):
         return f"the cluster of the context '{flags['context']}'"
     if flags.get("kubeconfig"):

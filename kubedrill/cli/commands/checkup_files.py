@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from kubedrill.application import defaults, objects
+from kubedrill.application import charts, defaults, objects
 from kubedrill.application.objects import Located
 from kubedrill.checkup import component, formats, rules
 from kubedrill.checkup.findings import ACCEPT, Finding
@@ -15,7 +15,17 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console, raw
 
 
-def checkup(console: Console, paths: Sequence[str], *, namespace: str, patch: str, form: str, gate: Gate) -> int:
+def checkup(
+    console: Console,
+    paths: Sequence[str],
+    *,
+    namespace: str,
+    patch: str,
+    form: str,
+    gate: Gate,
+    chart: str = "",
+    values: Sequence[str] = (),
+) -> int:
     """Examine the objects in files, and return the exit status.
 
     Args:
@@ -31,7 +41,7 @@ def checkup(console: Console, paths: Sequence[str], *, namespace: str, patch: st
             "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
             todo=["for example: --patch fixes"],
         )
-    installation = objects.read(paths, namespace)
+    installation = objects.read(paths, namespace, charts.of_flags(chart, values))
     inventory = defaults.inventory(installation.objects, namespace, installation.omissions)
     unknown = gate.annotate(inventory)
     everything = rules.findings_of(inventory)
@@ -44,7 +54,7 @@ def checkup(console: Console, paths: Sequence[str], *, namespace: str, patch: st
         where = f" in the namespace {namespace}" if namespace else ""
         raise InvalidSpec(
             f"nothing could be examined: these files have no workload behind a Service{where}",
-            todo=["see what was left out", "name all files of the application, and render its charts first"],
+            todo=["see what was left out", "name all files of the application, and its chart with --chart"],
         )
     return status
 

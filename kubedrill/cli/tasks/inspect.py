@@ -176,6 +176,8 @@ def course(
         context=Cluster.NONE,
         kubeconfig=Cluster.NONE,
         filename=Cluster.NONE,
+        chart=Cluster.NONE,
+        values=Cluster.NONE,
     ),
     effect=ByFlag(
         READS_ONLY,
@@ -183,18 +185,20 @@ def course(
         patch="examine {cluster}, and write {patch}",
     ),
     klass=Gating,
-    iterable=["filename", "accept", "allow"],
+    iterable=["filename", "accept", "allow", "values"],
     help={
         **ANY_CLUSTER,
         "namespace": "examine only this namespace; with --filename, objects without one are in it",
         "patch": "write the safe changes to this file, for kubectl apply; with --filename, to a kustomize directory",
         "prove": "drain the node of one of this workload's pods, and measure the downtime",
         "delete_emptydir_data": "with --prove: evict pods even if their data is lost with them, as in an emptyDir",
-        "filename": "examine this file or directory instead of a cluster; - for standard input; repeatable",
+        "filename": "examine this file, directory or kustomization, not a cluster; - for standard input; repeatable",
         "format": "how to print the findings",
         "accept": "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; repeatable",
         "fail_on": "the mildest severity that gives exit status 1: error, warning, note or never",
         "allow": "patch what is safe only for some programs, for one workload: one-replica:shop/web; repeatable",
+        "chart": "examine this Helm chart instead of a cluster: a directory, or a .tgz file",
+        "values": "file with values for the chart; repeatable",
     },
     values={
         **ANY_CLUSTER_VALUES,
@@ -205,6 +209,8 @@ def course(
         "accept": "RULE:WORKLOAD",
         "allow": "RULE:WORKLOAD",
         "fail_on": "SEVERITY",
+        "chart": "PATH",
+        "values": "FILE",
     },
 )
 def checkup(
@@ -223,6 +229,8 @@ def checkup(
     accept: Sequence[str] | None = None,
     fail_on: str = "warning",
     allow: Sequence[str] | None = None,
+    chart: str = "",
+    values: Sequence[str] | None = None,
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
@@ -230,7 +238,7 @@ def checkup(
 
     Examples:
         invoke checkup --filename k8s/ --patch fixes
-        helm template shop ./chart | invoke checkup --filename - --format sarif
+        invoke checkup --chart ./chart --values production.yaml --format sarif
         invoke checkup --namespace shop --patch fixes.yaml
         invoke checkup --context prod
     """
@@ -238,15 +246,24 @@ def checkup(
     from kubedrill.errors import InvalidSpec
 
     gate = Gate(accept or (), fail_on, allow or ())
-    if filename:
+    if filename or chart or values:
         from kubedrill.cli.commands import checkup_files
 
         if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
             todo = ["leave out the flags for clusters", "to measure manifests: invoke rehearse --filename PATH"]
             if name:
                 todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")
-            raise InvalidSpec("--filename examines files, and no cluster", todo=todo)
-        return checkup_files.checkup(console(), filename, namespace=namespace, patch=patch, form=format, gate=gate)
+            raise InvalidSpec(f"{'--filename' if filename else '--chart'} examines files, and no cluster", todo=todo)
+        return checkup_files.checkup(
+            console(),
+            filename or (),
+            namespace=namespace,
+            patch=patch,
+            form=format,
+            gate=gate,
+            chart=chart,
+            values=values or (),
+        )
     from kubedrill.cli.commands import checkup as command
 
     return command.checkup(
