@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from itertools import product
 from typing import NamedTuple
 
+from kubedrill.application import shapes
 from kubedrill.application.objects import FieldPath
 from kubedrill.kube.objects import Object
 
 KINDS = ("Ingress", "HTTPRoute", "GRPCRoute")
+# The fields that only `find_rules` reads, in the form of shapes.py.
+_MATCH = {"path": {"type": str, "value": str}}
+_PATH = {"path": str}
+_SHAPE = {
+    "hostnames": [str],
+    "tls": [{"hosts": [str]}],
+    "rules": [{"host": str, "http": {"paths": [_PATH]}, "matches": [_MATCH]}],
+}
+# The beginning of a path, up to what only a regular expression has.
+_LITERAL = re.compile(r"(/([\w~%@:,=-]|\.(?![*+?]))*)*", re.ASCII)
 
 
 class Backend(NamedTuple):
@@ -18,6 +31,76 @@ class Backend(NamedTuple):
     name: str
     port: int | str | None
     field: FieldPath
+
+
+class Rule(NamedTuple):
+    """A request that a route sends to a Service.
+
+    Args:
+        host: '' for any.
+        tls: whether the host has a certificate.
+        condition: what else the request must have, in words; '' if a plain GET matches.
+    """
+
+    host: str
+    path: str
+    backend: Backend
+    tls: bool = False
+    condition: str = ""
+
+
+def find_rules(route: Object) -> Iterator[Rule]:
+    """Yield a request for each host and match of each rule that leads to a Service.
+
+    Raises:
+        shapes.Misshapen: a field has a wrong type.
+    """
+    spec = shapes.check_shape(route["spec"], _SHAPE, "spec")
+    with_certificate: list[str] = []
+    for certificate in spec.get("tls", ()):
+        with_certificate += certificate.get("hosts", ())
+    for backend in find_backends(route):
+        if backend.field[1] == "defaultBackend":
+            yield Rule("", "/", backend)
+            continue
+        rule = spec["rules"][backend.field[2]]
+        if route["kind"] == "Ingress":
+            host = rule.get("host", "")
+            path = rule["http"]["paths"][backend.field[5]].get("path")
+            yield Rule(_example_host(host), _example_path(path), backend, host in with_certificate)
+            continue
+        for host, match in product(spec.get("hostnames") or [""], rule.get("matches") or [{}]):
+            path = match.get("path", {}).get("value")
+            condition = "gRPC" if route["kind"] == "GRPCRoute" else _describe_condition(match)
+            yield Rule(_example_host(host), _example_path(path), backend, condition=condition)
+
+
+def count_other_rules(route: Object) -> int:
+    """Return how many rules or paths of a route lead to no Service, as redirects do."""
+    places: list[FieldPath] = []
+    for number, rule in enumerate(route["spec"].get("rules", ())):
+        paths = rule.get("http", {}).get("paths", ()) if route["kind"] == "Ingress" else ()
+        start = ("spec", "rules", number)
+        places += [(*start, "http", "paths", index) for index in range(len(paths))] or [start]
+    used = [backend.field for backend in find_backends(route)]
+    return sum(all(field[: len(place)] != place for field in used) for place in places)
+
+
+def _describe_condition(match: Object) -> str:
+    if match.get("method", "GET") != "GET":
+        return str(match["method"])
+    if match.get("path", {}).get("type") == "RegularExpression":
+        return "paths that match a regular expression"
+    return "certain headers or queries" if match.get("headers") or match.get("queryParams") else ""
+
+
+def _example_host(host: str) -> str:
+    return host.replace("*", "any")
+
+
+def _example_path(path: object) -> str:
+    literal = _LITERAL.match(str(path or "").removeprefix("^"))
+    return (literal and literal[0]) or "/"
 
 
 def find_backends(route: Object) -> Iterator[Backend]:

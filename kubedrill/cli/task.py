@@ -40,6 +40,8 @@ class Command(Task):  # type: ignore[type-arg]
     word = ""
     # The exit status after an error.
     error_status = 1
+    # Prints the details for `--dry`, given the flags.
+    plan: Callable[[Mapping[str, Any]], None] | None = None
 
     def __init__(self, *args: Any, declaration: Declaration | None = None, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -92,7 +94,8 @@ class Command(Task):  # type: ignore[type-arg]
             change = dry.describe_change(self.declaration.effect, flags)
             if change:
                 line = f"dry run, nothing was changed: this would {change}"
-                return friendly(console().line)(line)
+                friendly(console().line)(line)
+                return friendly(self.plan, self.error_status)(flags) if self.plan else None
         program_name.about(flags.get("name") or "")
         try:
             return super().__call__(*call.args, **call.kwargs)
@@ -161,6 +164,7 @@ def task(
     iterable: Sequence[str] = (),
     optional: Sequence[str] = (),
     name: str | None = None,
+    plan: Callable[[Mapping[str, Any]], None] | None = None,
 ) -> Callable[[Callable[..., int | None]], Command]:
     """Declare a command. The parameters of its function are its flags, and it returns its status.
 
@@ -175,6 +179,7 @@ def task(
         iterable: flags that may be repeated.
         optional: flags whose value may be left out.
         name: the command's name, if not that of the function.
+        plan: prints more for `--dry`, given the flags. It must change nothing.
 
     Raises:
         InvalidDeclaration: something is missing, or names a flag that the function lacks.
@@ -197,6 +202,7 @@ def task(
             iterable=iterable,
             optional=optional,
         )
+        command.plan = plan
         problems = list(_find_problems(command))
         if problems:
             raise InvalidDeclaration(command.typed_name, "; ".join(problems))

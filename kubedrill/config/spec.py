@@ -52,7 +52,7 @@ MAX_HOLLOW = 3000
 # Default subnets for pods: flannel's own, and a larger one for more than 100 hollow nodes.
 PODS, MANY_PODS = "10.244.0.0/16", "10.240.0.0/12"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
-_ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
+ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys that they lack.
 _NEWER = ("network", "zones", "ip_family", "pod_subnet_v6", "service_subnet_v6")
 # Members of an external etcd: the smallest number that survives the loss of one.
@@ -103,9 +103,9 @@ def _hollow(count: int) -> int:
 
 
 def _zones(count: int) -> int:
-    if 0 <= count <= len(_ZONES):
+    if 0 <= count <= len(ZONES):
         return count
-    raise ValueError(f"{count} zones: use 0 to {len(_ZONES)}")
+    raise ValueError(f"{count} zones: use 0 to {len(ZONES)}")
 
 
 def _count(data: Mapping[str, Any]) -> int:
@@ -283,7 +283,7 @@ class ClusterSpec(Frozen):
         if not self.zones or not number.isdecimal():
             return settings_of(self.nodes, key)
         # Nodes are numbered without gaps, so taking the zones in turn keeps each role balanced as it grows and shrinks.
-        zone = NodeSettings(labels={REGION: "kubedrill", ZONE: _ZONES[(int(number) - 1) % self.zones]})
+        zone = NodeSettings(labels={REGION: "kubedrill", ZONE: ZONES[(int(number) - 1) % self.zones]})
         return settings_of(self.nodes, key).over(zone)
 
     def zone_of(self, node: str) -> str:

@@ -64,7 +64,8 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
     return faults
 
 
-def _send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None:
+def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None:
+    """Copy a tool of conda-forge to the nodes that lack it. Raise BuildFailed if it is not available."""
     for node in nodes:
         if node.run(["test", "-e", path], check=False, show=False).status:
             version = pinned.of(conda_forge.CHANNEL)[tool].version
@@ -74,7 +75,7 @@ def _send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> Non
 
 def _binary(tool: str) -> Callable[[Cluster, Reporter], Sequence[Fault]]:
     def install(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-        _send(tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console)
+        send(tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console)
         return ()
 
     return install
@@ -90,7 +91,7 @@ def _metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
 
 
 def _traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    _send("traefik", traefik.BINARY, [cluster.node(FIRST)], console)
+    send("traefik", traefik.BINARY, [cluster.node(FIRST)], console)
     kinds, objects = traefik.gateway_kinds(console.say), traefik.objects(cluster.node(FIRST).name)
     return (
         Reserved(tuple(f"customresourcedefinition/{name}" for name in kinds), manifest="---\n".join(kinds.values())),

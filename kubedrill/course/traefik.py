@@ -24,6 +24,11 @@ kind: GatewayClass
 metadata: {name: traefik}
 spec: {controllerName: traefik.io/gateway-controller}
 END"""
+FOR_INGRESSES = (
+    rule("", "configmaps namespaces nodes secrets services", "get list watch"),
+    rule("discovery.k8s.io", "endpointslices", "list watch"),
+    rule("networking.k8s.io", "ingressclasses ingresses", "get list watch"),
+)
 _NAME, _NAMESPACE = "traefik", "kube-system"
 # The release that the Traefik in images/pinned.toml implements, with its checksum as in a go.sum.
 _MODULE, _SUM = "sigs.k8s.io/gateway-api@v1.5.1", "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0="
@@ -54,12 +59,7 @@ def gateway_kinds(say: Callable[[str], None]) -> dict[str, str]:
 
 def objects(node: str) -> list[dict[str, Any]]:
     """Return the controller's objects. Its pod runs on the node that has the binary."""
-    rules = [
-        rule("", "configmaps namespaces nodes secrets services", "get list watch"),
-        rule("discovery.k8s.io", "endpointslices", "list watch"),
-        rule("networking.k8s.io", "ingressclasses ingresses", "get list watch"),
-        rule("gateway.networking.k8s.io", "*", "get list watch update"),
-    ]
+    rules = [*FOR_INGRESSES, rule("gateway.networking.k8s.io", "*", "get list watch update")]
     arguments = [f"--entryPoints.{name}.address=:{port}" for name, (port, _) in _PORTS.items()]
     arguments += ["--entryPoints.ingress.asDefault", "--providers.kubernetesIngress", "--providers.kubernetesGateway"]
     arguments += ["--global.checkNewVersion=false", "--providers.providersThrottleDuration=200ms", "--log.level=WARN"]

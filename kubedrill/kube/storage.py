@@ -11,6 +11,8 @@ from kubedrill.kube.rbac import identity, rule
 STORAGE_CLASS = "standard"
 # Manifests for k3s, k3d and Rancher name this class.
 _K3S_CLASS = "local-path"
+CLASSES = (STORAGE_CLASS, _K3S_CLASS)
+PROVISIONER = "rancher.io/local-path"
 NAMESPACE = "local-path-storage"
 # /var is a volume of the node, so folders outlive its container.
 FOLDER = "/var/local-path"
@@ -73,13 +75,14 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
                 | (_SCRIPTS if helper_image else {}),
             },
             _deployment(image, upstream=bool(helper_image)),
-            _storage_class(STORAGE_CLASS, default=True),
-            _storage_class(_K3S_CLASS, default=False),
+            storage_class(STORAGE_CLASS, default=True),
+            storage_class(_K3S_CLASS, default=False),
         ]
     )
 
 
-def _storage_class(name: str, *, default: bool) -> dict[str, object]:
+def storage_class(name: str, *, default: bool) -> dict[str, object]:
+    """Return a StorageClass whose volumes are directories of nodes."""
     return {
         "apiVersion": "storage.k8s.io/v1",
         "kind": "StorageClass",
@@ -92,7 +95,7 @@ def _storage_class(name: str, *, default: bool) -> dict[str, object]:
                 "defaultVolumeType": "local",
             },
         },
-        "provisioner": "rancher.io/local-path",
+        "provisioner": PROVISIONER,
         "volumeBindingMode": "WaitForFirstConsumer",
         "reclaimPolicy": "Delete",
     }

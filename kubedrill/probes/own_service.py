@@ -46,6 +46,7 @@ class OwnService:
         host: name in TLS and in the header Host; '' for that of the URL.
         secure: whether a Service of the cluster speaks TLS; None if its port tells.
         number: tells services apart whose names differ only in parts that are not shown; 1 for the first.
+        label: the name to show instead of `text`; '' for none.
     """
 
     text: str = field(repr=False)
@@ -56,11 +57,12 @@ class OwnService:
     host: str = ""
     secure: bool | None = None
     number: int = 1
+    label: str = ""
 
     @property
     def name(self) -> str:
         """Name for everything that is printed or saved. `text` and `url` may hold a token."""
-        return f"{shown(self.text)}{f' ({self.number})' if self.number > 1 else ''}"
+        return f"{self.label or shown(self.text)}{f' ({self.number})' if self.number > 1 else ''}"
 
     @property
     def confidential(self) -> bool:

@@ -4,23 +4,33 @@ from __future__ import annotations
 
 import contextlib
 import json
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+from typing import Any
 
+from kubedrill.application import ports
+from kubedrill.application.metadata import labels_of, named
+from kubedrill.config.quantities import parse_quantity
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
-from kubedrill.faults.model import Fault
+from kubedrill.faults.model import Fault, Map, Plan
 from kubedrill.kube import unreachable
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
-from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.kube.selectors import Labels
+from kubedrill.kube.storage import CLASSES
+from kubedrill.providers.base import names
+from kubedrill.rehearsal.fitting import CONTROL_PLANE, Offer
 from kubedrill.rehearsal.guards import Key
+from kubedrill.rehearsal.manifests import stub
 from kubedrill.scenario.diagnosis import PROBES, pods_of
 from kubedrill.scenario.lab import Lab
+from kubedrill.system.wait import CheckResult
+from kubedrill.terminal.console import Console
 
-_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _SYN_SENT = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent"
 _SAVED_SYN_SENT = "/run/kubedrill-syn-sent"
 
@@ -28,6 +38,92 @@ _SAVED_SYN_SENT = "/run/kubedrill-syn-sent"
 def journalled(lab: Lab, change: Fault) -> AbstractContextManager[object]:
     """Make a change for the time of a block. After `kill -9`, `invoke heal` undoes it."""
     return inject(change, lab.cluster, Journal.of(lab.cluster.spec.name))
+
+
+@dataclass(frozen=True)
+class _Removal(Objects):
+    """Deletes objects when it is undone. The journal has only their names: they may be Secrets."""
+
+    sentence = "apply the application of a rehearsal"
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        return tuple(replace(plan, inject=()) for plan in super().plans(cluster, mark))
+
+
+def remove_afterwards(lab: Lab, stubs: Sequence[Object]) -> AbstractContextManager[object]:
+    """Delete objects at the end of a block. The block is refused if one exists before it."""
+    return journalled(lab, _Removal(as_yaml(stubs)))
+
+
+@contextlib.contextmanager
+def add_objects(lab: Lab, console: Console, objects: Sequence[Object]) -> Iterator[None]:
+    """Add objects of kubedrill's own for the time of a block."""
+    with remove_afterwards(lab, [stub(item["apiVersion"], *Key.of(item)) for item in objects]):
+        with console.keeping_no_commands():  # one may be a Secret
+            lab.kubectl_retrying("apply", "--filename=-", stdin=as_yaml(objects))
+        yield
+
+
+def as_yaml(objects: Sequence[Object]) -> str:
+    """Return objects as one manifest."""
+    return to_yaml([dict(item) for item in objects])
+
+
+def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
+    """Return a pod on a control plane, which network policies admit as they do the probe pod."""
+    labels = {**PROBES.labels, "kubedrill/pod": name}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "namespace": PROBES.namespace, "labels": labels},
+        "spec": {
+            "nodeName": node,
+            "automountServiceAccountToken": False,
+            "terminationGracePeriodSeconds": 0,
+            "tolerations": [{"operator": "Exists"}],
+            # Without a request, the pod would be the last on its node to get CPU.
+            "containers": [{**container, "resources": {"requests": {"cpu": "50m"}}}],
+        },
+    }
+
+
+def read_offer(lab: Lab) -> Offer:
+    """Return what the cluster has for pods."""
+
+    def list_items(path: str) -> list[dict[str, Any]]:
+        return lab.read(lambda: lab.api.items(path))
+
+    nodes = {node["metadata"]["name"]: node for node in list_items("/api/v1/nodes")}
+    workers = [nodes[name] for name in names(lab.workers())]
+    room = {}
+    for resource in ("cpu", "memory"):
+        room[resource] = min(
+            parse_quantity(node["status"]["allocatable"][resource]) for node in workers
+        )
+    storage_classes = list_items("/apis/storage.k8s.io/v1/storageclasses")
+    priority_classes = list_items("/apis/scheduling.k8s.io/v1/priorityclasses")
+    return Offer(
+        workers=[labels_of(node) for node in workers],
+        control_planes=[labels_of(nodes[name]) for name in names(lab.control_planes())],
+        room=room,
+        storage_classes=[*CLASSES, *(item["metadata"]["name"] for item in storage_classes)],
+        priority_classes=[item["metadata"]["name"] for item in priority_classes],
+    )
+
+
+@contextlib.contextmanager
+def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
+    """Give all workers labels that no node has, for the time of a block unless they stay."""
+    command = ["kubectl", "label", "nodes", "--", *names(lab.workers())]
+    add = [*command, *(f"{key}={value}" for key, value in labels.items())]
+    node = lab.control_planes()[0]
+    if stays:
+        node.run(add)
+        yield
+        return
+    remove = [*command, *(f"{key}-" for key in labels)]
+    with journalled(lab, Script(node.name, shlex.join(add), shlex.join(remove))):
+        yield
 
 
 @contextlib.contextmanager
@@ -46,9 +142,22 @@ def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
         yield
 
 
+def await_dns(lab: Lab) -> None:
+    """Wait until CoreDNS has moved."""
+
+    def has_moved() -> CheckResult:
+        workers = names(lab.workers())
+        pods = lab.api.pods("kube-system", "k8s-app=kube-dns")
+        living = [pod for pod in pods if not pod.deleting]
+        moved = all(pod.ready and pod.node not in workers for pod in living)
+        return moved, "CoreDNS is still moving"
+
+    lab.expect_quietly(has_moved, lambda result: result, within=60)
+
+
 def _patch_dns(label_value: str | None) -> str:
     """Return the command that ties CoreDNS to the control plane; with None, that frees it."""
-    pod = {"spec": {"nodeSelector": {_CONTROL_PLANE: label_value}}}
+    pod = {"spec": {"nodeSelector": {CONTROL_PLANE: label_value}}}
     patch = json.dumps({"spec": {"template": pod}})
     return f"kubectl --namespace kube-system patch deployment coredns --patch '{patch}'"
 
@@ -66,13 +175,21 @@ def shorten_conntrack(lab: Lab) -> AbstractContextManager[object]:
 
 
 @contextlib.contextmanager
-def admit_probes(lab: Lab, probes: Collection[OwnService]) -> Iterator[None]:
-    """Let the probe pod, and nobody else, through the user's network policies."""
+def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterator[None]:
+    """Let the probe pod, and nobody else, through the user's network policies.
+
+    Args:
+        called: NAMESPACE/NAME of each Service with a port; None stands for all its ports.
+    """
     policies = lab.read(lambda: lab.api.items("/apis/networking.k8s.io/v1/networkpolicies"))
+    services = lab.read(lambda: lab.api.items("/api/v1/services")) if policies else []
     admissions = {}
-    for probe in probes:
-        for policy in _admissions(lab, probe, policies):
-            admissions[Key.of(policy)] = dict(policy)
+    for service in services:
+        for port in ports.tcp(service["spec"]):
+            if {(named(service), port["port"]), (named(service), None)}.isdisjoint(called):
+                continue
+            for policy in _admissions(lab, service, port, policies):
+                admissions[Key.of(policy)] = dict(policy)
     if not admissions:
         yield
         return
@@ -81,15 +198,14 @@ def admit_probes(lab: Lab, probes: Collection[OwnService]) -> Iterator[None]:
         yield
 
 
-def _admissions(lab: Lab, probe: OwnService, policies: Sequence[Object]) -> Iterator[Object]:
+def _admissions(
+    lab: Lab, service: Object, service_port: Object, policies: Sequence[Object]
+) -> Iterator[Object]:
     """Yield a policy for each pod of a Service that the probe pod may not reach."""
-    service = lab.services.watched.found(probe.lane)
-    if not policies or not service or not service["spec"].get("selector"):
+    if not service["spec"].get("selector"):
         return
     namespace = service["metadata"]["namespace"]
     nearby = [policy for policy in policies if policy["metadata"]["namespace"] == namespace]
-    probed = own_service.port(probe, service)
-    service_port = next(port for port in service["spec"]["ports"] if port["port"] == probed)
     for pod in pods_of(lab.api, service):
         pod_port = unreachable.target(service_port, pod)
         if not pod_port:

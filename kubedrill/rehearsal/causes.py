@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from kubedrill.api import NODE_GRACE
 from kubedrill.checkup.findings import Disruption
 from kubedrill.rehearsal.figures import MeasuredRow
 from kubedrill.rehearsal.record import Advice, Dependency, Part
@@ -12,6 +13,14 @@ from kubedrill.report.formatting import milliseconds
 from kubedrill.results.availability import percentile
 
 UNKNOWN = "the check-up has no finding for this; see the timeline for the first failed request"
+SHALLOW = (
+    "a connection or a health check shows no dependency; name a real request with "
+    "--service NAMESPACE/NAME:PORT/PATH, or your own client in rehearse.yaml"
+)
+UNAVOIDABLE = (
+    "requests go to dead pods until their node is NotReady, whatever the manifests say; "
+    f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s"
+)
 _STUCK = "it is down until the node is back, or somebody removes the node and its pods"
 
 
@@ -64,6 +73,20 @@ def cite(advice: Sequence[Advice], service: str, disruption: Disruption) -> list
     """Return the findings that may explain why requests to a Service failed."""
     about_service = [item for item in advice if service in item.services]
     return [item for item in about_service if disruption in item.explains]
+
+
+def measure_crash(measured: MeasuredRow, parts: Sequence[Part]) -> tuple[float, float]:
+    """Return the highest percentage of failed requests until NotReady, and how long that took."""
+    worst = (0.0, 0.0)
+    for part in parts:
+        if part.eviction and part.eviction.not_ready:
+            requests = measured.sent_in((part.start, part.eviction.not_ready))
+            failed = [request for request in requests if request.outcome != "ok"]
+            if failed:  # the fault takes a moment to begin
+                since = failed[0].start
+                share = 100 * len(failed) / sum(request.start >= since for request in requests)
+                worst = max(worst, (round(share, 1), round(part.eviction.not_ready - since, 1)))
+    return worst
 
 
 def describe_defaults(measured: MeasuredRow, parts: Sequence[Part]) -> list[str]:

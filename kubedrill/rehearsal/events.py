@@ -26,11 +26,10 @@ from kubedrill.api import (
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.drain import require_drainable
 from kubedrill.kube.objects import Object
-from kubedrill.rehearsal import node_loss
+from kubedrill.rehearsal import node_loss, readiness
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
-from kubedrill.rehearsal.probes import service_of
-from kubedrill.rehearsal.record import Dependency, Part
-from kubedrill.rehearsal.running import Application, rolls
+from kubedrill.rehearsal.record import Dependency, Part, RowKind
+from kubedrill.rehearsal.running import Application
 
 # A release restarts all workloads at once, but their starts would take the cores from the probes.
 _RESTARTS_AT_ONCE = 4
@@ -88,11 +87,14 @@ def rollout(lab: Lab, app: Application) -> Iterator[Part]:
     """Restart each workload, as a new release does."""
     rolling = []
     for workload in app.workloads():
-        if rolls(workload):
+        if readiness.rolls(workload):
             rolling.append(workload)
         else:
             why = "it has no pods, or does not update all of them by itself"
             lab.note(f"{workload} is not restarted: {why}")
+    for pod in readiness.list_operated_pods(lab.read(app.inventory)):
+        owner = pod["metadata"]["ownerReferences"][0]
+        lab.note(f"the {owner['kind']} {owner['name']} is not restarted: only its operator can")
     for first in range(0, len(rolling), _RESTARTS_AT_ONCE):
         for workload in rolling[first : first + _RESTARTS_AT_ONCE]:
             yield Part(f"{workload} restarts", lab.now(), hit=app.rows_of(workload))
@@ -138,7 +140,7 @@ def _is_of_daemon_set(pod: Object) -> bool:
 
 @event("node-failure", nature=Nature.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
 def node_failure(lab: Lab, app: Application) -> Iterator[Part]:
-    """Kill workers, one at a time, until each Service has lost a pod."""
+    """Kill workers, one at a time: for each workload, the one with most of its pods."""
     places = {name: [name] for name in names(lab.workers())}
     for node in node_loss.pick_places(app, places):
         yield from node_loss.lose(lab, app, f"{node} is dead", [node], [KillNode(node)])
@@ -146,7 +148,7 @@ def node_failure(lab: Lab, app: Application) -> Iterator[Part]:
 
 @event("zone-failure", nature=Nature.CRASH, default_limit=5, disruption=Disruption.ZONE_LOSS)
 def zone_failure(lab: Lab, app: Application) -> Iterator[Part]:
-    """Cut zones off, one at a time, until each Service has lost a pod. Their pods go on running."""
+    """Cut zones off in the same way, one at a time. Their pods go on running."""
     zones: dict[str, list[str]] = {}
     for node in lab.read(lab.api.nodes):
         if node.zone and node.name in names(lab.workers()):
@@ -180,14 +182,18 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
 
     Another Service of the same pods, such as that for the peers of a database, is not one of them.
     """
+    calling = [row for row in app.rows.all if row.kind is not RowKind.PODS]
+    pods_by_row = app.pods_by_row()
     dependents = {}
-    for row, pods in app.pods_by_row().items():
-        service = service_of(app.probes[row])
-        same_pods = app.rows_with(pods)
+    for row in calling:
+        if row.kind is RowKind.ROUTE:
+            continue
+        service = row.service
+        same_pods = app.rows_with(pods_by_row[row.name])
         others = []
-        for other, probe in app.probes.items():
-            if service_of(probe) != service and other not in same_pods:
-                others.append(other)
+        for other in calling:
+            if other.service != service and other.name not in same_pods:
+                others.append(other.name)
         if others:
             dependents[service] = tuple(others)
     return dependents

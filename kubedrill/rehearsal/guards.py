@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from kubedrill.application.metadata import api_group
 from kubedrill.application.objects import Located
+from kubedrill.application.pods import find_containers
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.manifests import stub
 from kubedrill.scenario.run_verdict import Inconclusive
@@ -37,6 +38,26 @@ def lacking_crds(objects: Sequence[Located], served_groups: Collection[str]) -> 
             groups.add(str(item.get("spec", {}).get("group")))
     # A group without a dot is one of Kubernetes. If it is wrong, the API has to refuse it.
     return [item for item in objects if "." in api_group(item) and api_group(item) not in groups]
+
+
+def describe_left_out(left_out: Sequence[Located]) -> str:
+    """Return the note on the objects of `lacking_crds`."""
+    kinds = sorted({item["kind"] for item in left_out})
+    return f"left out, since the cluster lacks their CRDs: {', '.join(kinds)}"
+
+
+def require_no_pods(left_out: Sequence[Located]) -> str:
+    """Return why the other objects are not to blame if they fail without those that are left out.
+
+    Raises:
+        Inconclusive: one of them has pods, so a part of the application would be missing.
+    """
+    advice = "to install their operators first: --needs PATH"
+    with_pods = [item for item in left_out if any(find_containers(item))]
+    if with_pods:
+        names = ", ".join(f"{item['kind']} {item.name}" for item in with_pods[:_NAMED_AT_MOST])
+        raise Inconclusive(f"these objects have pods, but no CRD: {names}; {advice}")
+    return f"it may need the objects that were left out; {advice}"
 
 
 def with_namespaces(objects: Sequence[Located]) -> list[Located]:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from kubedrill.rehearsal import table
 from kubedrill.rehearsal.event_kinds import Nature
 from kubedrill.rehearsal.figures import MeasuredRow
-from kubedrill.rehearsal.record import Outcome, Record
+from kubedrill.rehearsal.record import Outcome, Record, RowKind
 from kubedrill.results import notes
 from kubedrill.results.run import Cell, Run, Sample
 from kubedrill.scenario import run_verdict
@@ -43,6 +43,13 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], record: Record) -> 
     reason = worst.reason
     if worst is own and _cells_tell_all(own, record):
         reason = _count(cells)
+    elif (
+        worst is own
+        and own.cells
+        and not requirements
+        and not (record.ending.error or record.doubts)
+    ):
+        reason = "no event has reached a row that could measure it"
 
     run = replace(
         notes.drop_failed_requests(run),
@@ -94,5 +101,6 @@ def _count(cells: Sequence[Cell]) -> str:
 
 def _overloads_host(rows: Sequence[MeasuredRow]) -> bool:
     """Return whether the slow requests of one round take longer than the time between rounds."""
-    slow = [row.usual_latency for row in rows if row.usual_latency > _SLOW]
-    return bool(slow) and sum(slow) > rows[0].figures.interval
+    probed = [row for row in rows if row.row.kind not in (RowKind.CLIENT, RowKind.PODS)]
+    slow = [row.usual_latency for row in probed if row.usual_latency > _SLOW]
+    return bool(slow) and sum(slow) > probed[0].figures.interval

@@ -11,8 +11,8 @@ from pydantic import TypeAdapter
 
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
-from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
+from kubedrill.report.formatting import milliseconds
 from kubedrill.results.run import Cell
 from kubedrill.scenario.request_rules import FAILURES, LATENCY
 from kubedrill.scenario.stop_when import Limit
@@ -21,6 +21,8 @@ ALL = "all"
 # Kinds of limits, besides FAILURES and LATENCY. A check either passes or does not.
 DOWNTIME = "downtime"
 CHECK = "check"
+# A default limit of crashes: requests succeed again soon after the node is NotReady.
+RECOVERY = "recovery"
 # A figure is worse than the baseline's beyond this factor, plus seconds or percentage points.
 _FACTOR = 1.5
 _MARGINS = {DOWNTIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
@@ -54,16 +56,22 @@ class Limits:
     given: tuple[GivenLimit, ...] = ()
     baseline: tuple[Cell, ...] = ()
 
-    def wanted(self, row: str, event: EventKind) -> dict[str, float]:
-        """Return the limits of a cell by their kinds. The user's limits replace the default."""
+    def wanted(self, row: str, event: EventKind, *, defaults: bool = True) -> dict[str, float]:
+        """Return the limits of a cell by their kinds. The user's limits replace the defaults."""
         limits = {}
         # The application does not decide how long a dependency is down.
         if event.nature is not Nature.DEPENDENCY:
             limits.update(self._given_for(row, ""))
         limits.update(self._given_for(row, event.name))
-        if event.default_limit is not None and not judges_failures(limits):
+        if defaults and event.default_limit is not None and not judges_failures(limits):
             limits[DOWNTIME] = event.default_limit
+            if event.nature is Nature.CRASH:
+                limits[RECOVERY] = 0
         return limits
+
+    def excuses_no_recovery(self, row: str, event: EventKind) -> bool:
+        """Return whether the baseline did not recover either. Older ones show that as an outage."""
+        return any(self._missed_before(row, event, kind) for kind in (RECOVERY, DOWNTIME))
 
     def allowed(self, row: str, event: EventKind, kind: str, wanted: float) -> float:
         """Return a limit of a cell, widened if the baseline has missed it too."""
@@ -96,7 +104,22 @@ class Limits:
 
 def judges_failures(limits: Mapping[str, float]) -> bool:
     """Return whether one of a cell's limits is about failed requests, and not only latency."""
-    return DOWNTIME in limits or FAILURES in limits
+    return not {DOWNTIME, FAILURES, RECOVERY}.isdisjoint(limits)
+
+
+def describe(limits: Mapping[str, float], recovery_seconds: float) -> str:
+    """Return the limits of a cell in words."""
+    words = []
+    for kind, limit in limits.items():
+        if kind == RECOVERY:
+            words.append(f"recovery within {recovery_seconds:g} s after the node is NotReady")
+        elif kind == FAILURES:
+            words.append(f"at most {limit:g} % of requests fail")
+        elif kind == LATENCY:
+            words.append(f"p99 of at most {milliseconds(limit)}")
+        else:
+            words.append(f"no outage over {limit:g} s" if limit else "no failed request")
+    return ", and ".join(words)
 
 
 def exceeds(cell: Cell, kind: str, limit: float) -> bool:
@@ -115,9 +138,16 @@ def _figure(cell: Cell, kind: str) -> float:
 
 
 def parse_within(
-    texts: Sequence[str], probes: Mapping[str, OwnService], events: Sequence[str]
+    texts: Sequence[str],
+    rows_by_name: Mapping[str, Sequence[str]],
+    events: Sequence[str],
+    *,
+    more_rows: bool = False,
 ) -> tuple[GivenLimit, ...]:
     """Return the limits in texts such as 'shop/cart 5s', 'drain shop/cart 1%' or 'all p99 200ms'.
+
+    Args:
+        more_rows: whether Services may still appear, so that an unknown one is no mistake.
 
     Raises:
         InvalidSpec: a text names no Service or no limit.
@@ -127,9 +157,11 @@ def parse_within(
         words = text.split()
         event = words.pop(0) if words and words[0] in events else ""
         name = words.pop(0) if words else ""
-        rows = [row for row in probes if name in (ALL, row) or probes[row].is_called(name)]
-        if not rows:
-            guess = nearest(name, [*probes, *events, ALL])
+        rows = rows_by_name.get(name, ())
+        if name not in rows_by_name and not (more_rows and "/" in name):
+            # A longer name may have a token in its path.
+            known = [row for row in rows_by_name if ":" not in row]
+            guess = nearest(name, [*known, *events])
             raise InvalidSpec(
                 f"--within: there is no Service or event '{name}'{guess}",
                 todo=['write "[EVENT] NAMESPACE/NAME LIMIT", such as "drain shop/cart 5s"'],

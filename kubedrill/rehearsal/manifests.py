@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from kubedrill.application import defaults
+from kubedrill.application import defaults, operators
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import Located
 from kubedrill.application.pods import find_containers
@@ -75,14 +75,19 @@ class Manifests:
         return any(finding.patch for finding in self.findings)
 
     @property
-    def has_custom_kinds(self) -> bool:
-        """Whether the files define kinds, from whose objects an operator may create Services."""
+    def defines_kinds(self) -> bool:
+        """Whether the files have CRDs, and so perhaps an operator."""
         return any(item["kind"] == "CustomResourceDefinition" for item in self.objects)
+
+    @property
+    def has_custom_kinds(self) -> bool:
+        """Whether an operator may create pods and Services for one of the objects."""
+        return any(map(operators.may_create_pods, self.objects))
 
     @property
     def may_use_control_planes(self) -> bool:
         """Whether a pod could get past the taint of a control plane."""
-        return self.has_custom_kinds or _has_key(self.placed, ("tolerations", "nodeName"))
+        return self.defines_kinds or _has_key(self.placed, ("tolerations", "nodeName"))
 
     def images(self) -> list[str]:
         """Return the images of all containers, each once."""
@@ -100,6 +105,9 @@ class Manifests:
             # Kubernetes would pull the tag `latest` even if the node has it.
             if archives.full_name(container["image"]) in loaded:
                 container["imagePullPolicy"] = "IfNotPresent"
+        for item in objects:
+            if item["kind"] == "Job" and isinstance(item.get("spec"), dict):
+                item["spec"].pop("ttlSecondsAfterFinished", None)  # its end would go unseen
         return objects
 
     def claims(self) -> list[Object]:
@@ -122,7 +130,7 @@ def _copy(objects: Sequence[Located]) -> list[Located]:
 
 
 def _cite(finding: Finding) -> str:
-    problem = f"{finding.what} ({finding.rule}, {finding.place})"
+    problem = f"{finding.workload}: {finding.what} ({finding.rule}, {finding.place})"
     if finding.patch:
         return f"{problem}; fix: {finding.remedy}"
     return f"{problem}; {finding.remedy}"

@@ -7,12 +7,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from kubedrill.api import NODE_GRACE, CheckResult, Fault, Lab, NodeSnapshot, recovery
+from kubedrill.application.metadata import is_deleting
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.errors import TimedOut
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.guards import Key
-from kubedrill.rehearsal.record import Eviction, Part
+from kubedrill.rehearsal.record import RECOVERY_SECONDS, Eviction, Part
 from kubedrill.rehearsal.running import Application
 from kubedrill.report.formatting import count
 from kubedrill.scenario import bystanders
@@ -24,26 +25,29 @@ _WAIT_FOR_STUCK = 12
 
 
 def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    """Pick nodes or zones until every Service has lost a pod.
+    """Pick nodes or zones until each row and each workload has lost its worst one.
 
-    A place that has all pods of a Service comes first. Pods move, so each pick looks anew.
+    The worst place is one with most of its pods. Pods move, so each pick looks anew.
 
     Args:
         places: the nodes of each place.
     """
-    hit: set[str] = set()
-    wiped: set[str] = set()
-    for _ in places:
-        pods = app.pods_by_row()
-        effects = {place: _effect(pods, nodes) for place, nodes in places.items()}
-        gains = {}
-        for place, (would_hit, would_wipe) in effects.items():
-            gains[place] = (len(set(would_wipe) - wiped), len(set(would_hit) - hit))
-        best = max(gains, key=lambda place: gains[place])
-        if gains[best] == (0, 0):
+    done: set[str] = set()
+    while True:
+        groups = app.pods_by_row()
+        for workload in app.workloads():
+            living = [pod for pod in workload.pods if not is_deleting(pod)]
+            groups[f"{workload.kind} {workload}"] = living
+        worst_for: dict[str, list[str]] = {place: [] for place in places}
+        for name in groups.keys() - done:
+            counts = {place: len(_on(groups[name], nodes)) for place, nodes in places.items()}
+            for place, pods in counts.items():
+                if pods and pods == max(counts.values()):
+                    worst_for[place].append(name)
+        best = max(worst_for, key=lambda place: len(worst_for[place]))
+        if not worst_for[best]:
             return
-        hit.update(effects[best][0])
-        wiped.update(effects[best][1])
+        done.update(worst_for[best])
         yield best
 
 
@@ -74,10 +78,14 @@ def lose(
     with lab.fault(*faults, role="runs pods of yours"):
         what = f"{', '.join(lost)}: NotReady"
         lab.expect(what, lab.api.nodes, partial(_are_not_ready, lost), within=2 * grace + 20)
+        not_ready = lab.now()
         lab.hold(_PAUSE)
         tolerations = _evict(lab, app.pods_on(lost))
         evicted = lab.now()
         _await_replacement(lab, app, lost)
+        # Only requests after the time to recover can show that the application has.
+        remaining = not_ready + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE) - lab.now()
+        lab.hold(max(0, remaining) / lab.cluster.slow)
         stuck: list[str] = []
         for workload in _stuck(lab.read(app.inventory), lost):
             stuck += app.rows_of(workload)
@@ -88,7 +96,7 @@ def lose(
                 stuck.append(row)
             else:
                 delays[row] = NODE_GRACE - grace + toleration - _PAUSE
-        part.eviction = Eviction(evicted, lab.now(), delays, tuple(stuck))
+        part.eviction = Eviction(evicted, lab.now(), delays, tuple(stuck), not_ready)
     lab.expect("the nodes take pods again", lab.api.nodes, _take_pods, within=120)
     app.await_normal("all pods are ready again")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.probes import in_pod
@@ -11,12 +11,14 @@ from kubedrill.probes.base import Probe
 from kubedrill.probes.read import ApiRead
 from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.rehearsal.events import Event
-from kubedrill.rehearsal.reading import NAME, Plan
-from kubedrill.rehearsal.record import Conditions, Part, Played, PlayedEvent
+from kubedrill.rehearsal.installing import Installed
+from kubedrill.rehearsal.reading import NAME
+from kubedrill.rehearsal.record import Conditions, Part, Played, PlayedEvent, Window
 from kubedrill.rehearsal.running import Application
 from kubedrill.rehearsal.settings import Settings
 from kubedrill.rehearsal.verifying import verify
-from kubedrill.results.run import Lane
+from kubedrill.results import availability
+from kubedrill.results.run import Lane, Sample, write_samples
 from kubedrill.scenario import Scenario, excuses, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.lab import Lab
@@ -26,33 +28,59 @@ from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
 _BASELINE_SECONDS = 3
+# The samples of the user's own clients, and of ready pods.
+MoreSamples = Mapping[Lane, Sequence[Sample]]
 
 
-def play(lab: Lab, application: Application, plan: Plan, drill: Scenario | None) -> Played:
+def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played, MoreSamples]:
     """Play the events of a plan, or else one drill beside the application.
 
     Raises:
         Unmet: the application does not respond even before any fault.
         Inconclusive: `--verify` fails before any fault, or the Services were not sampled.
     """
+    application = installed.application
+    settings = installed.plan.settings
     if drill is None:
-        events = _play_events(lab, application, plan.events, plan.settings)
+        _take_baseline(lab, installed)
+        events = _play_events(lab, application, installed.plan.events, settings)
     else:
-        events = [_play_drill(lab, application, drill, plan.settings)]
+        events = [_play_drill(lab, application, drill, settings)]
+    more_samples = {source.lane: source.collect() for source in application.sources.values()}
     lab.verify()
-    for probe in application.probes.values():
+    for probe in application.rows.in_probe_pod.values():
         lab.figures(probe.lane)  # raises if the probe has no samples
     lab.services.has_table = True
-    return Played(tuple(events), _conditions(lab, application))
+    return Played(tuple(events), _conditions(lab, application)), more_samples
+
+
+def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.Measured:
+    """Return a run with the samples that its monitor did not take, and store these beside it."""
+    run = measured.run
+    samples = dict(measured.samples)
+    faults = [(fault.injected, fault.healed or run.duration) for fault in run.faults]
+    for lane, of_lane in more_samples.items():
+        samples[lane.name] = of_lane
+        write_samples(of_lane, measured.folder, lane.name)
+        end = max((sample.end for sample in of_lane), default=run.duration)
+        figures = availability.figures(lane, of_lane, faults, end)
+        run = replace(run, lanes=(*run.lanes, lane), figures=(*run.figures, figures))
+    return replace(measured, run=run, samples=samples)
+
+
+def _take_baseline(lab: Lab, installed: Installed) -> None:
+    application = installed.application
+    # The probe pod ends at once if it has nothing to send.
+    probe_node = lab.control_planes()[0].name if application.rows.in_probe_pod else None
+    interval = duration(installed.plan.settings.interval)
+    with installed.start.responding():
+        lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
+        application.await_normal("all Services respond")
 
 
 def _play_events(
     lab: Lab, application: Application, events: Sequence[Event], settings: Settings
 ) -> list[PlayedEvent]:
-    with application.starting():
-        probe_node = lab.control_planes()[0].name
-        lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=duration(settings.interval))
-        application.await_normal("all Services respond")
     played: list[PlayedEvent] = []
     for event in events:
         lab.say(f"{event.kind.name}: {event.play.__doc__}")
@@ -93,12 +121,14 @@ def _play_drill(
     _verify_before(lab, settings, kind, is_first=True)
     start = lab.now()
     drill.body(lab)
-    probes = application.probes
-    if not any(probe.lane in lab.monitor.samples() for probe in probes.values()):
+    lanes = {probe.lane for probe in application.rows.in_probe_pod.values()}
+    if lanes and lanes.isdisjoint(lab.monitor.samples()):
         raise Inconclusive(f"{drill.name} has no probe pod, or does not call lab.verify()")
-    hit = tuple(row for row in probes if lab.services.watched.was_hit(probes[row].lane))
+    rows = application.rows.all
+    hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.lane)}
+    hit = tuple(row.name for row in rows if row.service in hit_services)
     part = Part(drill.name, start, hit, end=lab.now())
-    application.await_start()
+    application.await_ready()
     return PlayedEvent(kind, (part,), verify_problem=_verify_after(lab, settings, kind))
 
 
@@ -118,12 +148,13 @@ def _verify_after(lab: Lab, settings: Settings, event: EventKind) -> str | None:
 
 def _conditions(lab: Lab, application: Application) -> Conditions:
     unsampled = {}
-    nodes_down = {}
-    for row, probe in application.probes.items():
-        reason = lab.monitor.unasked(probe.lane)
+    down_times: dict[str, list[Window]] = {}
+    for row in application.rows.all:
+        reason = lab.monitor.unasked(row.lane)
         if reason:
-            unsampled[row] = reason
-        nodes_down[row] = tuple(lab.services.watched.down_times(probe.lane))
+            unsampled[row.name] = reason
+        down_times.setdefault(row.service, []).extend(lab.services.watched.down_times(row.lane))
+    nodes_down = {row.name: tuple(down_times[row.service]) for row in application.rows.all}
     return Conditions(
         slowdown=lab.cluster.slow,
         cpu=lab.monitor.cores.notes(),

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from kubedrill.application import ports
 from kubedrill.application.metadata import named
 from kubedrill.application.requests import derive_request
-from kubedrill.application.workloads import Inventory
+from kubedrill.application.workloads import Inventory, sends_to
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
@@ -32,10 +33,10 @@ def of(
         operators: whether the files have custom resources, from which further Services may come.
 
     Raises:
-        InvalidSpec: `--service` names none of the Services, or there is nothing to probe.
+        InvalidSpec: `--service` names none of the Services, or there are too many.
     """
     services = {named(service): service for service in inventory.services}
-    given = _read_given_probes(settings)
+    given = read_given(settings)
     for probe in given:
         _require_service(probe, services, operators=operators)
     probes = []
@@ -47,6 +48,8 @@ def of(
             probes += chosen
         elif any(workload.canary for workload in inventory.behind(service)):
             notes.append(f"{name} is not probed: only Flagger would create its pods")
+        elif _is_for_peers(service, inventory):
+            notes.append(f"{name} is not probed: it is for peers, and clients have another Service")
         elif port is None:
             notes.append(f"{name} is not probed: it has no TCP port of these pods")
         elif port.for_metrics:
@@ -58,7 +61,7 @@ def of(
             probe = own_service.of_request(request, settings.good, settings.header, settings.host)
             probes.append(probe)
     probes += [probe for probe in given if service_of(probe) not in services]
-    if not 0 < len(probes) <= MAX_PROBES:
+    if len(probes) > MAX_PROBES:
         limit = f"a rehearsal probes 1 to {MAX_PROBES} Services"
         raise InvalidSpec(
             f"{limit}, but the manifests have {len(probes)} with pods",
@@ -68,12 +71,28 @@ def of(
     return _name_rows(probes), notes
 
 
+def _is_for_peers(service: Object, inventory: Inventory) -> bool:
+    """Return whether a Service is headless, and its pods have an ordinary one for clients."""
+    if not ports.is_headless(service):
+        return False
+    siblings: list[Object] = []
+    for workload in inventory.behind(service):
+        siblings += workload.services
+    for pod in inventory.stray_index.selected_by(service):
+        siblings += [other for other in inventory.services if sends_to(other, pod)]
+    for sibling in siblings:
+        port = inventory.best_port(sibling)
+        if port and port.for_clients and not ports.is_headless(sibling):
+            return True
+    return False
+
+
 def service_of(probe: OwnService) -> str:
     """Return NAMESPACE/NAME of the Service that a probe calls."""
     return "/".join(own_service.place(probe))
 
 
-def _read_given_probes(settings: Settings) -> Sequence[OwnService]:
+def read_given(settings: Settings) -> Sequence[OwnService]:
     """Return the probes of `--service`."""
     if not settings.service:
         return ()
@@ -90,9 +109,14 @@ def _read_given_probes(settings: Settings) -> Sequence[OwnService]:
 def _require_service(probe: OwnService, services: Mapping[str, Object], *, operators: bool) -> None:
     """Raise if a probe names a Service or a port that the application will not have."""
     name = service_of(probe)
+    require_known(name, list(services), operators=operators)
     if name in services:
         own_service.located(probe, services[name])  # raises if the Service has no such port
-    elif not operators:
+
+
+def require_known(name: str, services: Sequence[str], *, operators: bool) -> None:
+    """Raise InvalidSpec if NAMESPACE/NAME is no Service, and no operator may create it."""
+    if name not in services and not operators:
         guess = nearest(name, list(services)) if services else ""
         raise InvalidSpec(f"the manifests have no Service {name}{guess}")
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
+from enum import StrEnum
 from pathlib import Path
 
 from pydantic import TypeAdapter
@@ -21,20 +22,42 @@ from kubedrill.scenario.run_verdict import Ending, Excuse
 
 FILE = "rehearsal.json"
 Window = tuple[float, float]
+# Seconds after a node is NotReady in which an application must have recovered.
+RECOVERY_SECONDS = 5
+# Seconds after which an operation of the user's own client has failed, whatever its result.
+CLIENT_PATIENCE = 5.0
+
+
+class RowKind(StrEnum):
+    """What a row measures."""
+
+    # A rule of an Ingress or HTTPRoute, through a controller.
+    ROUTE = "route"
+    # A request that users send, too.
+    REQUEST = "request"
+    HEALTH = "health"
+    CONNECTION = "connection"
+    # The operations of the user's own client.
+    CLIENT = "client"
+    # Whether a workload without a Service has a ready pod.
+    PODS = "pods"
 
 
 @dataclass(frozen=True)
 class Row:
-    """A row of the table: one probe of a Service.
+    """A row of the table.
 
     Args:
-        service: NAMESPACE/NAME.
-        lane: the name of the probe's samples.
+        service: NAMESPACE/NAME of the Service that responds in the end, or of the workload.
+        lane: the name of its samples.
+        request: what is sent, in words.
     """
 
     name: str
     service: str
     lane: str
+    request: str = ""
+    kind: RowKind = RowKind.REQUEST
 
 
 @dataclass(frozen=True)
@@ -43,7 +66,7 @@ class Advice:
 
     Args:
         text: the problem, its place in the files, and the fix.
-        services: the Services that send requests to the finding's workload.
+        services: those that send requests to the finding's workload.
     """
 
     rule: str
@@ -60,12 +83,14 @@ class Eviction:
         nodes_returned: when the nodes were given back.
         default_delays: by row, how much later Kubernetes' defaults would have evicted its pods.
         stuck: the rows that can get no pod until the nodes return.
+        not_ready: when the nodes became NotReady; 0 if that is unknown.
     """
 
     time: float
     nodes_returned: float
     default_delays: Mapping[str, float]
     stuck: tuple[str, ...] = ()
+    not_ready: float = 0.0
 
 
 @dataclass(frozen=True)

@@ -22,7 +22,6 @@ from kubedrill.results import run as runs
 from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import narrator, runner
 from kubedrill.system import locks
-from kubedrill.terminal.console import Console
 
 FIXES = "fixes"
 _WITH_FIXES = "with-fixes"
@@ -62,13 +61,12 @@ def reserve(out: Path | None) -> Iterator[None]:
         yield
 
 
-def keep(measured: runner.Measured, run: Run, record: Record, console: Console) -> Result:
-    """Tell the requirements of a judged run, and save it, with the logs if it has not passed."""
+def keep(measured: runner.Measured, run: Run, record: Record) -> Result:
+    """Save a judged run, with the logs if it has not passed. Its steps get the requirements."""
     steps = list(run.steps)
     for requirement in filter(table.is_of_a_cell, run.requirements):
         text, kind = narrator.describe(requirement)
         steps.append(Step(run.duration, "verify", text, kind))
-        console.say(text)
     run = replace(run, steps=tuple(steps))
     measured.keep(run)
     records.save(record, measured.folder)

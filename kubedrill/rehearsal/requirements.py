@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import groupby
 
 from kubedrill.host.cpu import CpuLog
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.figures import MeasuredRow
-from kubedrill.rehearsal.limits import DOWNTIME
-from kubedrill.rehearsal.record import Conditions, Part, Window
-from kubedrill.results.run import Requirement
+from kubedrill.rehearsal.limits import DOWNTIME, RECOVERY
+from kubedrill.rehearsal.record import (
+    CLIENT_PATIENCE,
+    RECOVERY_SECONDS,
+    Conditions,
+    Part,
+    RowKind,
+    Window,
+)
+from kubedrill.results.run import Requirement, Sample
 from kubedrill.scenario import excuses, watched
 from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.request_rules import LATENCY, RequestLimit
+from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
+
+# Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
+_RECOVERED = 20
 
 
 @dataclass(frozen=True)
@@ -30,27 +41,47 @@ class Period:
     by_chance: bool = False
 
 
-def periods(row: str, event: EventKind, parts: Sequence[Part]) -> list[Period]:
-    """Return one period for each fault of a dependency, or else one for the whole event."""
+def periods(
+    row: str, event: EventKind, parts: Sequence[Part], kind: str, slowdown: float
+) -> list[Period]:
+    """Return one period for each recovery or fault of a dependency, or else one for the event."""
+    if kind == RECOVERY:
+        return list(_list_recoveries(parts, slowdown))
     if event.nature is Nature.DEPENDENCY:
         return [Period(f"while {part.situation}", part.window) for part in parts]
-    kept_a_pod = not any(row in part.wiped for part in parts)
-    by_chance = event.nature is Nature.CRASH and kept_a_pod
-    return [Period(event.name, (parts[0].start, parts[-1].end), by_chance)]
+    return [Period(event.name, (parts[0].start, parts[-1].end), fails_by_chance(row, event, parts))]
+
+
+def fails_by_chance(row: str, event: EventKind, parts: Sequence[Part]) -> bool:
+    """Return whether a row has kept a pod in each crash, so that only some requests fail."""
+    return event.nature is Nature.CRASH and not any(row in part.wiped for part in parts)
+
+
+def _list_recoveries(parts: Sequence[Part], slowdown: float) -> Iterator[Period]:
+    """Yield the end of each crash, in which the application has had time to recover."""
+    for part in parts:
+        if part.eviction and part.eviction.not_ready:
+            start = part.eviction.not_ready + RECOVERY_SECONDS * slowdown
+            name = f"while {part.situation}, {RECOVERY_SECONDS} s after NotReady"
+            yield Period(name, (start, part.eviction.nodes_returned))
 
 
 def require(
     measured: MeasuredRow, kind: str, limit: float, period: Period, conditions: Conditions
 ) -> Requirement:
     """Return whether a row kept a limit. That is undecided if the host may be to blame."""
+    if kind == RECOVERY:
+        return _require_recovery(measured, period, conditions)
     if kind == DOWNTIME:
+        is_client = measured.row.kind is RowKind.CLIENT
         requirement = rules.gap(
             measured.title,
             measured.figures,
             limit,
             period.window,
             period.name,
-            unseen=rules.UNSEEN * conditions.slowdown,
+            # A client sends nothing while it waits for a result.
+            unseen=(2 * CLIENT_PATIENCE if is_client else rules.UNSEEN) * conditions.slowdown,
             in_a_row=rules.IN_A_ROW if period.by_chance else 0,
         )
         bad_times = rules.gaps(measured.figures, period.window, limit)
@@ -60,6 +91,34 @@ def require(
     bad_times = tuple(request_limit.offending(measured.samples))
     seconds = limit if kind == LATENCY else 0
     return _excuse(requirement, measured, bad_times, seconds, conditions)
+
+
+def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditions) -> Requirement:
+    """Return whether requests succeeded again in time, while the fault still lasted.
+
+    They may fail again later, as when new pods take the host's CPU. The longest outage judges that.
+    """
+    deadline, end = period.window
+    requests = measured.sent_in(period.window)
+    bad_times = [(sample.start, sample.end) for sample in requests if sample.outcome != "ok"]
+    not_ready = deadline - RECOVERY_SECONDS * conditions.slowdown
+    recovered = not bad_times or _has_good_series(measured.sent_in((not_ready, end)), deadline)
+    text = f"{measured.title}: it has recovered ({period.name})"
+    failures = f"{len(bad_times)} of {len(requests)} requests failed from then on"
+    rule = {"kind": FAILURES, "lane": measured.row.lane}
+    requirement = Requirement(text, failures, recovered, rule)
+    if not requests:
+        return rules.excused(requirement, "no request was sent then")
+    return _excuse(requirement, measured, bad_times, 0, conditions)
+
+
+def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
+    """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
+    for succeeded, group in groupby(requests, key=lambda sample: sample.outcome == "ok"):
+        series = list(group)
+        if succeeded and series[0].start <= deadline and len(series) >= _RECOVERED:
+            return True
+    return False
 
 
 def _excuse(

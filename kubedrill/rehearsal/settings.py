@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from pathlib import Path
@@ -14,11 +15,28 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.scenario.measure import duration
 
 MAX_WORKERS = 30
+MAX_CLIENTS = 10
+_CLIENT_KEYS = ("service", "image", "command", "secret")
+
+
+@dataclass(frozen=True)
+class Client:
+    """A program of the user's that measures a Service.
+
+    Args:
+        service: NAMESPACE/NAME.
+        secret: a Secret of that namespace, whose keys become the client's variables.
+    """
+
+    service: str
+    image: str
+    command: tuple[str, ...]
+    secret: str = ""
 
 
 @dataclass(frozen=True)
 class Settings:
-    """Each field is a flag of `invoke rehearse`, and a key of its file."""
+    """Each field is a key of a rehearsal's file. All but `clients` are flags, too."""
 
     filename: tuple[str, ...] = ()
     image: tuple[str, ...] = ()
@@ -36,27 +54,35 @@ class Settings:
     timeout: str = "3m"
     interval: str = "100ms"
     with_fixes: bool = False
+    chart: str = ""
+    values: tuple[str, ...] = ()
+    needs: tuple[str, ...] = ()
+    clients: tuple[Client, ...] = ()
     # Not a key: the directory in which `verify` runs.
     directory: Path = Path()
 
     def __post_init__(self) -> None:
-        if not self.filename:
+        if not self.filename and not self.chart:
             raise InvalidSpec(
                 "name the manifests of your application",
                 todo=[
                     "invoke rehearse --filename k8s/",
+                    "or name its chart: invoke rehearse --chart ./chart",
                     f"or list them under `filename` in {SETTINGS}",
                 ],
             )
         if not self.workers.isdecimal() or not 2 <= int(self.workers) <= MAX_WORKERS:
             wanted = f"a number from 2 to {MAX_WORKERS}"
             raise InvalidSpec(f"workers must be {wanted}, not '{self.workers}'")
+        if [*self.filename, *self.needs].count("-") > 1:
+            raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
         duration(self.timeout)
         if not 0.1 <= duration(self.interval) <= 1:
             raise InvalidSpec(f"the interval must be from 100ms to 1s, not '{self.interval}'")
 
 
 _DEFAULTS = {field.name: field.default for field in fields(Settings) if field.name != "directory"}
+KEYS = tuple(_DEFAULTS)
 
 
 def load(config: str, flags: Mapping[str, Any]) -> Settings:
@@ -67,8 +93,7 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
     Raises:
         InvalidSpec: the file cannot be read, or a setting is not valid.
     """
-    if not config and not flags.get("filename") and Path(SETTINGS).is_file():
-        config = SETTINGS
+    config = find_file(config, flags)
     values = _read(Path(config).expanduser()) if config else {}
     for key, value in flags.items():
         if value:
@@ -76,6 +101,13 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
     if flags.get("verify"):
         values["directory"] = Path()
     return Settings(**values)
+
+
+def find_file(config: str, flags: Mapping[str, Any]) -> str:
+    """Return the file with the settings; '' if there is none."""
+    if config or flags.get("filename") or flags.get("chart"):
+        return config
+    return SETTINGS if Path(SETTINGS).is_file() else ""
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -87,9 +119,42 @@ def _read(path: Path) -> dict[str, Any]:
         if key not in _DEFAULTS:
             known = [name.replace("with_fixes", "withFixes") for name in _DEFAULTS]
             raise InvalidSpec(f"{where}: there is no key '{written}'{nearest(written, known)}")
-        if value is not None:
+        if key == "clients":
+            values[key] = _read_clients(value or [], where)
+        elif value is not None:
             values[key] = _convert(value, _DEFAULTS[key], f"{where}: {written}")
     return values | _resolve_paths(values, path.parent)
+
+
+def _read_clients(entries: object, where: str) -> tuple[Client, ...]:
+    if not isinstance(entries, list) or len(entries) > MAX_CLIENTS:
+        raise InvalidSpec(f"{where}: clients takes a list of up to {MAX_CLIENTS} entries")
+    clients = tuple(_read_client(entry, where) for entry in entries)
+    if len({client.service for client in clients}) < len(clients):
+        raise InvalidSpec(f"{where}: two clients name the same Service")
+    return clients
+
+
+def _read_client(entry: object, where: str) -> Client:
+    example = "write: {service: shop/db, image: mariadb:11, command: COMMAND}"
+    if not isinstance(entry, dict):
+        raise InvalidSpec(f"{where}: a client takes keys and values", todo=[example])
+    for key in map(str, entry):
+        if key not in _CLIENT_KEYS:
+            raise InvalidSpec(f"{where}: a client has no key '{key}'{nearest(key, _CLIENT_KEYS)}")
+    for key in ("service", "image", "command"):
+        if not entry.get(key):
+            raise InvalidSpec(f"{where}: a client needs the key {key}", todo=[example])
+    texts = {}
+    for key in ("service", "image", "secret"):
+        texts[key] = str(_convert(entry.get(key) or "", "", f"{where}: {key}"))
+    if not re.fullmatch(r"[a-z0-9-]+/[a-z0-9-]+", texts["service"]):
+        raise InvalidSpec(f"{where}: a client's service is NAMESPACE/NAME", todo=[example])
+    command = entry["command"]
+    words = ["sh", "-c", command] if isinstance(command, str) else command
+    if not isinstance(words, list) or not all(isinstance(word, str) for word in words):
+        raise InvalidSpec(f"{where}: a client's command is text, or a list of words")
+    return Client(command=tuple(words), **texts)
 
 
 def _convert(value: object, default: object, name: str) -> object:
@@ -117,6 +182,9 @@ def _resolve_paths(values: Mapping[str, Any], directory: Path) -> dict[str, Any]
         images.append(resolve(image) if is_archive else image)
     return {
         "filename": tuple(resolve(name) for name in values.get("filename", ())),
+        "values": tuple(resolve(name) for name in values.get("values", ())),
+        "needs": tuple(resolve(name) for name in values.get("needs", ())),
+        "chart": resolve(values.get("chart", "")),
         "image": tuple(images),
         "baseline": resolve(values.get("baseline", "")),
         "directory": directory,

@@ -18,7 +18,7 @@ from kubedrill.scenario.pool import Pool
 from kubedrill.system.locks import only_one
 from kubedrill.terminal.console import Console
 
-_MAX_ZONES = 3
+MAX_ZONES = 3
 # A kubelet renews its lease after a quarter of its duration, so three renewals in a row must fail
 # before a node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
 TUNED = {
@@ -82,7 +82,7 @@ def cluster_needs(plan: Plan, *, borrowed: bool) -> Scenario:
         InvalidSpec: no new cluster fits all drills.
     """
     workers = int(plan.settings.workers)
-    settings = {"workers": workers, "zones": min(_MAX_ZONES, workers), "extraArgs": TUNED}
+    settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": TUNED}
     needs = Scenario(NAME, "", "", lambda _: None, {"workers": 2} if borrowed else settings)
     for drill in plan.drills:
         wanted = drill.lenient() if borrowed else drill
@@ -109,7 +109,7 @@ def _read_images(
 
     images = [read(image) for image in dict.fromkeys(plan.settings.image)]
     given = _names(images)
-    for image in plan.manifests.images():
+    for image in plan.images():
         full_name = archives.full_name(image)
         if full_name and full_name not in given and engine.has_image(image):
             images.append(read(image))
@@ -126,6 +126,7 @@ def _names(images: Sequence[load.Archive]) -> frozenset[str]:
 def _nodes_with_pods(plan: Plan, cluster: Cluster, *, used_afterwards: bool) -> Sequence[Node]:
     """Return the nodes that may need the images. Leaving out the control planes saves time."""
     others_start_pods = used_afterwards or plan.drills or plan.settings.verify
-    if others_start_pods or plan.manifests.may_use_control_planes:
+    outside_events = plan.needs.objects or plan.settings.clients
+    if others_start_pods or outside_events or plan.manifests.may_use_control_planes:
         return cluster.nodes
     return of_role(cluster.nodes, "worker")

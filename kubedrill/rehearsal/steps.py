@@ -59,16 +59,21 @@ def _rehearse_once(plan: Plan, site: Site, *, is_last: bool) -> Result:
 def _run(plan: Plan, site: Site, drill: Scenario | None, *, stays: bool) -> Result:
     """Run the events, or one drill. If `stays`, the application is not removed afterwards."""
     played = Played()
+    more_samples: playing.MoreSamples = {}
 
     def body(lab: Lab) -> None:
-        nonlocal played
-        with installing.install(lab, plan, site, stays=stays) as application:  # 2. install
-            played = playing.play(lab, application, plan, drill)  # 3. play
+        nonlocal plan, played, more_samples
+        with installing.install(lab, plan, site, stays=stays) as installed:  # 2. install
+            plan = installed.plan
+            played, more_samples = playing.play(lab, installed, drill)  # 3. play
 
     scenario = playing.as_drill(body, drill)
     parts = playing.runner_parts(drill, cluster_goes=stays and not site.kept)
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
+        measured = playing.add_samples(measured, more_samples)
         advice = plan.manifests.advice
-        record = Record(plan.rows, plan.limits, advice, played, measured.ending, measured.doubts)
+        record = Record(
+            plan.rows.all, plan.limits, advice, played, measured.ending, measured.doubts
+        )
         run = judging.judge(measured.run, measured.samples, record)  # 4. judge
-        return reporting.keep(measured, run, record, site.console)  # 5. report
+        return reporting.keep(measured, run, record)  # 5. report

@@ -9,7 +9,7 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.rehearsal import causes, limits, requirements
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.figures import MeasuredRow
-from kubedrill.rehearsal.record import Part, PlayedEvent, Record
+from kubedrill.rehearsal.record import RECOVERY_SECONDS, Part, PlayedEvent, Record, Row, RowKind
 from kubedrill.results.run import Cell, CellState, Requirement
 
 # Rows that are checks, and no Services.
@@ -33,8 +33,10 @@ def judge_table(rows: Sequence[MeasuredRow], record: Record) -> Table:
     cells = []
     for event in record.played.events:
         for measured in rows:
-            cells.append(judge.service_cell(measured, event))
-        cells += judge.check_cells(event)
+            cell = judge.service_cell(measured, event)
+            cells.append(replace(cell, request=measured.row.request))
+        states = {cell.state for cell in cells if cell.event == event.kind.name}
+        cells += judge.check_cells(event, is_measured=not states <= {"not measured", "not hit"})
     return Table(tuple(cells), tuple(judge.requirements))
 
 
@@ -61,9 +63,15 @@ class _Judge:
         if not cell.failed and not any(row in part.hit for part in parts):
             return replace(cell, state="not hit")
 
-        cell = self._hold_against_limits(cell, measured, event.kind, parts)
-        is_bad = cell.state in ("failed", "undecided", "known") and cell.failed > 0
         sufferings = causes.find_sufferings(measured, parts)
+        is_shallow = measured.row.kind in (RowKind.HEALTH, RowKind.CONNECTION)
+        is_dependency = event.kind.nature is Nature.DEPENDENCY
+        before = len(self.requirements)
+        cell = self._hold_against_limits(cell, measured, event.kind, parts)
+        if cell.state == "ok" and is_shallow and is_dependency and not sufferings:
+            del self.requirements[before:]  # they were met, but show nothing
+            return replace(cell, state="not measured", notes=(causes.SHALLOW,))
+        is_bad = cell.state in ("failed", "undecided", "known") and cell.failed > 0
         if sufferings and cell.state == "ok":
             cell = replace(cell, state="suffers")
         notes = [*cell.notes, *(suffering.note for suffering in sufferings)]
@@ -72,34 +80,32 @@ class _Judge:
             advice = causes.cite(self._record.advice, measured.row.service, event.kind.disruption)
         notes += [item.text for item in advice]
         notes += causes.describe_defaults(measured, parts)
-        if is_bad and event.kind.nature is not Nature.DEPENDENCY:
+        share, seconds = causes.measure_crash(measured, parts)
+        if share and cell.state == "ok":
+            notes.append(causes.UNAVOIDABLE)
+        if is_bad and not is_dependency:
             needed = self._failed_dependencies(measured, event)
             notes[:0] = [f"it needs {service}, whose requests failed, too" for service in needed]
             if not advice and not needed:
                 notes.append(causes.UNKNOWN)
         rules = dict.fromkeys(item.rule for item in advice)
+        cell = replace(cell, crash_share=share, crash_seconds=seconds)
         return replace(cell, rules=tuple(rules), notes=tuple(notes))
 
     def _hold_against_limits(
         self, cell: Cell, measured: MeasuredRow, event: EventKind, parts: Sequence[Part]
     ) -> Cell:
         """Return a cell with its state, its missed limits, and the reasons of undecided ones."""
-        row = measured.row.name
-        wanted = self._record.limits.wanted(row, event)
-        conditions = self._record.played.conditions
+        wanted = self._find_limits(measured.row, event, parts)
         judged = []
         missed = []
         for kind, limit in wanted.items():
-            allowed = self._record.limits.allowed(row, event, kind, limit)
-            states = set()
-            for period in requirements.periods(row, event, parts):
-                requirement = requirements.require(measured, kind, allowed, period, conditions)
-                self._add(requirement, event)
-                judged.append(requirement)
-                states.add(requirement.state)
-            is_known = states == {"met"} and allowed > limit and limits.exceeds(cell, kind, limit)
-            if is_known or "not met" in states:
+            of_kind, is_known = self._hold_against(kind, limit, cell, measured, event, parts)
+            judged += of_kind
+            if is_known or any(requirement.state == "not met" for requirement in of_kind):
                 missed.append(kind)
+        for requirement in judged:
+            self._add(requirement, event)
 
         state = _state(judged, missed)
         # A few failed requests beside a failing dependency are judged: they blame nobody.
@@ -108,7 +114,40 @@ class _Judge:
             state = "no limit"
         undecided = [requirement for requirement in judged if requirement.state == "undecided"]
         notes = tuple(_why_undecided(requirement) for requirement in undecided)
-        return replace(cell, state=state, missed=tuple(missed), notes=notes)
+        allowed = limits.describe(wanted, RECOVERY_SECONDS)
+        return replace(cell, state=state, missed=tuple(missed), notes=notes, allowed=allowed)
+
+    def _find_limits(self, row: Row, event: EventKind, parts: Sequence[Part]) -> dict[str, float]:
+        # Whether anybody notices a workload without a Service, only its user knows.
+        wanted = self._record.limits.wanted(row.name, event, defaults=row.kind is not RowKind.PODS)
+        by_chance = requirements.fails_by_chance(row.name, event, parts)
+        if row.kind is RowKind.CLIENT and by_chance and limits.RECOVERY in wanted:
+            # One client that waits for a dead pod is no outage of the Service.
+            del wanted[limits.DOWNTIME]
+        return wanted
+
+    def _hold_against(
+        self,
+        kind: str,
+        limit: float,
+        cell: Cell,
+        measured: MeasuredRow,
+        event: EventKind,
+        parts: Sequence[Part],
+    ) -> tuple[list[Requirement], bool]:
+        """Return the requirements of one limit, and whether only the baseline lets it pass."""
+        row = measured.row.name
+        conditions = self._record.played.conditions
+        allowed = limit
+        if kind != limits.RECOVERY:
+            allowed = self._record.limits.allowed(row, event, kind, limit)
+        judged = []
+        for period in requirements.periods(row, event, parts, kind, conditions.slowdown):
+            judged.append(requirements.require(measured, kind, allowed, period, conditions))
+        are_met = all(requirement.state == "met" for requirement in judged)
+        if kind == limits.RECOVERY and self._record.limits.excuses_no_recovery(row, event):
+            return [], not are_met
+        return judged, are_met and allowed > limit and limits.exceeds(cell, kind, limit)
 
     def _failed_dependencies(self, measured: MeasuredRow, event: PlayedEvent) -> list[str]:
         """Return the Services that a row needs, and whose own requests failed during an event."""
@@ -120,13 +159,13 @@ class _Judge:
         failing = [row.row.service for row in self._rows if row.cell("", windows).failed]
         return [service for service in needed if service in failing]
 
-    def check_cells(self, event: PlayedEvent) -> list[Cell]:
+    def check_cells(self, event: PlayedEvent, *, is_measured: bool) -> list[Cell]:
         """Return a cell for an event that did not end, and one for `--verify`."""
         cells = []
         if event.problem:
             cell = self._check(COMPLETES, event.kind, COMPLETES, event.problem)
             cells.append(replace(cell, notes=(*cell.notes, *self._blockers(event.kind))))
-        elif any(part.hit for part in event.parts or ()):
+        elif is_measured and any(part.hit for part in event.parts or ()):
             self._check(COMPLETES, event.kind, COMPLETES, "")
         if event.verify_problem is not None:
             cells.append(self._check(VERIFY, event.kind, f"{VERIFY} passes", event.verify_problem))

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from kubedrill.report.formatting import milliseconds
+from kubedrill.report.formatting import count, milliseconds
 from kubedrill.results import notes
 from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as plain
 
 _WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
-LEGEND = (
-    "down: the longest outage, with the bounds that the samples allow; p99: latency of successful requests; "
-    "not hit: no fault reached its pods; suffers: it depends on another Service; known: no worse than the baseline; "
-    "no limit: requests failed, and --within sets no limit for that"
-)
+_MEANINGS = {
+    "not hit": "no fault reached its pods",
+    "not played": "an earlier event did not end",
+    "suffers": "it fails or is slow while a Service that it needs is",
+    "known": "it misses a limit, but not by much more than the baseline",
+    "no limit": "--within sets no limit for that",
+}
 
 
 @dataclass(frozen=True)
@@ -33,17 +35,121 @@ class Table:
         services = sorted(dict.fromkeys(one.service for one in cells), key=lambda name: "/" not in name)
         return cls(events, [(name, [found.get((name, event)) for event in events]) for name in services])
 
+    def request(self, name: str) -> str:
+        """Return what a row sends; '' for a check, and in reports of older versions."""
+        return next((cell.request for cell in dict(self.rows)[name] if cell), "")
+
     def texts(self) -> list[list[str]]:
-        """Return the rows for a terminal."""
-        return [[name, *("\n".join(lines(one)) for one in row)] for name, row in self.rows]
+        """Return the rows for a terminal: the name, the request, and a line for each event."""
+        return [[name, self.request(name), *map(line, row)] for name, row in self.rows]
+
+
+def line(cell: Cell | None) -> str:
+    """Return the state of a cell, and the one figure that decided it."""
+    if cell is None:
+        return ""
+    word = _WORDS.get(cell.state, cell.state)
+    if not cell.requests or cell.state in ("not hit", "not measured", "suffers"):
+        return word
+    return f"{word} {_deciding_figure(cell)}".strip()
+
+
+def _deciding_figure(cell: Cell) -> str:
+    if "failures" in cell.missed:
+        return f"{100 * cell.failed / cell.requests:.1f} % lost"
+    if cell.missed == ("latency",):
+        return f"p99 {milliseconds(cell.p99)}"
+    if cell.missed == ("recovery",):
+        return "no recovery"
+    if not cell.failed:
+        return ""
+    if cell.state == "ok" and cell.crash_share:
+        return f"{cell.crash_share:.0f} % lost for {cell.crash_seconds:.0f} s"
+    return f"down {cell.downtime:.1f} s" if cell.downtime >= 1 else f"{cell.failed} lost"
+
+
+def summarize(run: Run) -> str:
+    """Return one sentence about the users of a rehearsed application; '' if there is no table."""
+    measured = [cell for cell in run.cells if cell.requests]
+    failed = [cell for cell in measured if cell.state == "failed"]
+    if failed:
+        of_first_row = [cell for cell in Table.of(failed).rows[0][1] if cell]
+        worst = max(of_first_row, key=lambda cell: cell.downtime)
+        others = len(failed) - 1
+        more = f", and {count(others, 'other cell')} failed, too" if others else ""
+        return f"Users would notice: in {worst.event}, {worst.service} {_describe_harm(worst)}{more}."
+    if not measured:
+        return ""
+    if run.verdict != "passed":
+        what = "Users may notice" if run.verdict == "failed" else "It is open what users would notice"
+        return f"{what}: {_name_problem(run)}."
+    worst = max(measured, key=lambda cell: (cell.downtime, cell.failed))
+    if not worst.failed:
+        return "Users would notice nothing: no request failed."
+    return (
+        f"Users would notice only what is allowed: at worst, {worst.service} {_describe_harm(worst)} in {worst.event}."
+    )
+
+
+def _describe_harm(cell: Cell) -> str:
+    if cell.missed == ("latency",):
+        return f"took {milliseconds(cell.p99)} for its slowest requests"
+    if cell.missed == ("recovery",):
+        return "went on losing requests after the node was NotReady"
+    if cell.downtime >= 1 and not (cell.state == "ok" and cell.crash_share):
+        return f"was down for {cell.downtime:.1f} s"
+    return f"lost {cell.failed} of {cell.requests} requests"
+
+
+def _name_problem(run: Run) -> str:
+    state = "failed" if run.verdict == "failed" else "undecided"
+    for cell in run.cells:
+        if cell.state == state and cell.notes:
+            return f"in {cell.event}, {cell.notes[0]}"
+    return notes.bare(run)
+
+
+def legend(cells: Sequence[Cell]) -> list[str]:
+    """Return what each event allows, and the meaning of the states that the cells have."""
+    lines = [f"{where} must have: {allowed}" for allowed, where in _group(cells, _list_limits).items()]
+    states = {cell.state for cell in cells}
+    return lines + [f"{state}: {meaning}" for state, meaning in _MEANINGS.items() if state in states]
+
+
+def _list_limits(cell: Cell) -> Sequence[str]:
+    return [cell.allowed] if cell.allowed and cell.state != "not measured" else []
+
+
+def causes(cells: Sequence[Cell]) -> dict[str, str]:
+    """Return each note once, with the cells that it explains. Those of failed cells come first."""
+    return _group(sorted(cells, key=lambda cell: cell.state != "failed"), lambda cell: cell.notes, name_rows=True)
+
+
+def _group(
+    cells: Sequence[Cell], texts_of: Callable[[Cell], Sequence[str]], *, name_rows: bool = False
+) -> dict[str, str]:
+    """Return where each text stands. An event's rows are named if its texts differ, or with `name_rows`."""
+    rows_by_text: dict[str, dict[str, list[str]]] = {}
+    for cell in cells:
+        for text in texts_of(cell):
+            rows_by_text.setdefault(text, {}).setdefault(cell.event, []).append(cell.service)
+    places = {}
+    for text, rows_by_event in rows_by_text.items():
+        events_by_rows: dict[str, list[str]] = {}
+        for event, rows in rows_by_event.items():
+            is_alone = sum(event in others for others in rows_by_text.values()) == 1
+            whose = "" if is_alone and not name_rows else f"{', '.join(rows)} in "
+            events_by_rows.setdefault(whose, []).append(event)
+        places[text] = "; ".join(f"{whose}{', '.join(events)}" for whose, events in events_by_rows.items())
+    return places
 
 
 def lines(cell: Cell | None) -> list[str]:
-    """Return the state and the figures of a cell in short lines."""
+    """Return the state and all figures of a cell."""
     if cell is None:
         return [""]
     word, p99 = _WORDS.get(cell.state, cell.state), f"p99 {milliseconds(cell.p99)}"
-    if not cell.requests or cell.state == "not hit":
+    if not cell.requests or cell.state in ("not hit", "not measured"):
         return [word]
     if not cell.failed:
         return [f"{word} {p99}"]
@@ -54,16 +160,6 @@ def lines(cell: Cell | None) -> list[str]:
         *([p99] if cell.p99 is not None else []),
         *cell.rules,
     ]
-
-
-def explained(cells: Sequence[Cell]) -> dict[str, list[str]]:
-    """Return the notes of each Service. One that several events share stands once, behind their names."""
-    found: dict[str, dict[str, list[str]]] = {cell.service: {} for cell in cells}
-    for cell in cells:
-        for note in cell.notes:
-            found.setdefault(cell.service, {}).setdefault(note, []).append(cell.event)
-    lines = {name: [f"{', '.join(events)}: {note}" for note, events in told.items()] for name, told in found.items()}
-    return {name: some for name, some in lines.items() if some}
 
 
 def change(run: Run) -> str:
@@ -77,22 +173,26 @@ def change(run: Run) -> str:
 
 def markdown(run: Run) -> str:
     """Return the result for a pull request or a job's summary."""
-    parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(notes.bare(run)), "", *_markdown(run.cells)]
+    first = summarize(run) or notes.bare(run)
+    parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(first), "", *_markdown(run.cells)]
     if run.with_fixes:
         parts += [f"#### {change(run).capitalize()}", "", *_markdown(run.with_fixes)]
-    legend = f"<sub>{LEGEND}</sub>" if run.cells else ""
-    return "\n".join([*parts, *(f"- {plain(note)}" for note in run.notes), "", legend, ""])
+    parts += [*(f"- {plain(note)}" for note in run.notes), ""]
+    if run.cells:
+        small_print = [notes.bare(run), *legend([*run.cells, *run.with_fixes])]
+        parts.append(f"<sub>{'<br>'.join(map(plain, small_print))}</sub>")
+    return "\n".join([*parts, ""])
 
 
 def _markdown(cells: Sequence[Cell]) -> Iterator[str]:
     table = Table.of(cells)
     if cells:
-        yield f"| Service | {' | '.join(map(plain, table.events))} |"
-        yield "|---" * (len(table.events) + 1) + "|"
-    for name, row in table.rows:
-        texts = ["<br>".join(map(plain, lines(one))).replace("FAIL", "**FAIL**") for one in row]
-        yield f"| {plain(name)} | {' | '.join(texts)} |"
+        yield f"| row | request | {' | '.join(map(plain, table.events))} |"
+        yield "|---" * (len(table.events) + 2) + "|"
+    for name, request, *texts in table.texts():
+        states = [plain(text).replace("FAIL", "**FAIL**") for text in texts]
+        yield f"| {plain(name)} | {plain(request)} | {' | '.join(states)} |"
     yield ""
-    for name, told in explained(cells).items():
-        yield from (f"- {plain(name)}", *(f"  - {plain(line)}" for line in told))
+    for cause, where in causes(cells).items():
+        yield f"- {plain(cause)}<br>*{plain(where)}*"
     yield ""

@@ -56,6 +56,7 @@ def xml(run: Run) -> bytes:
 def _add_cells(suite: ElementTree.Element, run: Run) -> None:
     """Add a test case for each cell of a rehearsal."""
     elements = {"failed": "failure", "undecided": "error", "not hit": "skipped", "not played": "skipped"}
+    elements["not measured"] = "skipped"
     for cell in run.cells:
         case = ElementTree.SubElement(suite, "testcase", classname=_clean(cell.service), name=_clean(cell.event))
         said, element = _clean(", ".join(cells.lines(cell))), elements.get(cell.state)

@@ -36,13 +36,16 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
     scripts = [library(), _script(asset("timeline.js"))]
     return template("page.html").render(
         run=run,
-        said=formatting.VERDICTS[run.verdict],
+        said=_say_verdict(run),
         reason=notes.bare(run),
         headline=figures.headline(run),
         badges={"met": "passed", "not met": "failed", "undecided": "inconclusive"},
         tables=_tables(run),
         lines=cells.lines,
-        legend=cells.LEGEND,
+        line=cells.line,
+        legend=cells.legend([*run.cells, *run.with_fixes]),
+        causes=cells.causes(run.cells),
+        causes_with_fixes=cells.causes(run.with_fixes),
         about=_about(run),
         columns=figures.COLUMNS,
         rows=figures.table(run),
@@ -116,8 +119,13 @@ def _script(source: str) -> Markup:
     return Markup(text)  # a file of the library or our own needs no escaping
 
 
+def _say_verdict(run: Run) -> str:
+    sentence = cells.summarize(run)
+    return f"{run.verdict.capitalize()}. {sentence}" if sentence else formatting.VERDICTS[run.verdict]
+
+
 def _tables(run: Run) -> list[tuple[str, cells.Table]]:
-    found = (("Services by events", run.cells), (cells.change(run).capitalize(), run.with_fixes))
+    found = (("Rows by events", run.cells), (cells.change(run).capitalize(), run.with_fixes))
     return [(title, cells.Table.of(table)) for title, table in found if table]
 
 

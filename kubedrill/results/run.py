@@ -18,7 +18,9 @@ SCHEMA = 1
 
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]
-CellState = Literal["ok", "failed", "undecided", "known", "suffers", "no limit", "not hit", "not played"]
+CellState = Literal[
+    "ok", "failed", "undecided", "known", "suffers", "no limit", "not hit", "not played", "not measured"
+]
 Cause = Literal["", "busy", "other"]
 # The beginning of the name of each lane that samples a service of the user's.
 OWN = "own-"
@@ -244,6 +246,9 @@ class Cell:
         missed: the kinds of limits that were missed for certain, also if a baseline excuses that.
         rules: those of the check-up whose findings may explain the cell.
         notes: these findings with their fixes, and what else the figures do not tell.
+        request: what the row sends, in words.
+        allowed: the cell's limits, in words.
+        crash_share: percent of requests that failed for `crash_seconds`, until a dead node was NotReady.
     """
 
     service: str
@@ -258,6 +263,10 @@ class Cell:
     missed: tuple[str, ...] = ()
     rules: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    request: str = ""
+    allowed: str = ""
+    crash_share: float = 0.0
+    crash_seconds: float = 0.0
 
 
 @dataclass(frozen=True)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
 import shop
+from documented import DOCS
 from rehearsing import SAMPLES, rehearse, row, with_etcd_of
 from verdicts import demand
 from workload import kubectl
@@ -56,8 +58,13 @@ def test_a_sound_etcd_passes_and_keeps_its_data(lab: Cluster, tmp_path: Path) ->
 
 def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
     files, events = f"--filename={shop.FOLDER / 'shop.yaml'}", ("--event=node-failure", "--event=dependency")
-    run = rehearse(tmp_path, files, f"--image={shop.images()}", "--interval=500ms", *events)
+    manual = (DOCS / "pull-requests.md").read_text()
+    (client,) = re.findall(r"```yaml\n(filename: shop.yaml\nclients:.*?)```", manual, flags=re.DOTALL)
+    (config := tmp_path / "rehearse.yaml").write_text(client.replace("postgres:15", "kubedrill.local/postgres:1"))
+    flags = (f"--image={shop.images()}", f"--config={config}", "--interval=500ms")
+    run = rehearse(tmp_path, files, *flags, *events)
     demand(run, "failed")
+    assert row(run.cells, "default/postgres")["node-failure"].request == "your client"
     assert "one-replica" in row(run.cells, "default/postgres")["node-failure"].rules
     folder = max(runner.runs().glob("*-rehearse"))
     refused = [one.detail for one in results.read_samples(folder, "own-default-web-80") if one.outcome == "failed"]

@@ -16,7 +16,8 @@ from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.rehearsal.events import EVENTS
 from kubedrill.rehearsal.limits import Limits
 from kubedrill.rehearsal.manifests import Manifests
-from kubedrill.rehearsal.record import Conditions, Part, Played, PlayedEvent, Record, Row
+from kubedrill.rehearsal.record import Conditions, Part, Played, PlayedEvent, Record, Row, RowKind
+from kubedrill.rehearsal.rows import Rows
 from kubedrill.results import availability
 from kubedrill.results.run import Cell, Lane, Run, Sample
 from kubedrill.scenario.run_verdict import Ending
@@ -89,11 +90,14 @@ def record_of(
     baseline: Sequence[Cell] = (),
     conditions: Conditions | None = None,
     application: Manifests = WEAK,
+    kind: RowKind = RowKind.REQUEST,
     **more: Any,
 ) -> Record:
-    given = limits.parse_within(within, PROBES, [*EVENTS, DRILL])
+    described = {name: Row(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()}
+    names = Rows(tuple(described.values()), PROBES).by_name()
+    given = limits.parse_within(within, names, [*EVENTS, DRILL])
     return Record(
-        rows=tuple(Row(row, row, PROBES[row].lane) for row in rows),
+        rows=tuple(described[row] for row in rows),
         limits=Limits(given, tuple(baseline)),
         advice=application.advice,
         played=Played(events, conditions or Conditions()),

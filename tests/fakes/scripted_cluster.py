@@ -16,8 +16,10 @@ import yaml
 from kubedrill import report
 from kubedrill.api import Drain, KillNode, NodeSnapshot, Partition
 from kubedrill.errors import TimedOut
+from kubedrill.faults.changes import Script
 from kubedrill.host.cpu import CpuLog
-from kubedrill.rehearsal import adjustments, events, installing, node_loss, steps
+from kubedrill.rehearsal import adjustments, events, front_door, installing, node_loss, steps
+from kubedrill.rehearsal.fitting import CONTROL_PLANE
 from kubedrill.rehearsal.reporting import Result
 from kubedrill.rehearsal.settings import Settings
 from kubedrill.rehearsal.site import Site
@@ -31,6 +33,8 @@ from kubedrill.terminal.console import Console
 
 WORKERS = ("worker-1", "worker-2", "worker-3")
 TOLERATION = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
+COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
+READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 Item = dict[str, Any]
 
 
@@ -39,6 +43,7 @@ def application(name: str, replicas: int, kind: str = "Deployment", **pod: Any) 
     metadata = {"name": name, "namespace": "shop"}
     labels = {"app": name}
     container = {"name": name, "image": name, "ports": [{"containerPort": 80}]}
+    container["livenessProbe"] = {"httpGet": {"path": "/", "port": 80}}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container], **pod}}
     spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
     service = {"selector": labels, "ports": [{"port": 80}]}
@@ -57,7 +62,12 @@ class ScriptedCluster:
     Attributes:
         existing: objects that the cluster has before the rehearsal.
         data_at_risk: by node, the data that a drain would delete.
+        places: by workload, the only nodes that take its pods.
         never_ready: texts of expectations that do not come true.
+        statuses: by the name of a workload or a Job, the status that its pods or the Job get.
+        operator: returns the objects that an operator creates for an applied one.
+        said: the lines of the event log.
+        scripts: each script that ran on a node, with its undo.
         did: faults, changes and kubectl commands, in order.
         applied: the objects of each installation.
         removed: the names of objects that were deleted afterwards.
@@ -70,8 +80,13 @@ class ScriptedCluster:
         self.existing: list[Item] = []
         self.data_at_risk: dict[str, list[str]] = {}
         self.needs: dict[str, str] = {}
+        self.places: dict[str, list[str]] = {}
         self.never_ready: set[str] = set()
         self.zones = {"worker-1": "a", "worker-2": "b", "worker-3": "c"}
+        self.statuses: dict[str, Item] = {}
+        self.operator: Callable[[Item], list[Item]] = lambda _: []
+        self.said: list[str] = []
+        self.scripts: list[tuple[str, str]] = []
         self.did: list[str] = []
         self.applied: list[list[Item]] = []
         self.removed: list[str] = []
@@ -119,6 +134,7 @@ class ScriptedCluster:
         monkeypatch.setattr(runner, "measure", self._measure)
         monkeypatch.setattr(adjustments, "journalled", self._journalled)
         monkeypatch.setattr(installing, "UserManifests", self._apply)
+        monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
         monkeypatch.setattr(installing.user_data, "evicted", at_risk)
         monkeypatch.setattr(events, "require_drainable", lambda *_: None)
         monkeypatch.setattr(events, "ServiceDown", service_fault("down"))
@@ -158,6 +174,7 @@ class ScriptedCluster:
     def _begin_run(self) -> None:
         self._tenths = 0
         self._objects: list[Item] = []
+        self._groups = ["apps", "batch", "policy", "apiextensions.k8s.io", "networking.k8s.io", "scheduling.k8s.io"]
         self._lost: set[str] = set()
         self._down = ""
         self._probed: dict[str, Item] = {}
@@ -165,7 +182,7 @@ class ScriptedCluster:
         self.notes: list[str] = []
         self.requirements: list[Requirement] = []
         self.hit_by_drill = True
-        watched = SimpleNamespace(found=self._probed.get, was_hit=lambda _: self.hit_by_drill, down_times=lambda _: [])
+        watched = SimpleNamespace(was_hit=lambda _: self.hit_by_drill, down_times=lambda _: [])
         self.services = SimpleNamespace(watched=watched)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
@@ -179,11 +196,17 @@ class ScriptedCluster:
     def _apply(self, files: Sequence[Any], _: Console) -> SimpleNamespace:
         items = [json.loads(line) for file in files for line in file.text.splitlines()]
         self.applied.append(json.loads(json.dumps(items)))
+        for item in items[:]:
+            items += self.operator(item)
         for item in items:
+            if item["kind"] == "Job":
+                item["status"] = self.statuses.get(item["metadata"]["name"], COMPLETE)
             item["metadata"]["uid"] = str(next(self._numbers))
             self._objects.append(item)
             if item["kind"] in ("Deployment", "StatefulSet"):
                 item["status"] = {"updatedReplicas": item["spec"]["replicas"]}
+        if any(item["kind"] == "CustomResourceDefinition" for item in items):
+            self._groups += [item["spec"]["group"] for item in self._of_kind("CustomResourceDefinition")]
         return SimpleNamespace(finish=lambda _: self._schedule())
 
     def _schedule(self) -> None:
@@ -194,7 +217,7 @@ class ScriptedCluster:
             for _ in range(workload["spec"]["replicas"] - len(pods)):
                 used = [pod["spec"]["nodeName"] for pod in self._pods(name)]
                 spec = workload["spec"]["template"]["spec"]
-                allowed = spec.get("nodeSelector", {}).get("node", " ".join(WORKERS)).split()
+                allowed = self.places.get(name) or spec.get("nodeSelector", {}).get("node", " ".join(WORKERS)).split()
                 free = [node for node in allowed if node not in self._lost]
                 if free:
                     self._objects.append(self._new_pod(workload, min(free, key=used.count)))
@@ -211,7 +234,7 @@ class ScriptedCluster:
             "kind": "Pod",
             "metadata": {**metadata, "labels": {"app": name}, "ownerReferences": [owner]},
             "spec": {**spec, **workload["spec"]["template"]["spec"], "nodeName": node},
-            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+            "status": self.statuses.get(name, READY),
         }
 
     def _of_kind(self, *kinds: str) -> list[Item]:
@@ -221,6 +244,10 @@ class ScriptedCluster:
         return [pod for pod in self._of_kind("Pod") if pod["metadata"]["labels"]["app"] == name]
 
     def _list(self, path: str, **_: object) -> list[Item]:
+        if path.endswith("/nodes"):
+            status = {"allocatable": {"cpu": "2", "memory": "8Gi"}}
+            labels = {"plane": {CONTROL_PLANE: ""}, **{name: {"node": name} for name in WORKERS}}
+            return [{"metadata": {"name": name, "labels": labels[name]}, "status": status} for name in labels]
         return [item for item in self._objects if path.endswith(f"/{item['kind'].lower()}s")]
 
     def _node_states(self) -> list[NodeSnapshot]:
@@ -234,9 +261,12 @@ class ScriptedCluster:
     def _serves(self, name: str) -> bool:
         running = [pod for pod in self._pods(name) if pod["spec"]["nodeName"] not in self._lost]
         needed = self.needs.get(name)
-        return bool(running) and self._down != name and (not needed or self._serves(needed))
+        has_pod = bool(running) or name == "front-door"
+        return has_pod and self._down != name and (not needed or self._serves(needed))
 
-    def _tail(self, *_: object, **__: object) -> shell.Result:
+    def _tail(self, command: Sequence[str], **_: object) -> shell.Result:
+        if command[0] == "kubectl":
+            self.did.append(" ".join(command[1:]))
         lines = []
         for lane, samples in self._samples.items():
             for sample in samples[-5:]:
@@ -245,6 +275,8 @@ class ScriptedCluster:
 
     @contextlib.contextmanager
     def _journalled(self, _: object, change: Any) -> Iterator[None]:
+        if isinstance(change, Script):
+            self.scripts.append((change.run, change.undo))
         try:
             yield
         finally:
@@ -272,6 +304,8 @@ class ScriptedCluster:
         return availability.figures(about, self._samples[lane], [(3, self.now())], self.now())
 
     def add_service(self, probe: Any) -> None:
+        if probe.text.startswith("kubedrill/front-door"):
+            self._probed[probe.lane] = {"metadata": {"name": "front-door"}}
         for service in self._of_kind("Service"):
             if probe.name.startswith(f"shop/{service['metadata']['name']}:"):
                 self._probed[probe.lane] = service
@@ -303,9 +337,13 @@ class ScriptedCluster:
     def kubectl(self, verb: str, *arguments: str, stdin: str = "", check: bool = True) -> Any:
         output = ""
         if verb == "api-versions":
-            output = "v1\napps/v1\npolicy/v1\napiextensions.k8s.io/v1\nnetworking.k8s.io/v1\n"
-        elif verb == "get":
+            output = "".join(["v1\n", *(f"{group}/v1\n" for group in self._groups)])
+        elif verb == "get" and "--ignore-not-found" in arguments:
             output = self._get(stdin)
+        elif verb == "get":
+            output = json.dumps({"items": [item for item in self._objects if "." in item.get("apiVersion", "")]})
+        elif verb == "exec":  # each request to a route succeeds
+            output = "200\n" * stdin.count("url = ")
         elif verb == "logs":
             output = "starting\nno database\n"
         else:
@@ -365,7 +403,7 @@ class ScriptedCluster:
         self.requirements.append(Requirement(text, measured, ok))
 
     def say(self, text: str) -> None:
-        pass
+        self.said.append(text)
 
     change = say
 

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from kubedrill.cli.commands import drills
 from kubedrill.cli.commands.remote import STATUS
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal import reporting, steps
+from kubedrill.rehearsal import reading, reporting, steps
 from kubedrill.rehearsal.events import EVENTS
-from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal.preview import describe
+from kubedrill.rehearsal.settings import KEYS, Settings, find_file, load
 from kubedrill.report import cells
 from kubedrill.results import notes
 from kubedrill.results.run import Cell
@@ -33,20 +35,37 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
     directory = Path(out) if out else None
     result = steps.rehearse(settings, further, console, name=name, keep=keep, out=directory)
     run = result.run
+    if run.cells:
+        console.line()
+        console.line(printable(cells.summarize(run)))
     _print(console, run.cells)
     if run.with_fixes:
         console.line(f"{cells.change(run)}:")
         _print(console, run.with_fixes)
-    if run.cells:
-        console.line(f"({cells.LEGEND})")
-    for note in run.notes:
-        console.line(printable(note))
+    for line in (*cells.legend([*run.cells, *run.with_fixes]), *run.notes):
+        console.line(printable(line))
     console.line(printable(f"rehearse: {run.verdict.upper()}: {notes.bare(run)}"))
     fixes = result.directory / reporting.FIXES
     if fixes.exists():
         console.line(f"fixes, as a kustomize component: {fixes}")
     console.line(f"report: {result.directory / 'index.html'}")
     return STATUS[run.verdict]
+
+
+def preview(console: Console, flags: Mapping[str, Any]) -> None:
+    """Print the plan of a rehearsal, if the flags or a file name an application.
+
+    Raises:
+        KubedrillError: the input is not valid.
+    """
+    if not (flags["filename"] or flags["chart"] or find_file(flags["config"], flags)):
+        return
+    settings = load(flags["config"], {key: flags[key] for key in KEYS if key in flags})
+    plan = reading.read(settings, _drills(settings.event))
+    for heading, lines in describe(plan).items():
+        console.line(f"{heading}:")
+        for line in lines:
+            console.line(f"  {printable(line)}")
 
 
 def _drills(events: Sequence[str]) -> list[Scenario]:
@@ -70,10 +89,10 @@ def _print(console: Console, found: Sequence[Cell]) -> None:
         return
     table = cells.Table.of(found)
     console.line()
-    console.table(("Service", *table.events), table.texts())
+    rows = [[printable(text) for text in row] for row in table.texts()]
+    console.table(("row", "request", *table.events), rows)
     console.line()
-    for name, lines in cells.explained(found).items():
-        console.line(printable(name))
-        for line in lines:
-            console.line(f"  {printable(line)}")
+    for cause, where in cells.causes(found).items():
+        console.line(printable(cause))
+        console.line(f"  {printable(where)}")
     console.line()

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from invoke.context import Context
 
@@ -195,6 +196,12 @@ def measure(
     )
 
 
+def _print_plan(flags: Mapping[str, Any]) -> None:
+    from kubedrill.cli.commands import rehearse as command
+
+    command.preview(console(), flags)
+
+
 @task(
     group=Group.APPLICATIONS,
     rank=5,
@@ -204,9 +211,10 @@ def measure(
         name="apply the application to {cluster}, drain and kill its workers, and remove the application",
     ),
     klass=Gating,
-    iterable=["filename", "image", "event", "service", "within", "header", "allow"],
+    plan=_print_plan,
+    iterable=["filename", "image", "event", "service", "within", "header", "allow", "values", "needs"],
     help={
-        "filename": "file or directory with your manifests; - for standard input; repeatable",
+        "filename": "file, directory or kustomization with your manifests; - for standard input; repeatable",
         "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
         "event": _explain_event,
         "service": "probe a Service so, not as the kubelet does: shop/web:80/cart, shop/cart:7070:grpc; repeatable",
@@ -226,6 +234,9 @@ def measure(
         "host": _WATCHING["host"],
         "interval": "time between two requests of a probe; more spares a heavy application (default: 100ms)",
         "allow": "add a fix that is safe only for some programs: one-replica:shop/web; repeatable",
+        "chart": "Helm chart with your application: a directory, or a .tgz file",
+        "values": "file with values for the chart; repeatable",
+        "needs": "manifests or chart to install first and not to judge, such as an operator; repeatable",
     },
     values={
         **_WATCHING_VALUES,
@@ -237,6 +248,9 @@ def measure(
         "config": "FILE",
         "workers": "N",
         "timeout": "DURATION",
+        "chart": "PATH",
+        "values": "FILE",
+        "needs": "PATH",
     },
 )
 def rehearse(
@@ -261,6 +275,9 @@ def rehearse(
     host: str = "",
     interval: str = "",
     allow: _Texts = None,
+    chart: str = "",
+    values: _Texts = None,
+    needs: _Texts = None,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -269,7 +286,8 @@ def rehearse(
 
     Examples:
         invoke rehearse --filename k8s/ --image shop:dev
-        helm template shop ./chart | invoke rehearse --filename - --with-fixes --out rehearsal
+        invoke rehearse --chart ./chart --values production.yaml --with-fixes --out rehearsal
+        invoke rehearse --filename k8s/ --needs operator.yaml
     """
     from kubedrill.cli.commands import rehearse as command
     from kubedrill.rehearsal import settings
@@ -277,7 +295,7 @@ def rehearse(
     lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
-    flags |= {"interval": interval, "allow": allow}
+    flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
     return command.rehearse(console(), settings.load(config, flags), name=name, keep=keep, out=out)
 
 

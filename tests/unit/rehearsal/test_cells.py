@@ -45,7 +45,9 @@ class TestFigures:
         assert shown.p99 == 0.5
 
     def test_a_cell_without_failures_has_only_a_latency(self) -> None:
-        assert cell(requests(), "drain") == Cell(CART, "drain", "ok", 400, p99=0.01)
+        assert cell(requests(), "drain") == Cell(
+            CART, "drain", "ok", 400, p99=0.01, allowed="no failed request"
+        )
 
     def test_without_any_response_there_is_no_latency(self) -> None:
         assert cell(requests(range(100, 500)), "drain").p99 is None
@@ -190,7 +192,8 @@ class TestExplanations:
         judged = cell(requests(range(100, 300)), event("node-failure", CRASH))
         assert judged.rules == ("one-replica",)
         assert judged.notes == (
-            "it has one pod (one-replica, a.yaml:1); fix: two replicas on different nodes",
+            "shop/cart: it has one pod (one-replica, a.yaml:1); "
+            "fix: two replicas on different nodes",
             "with Kubernetes' defaults it would be down for about 6 minutes",
         )
         assert cell(requests(TWO_SECONDS), "rollout").rules == ("no-readiness", "abrupt-end")

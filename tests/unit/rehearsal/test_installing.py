@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from kubedrill.errors import KubedrillError
-from kubedrill.rehearsal import installing
+from kubedrill.rehearsal import adjustments, installing
 from kubedrill.results.run import Run
 from kubedrill.system import shell
 from scripted_cluster import Item, ScriptedCluster, application
@@ -107,7 +107,9 @@ def test_objects_without_their_crd_are_left_out_with_a_note(cluster: ScriptedClu
     kept = [crd, custom("my.io", "Mine"), custom("aps", "Typo"), custom("networking.k8s.io", "Net")]
     run = rehearse(cluster, *WEB, *lacking, *kept)
     assert run.notes == ("left out, since the cluster lacks their CRDs: Alert, Monitor",)
-    assert kinds(cluster)[3:] == ["CustomResourceDefinition", "Mine", "Typo", "Net"]
+    first, second = ([item["kind"] for item in stage] for stage in cluster.applied)
+    assert first == ["Namespace", "CustomResourceDefinition"]
+    assert second == ["Deployment", "Service", "Mine", "Typo", "Net"]
     assert cluster.removed[3:] == ["CustomResourceDefinition a", "Net a"]
 
 
@@ -139,7 +141,7 @@ def test_nothing_is_applied_if_the_cluster_cannot_be_examined(
 
 def test_the_removal_applies_nothing_itself() -> None:
     """Its stubs would replace the objects."""
-    (plan,) = installing._Removal("kind: Service").plans(None, "")
+    (plan,) = adjustments._Removal("kind: Service").plans(None, "")
     assert plan.inject == ()
     assert plan.undo[0].stdin == "kind: Service"
 

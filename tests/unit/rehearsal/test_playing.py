@@ -76,7 +76,7 @@ class TestEvents:
     def test_nodes_die_until_each_service_has_lost_a_pod(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*WEB, *DATABASE, event=("node-failure",))
         killed = [line for line in cluster.did if line.startswith("Kill")]
-        assert killed == ["KillNode worker-3", "KillNode worker-1"]
+        assert killed == ["KillNode worker-1", "KillNode worker-3"]
         assert "it is down until the node is back" in notes_of(result, "shop/db")[-1]
 
     def test_a_pod_that_is_never_evicted_waits_for_its_node(self, cluster: ScriptedCluster) -> None:
@@ -153,13 +153,16 @@ class TestEventsThatDoNotEnd:
         assert notes_of(result, "the event ends") == ["not seen: the new pods serve"]
         assert states(result, "--verify") == {}
 
-    @pytest.mark.parametrize("wait", ["all workloads are ready", "all Services respond"])
-    def test_an_application_that_does_not_start_fails_at_once(
-        self, cluster: ScriptedCluster, wait: str
+    @pytest.mark.parametrize(
+        ("wait", "verdict"),
+        [("all workloads are ready", "inconclusive"), ("all Services respond", "failed")],
+    )
+    def test_nothing_is_played_on_an_application_that_does_not_start(
+        self, cluster: ScriptedCluster, wait: str, verdict: str
     ) -> None:
         cluster.never_ready = {wait}
         result = cluster.rehearse(*LONE, drills=[drill("dns")], with_fixes=True)
-        assert (result.run.verdict, result.run.cells) == ("failed", ())
+        assert (result.run.verdict, result.run.cells) == (verdict, ())
         assert result.run.reason.startswith(f"not seen: {wait}")
         assert (len(cluster.applied), (result.directory / "fixes").exists()) == (1, False)
 

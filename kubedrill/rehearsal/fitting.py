@@ -1,0 +1,296 @@
+"""Give manifests what production has and a rehearsal's cluster lacks. Pure.
+
+That is the labels of node pools, priority classes, storage classes, and room for large requests.
+"""
+
+from __future__ import annotations
+
+import copy
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from kubedrill.application.metadata import key_of
+from kubedrill.application.objects import Located
+from kubedrill.application.workloads import Inventory
+from kubedrill.config.quantities import is_quantity, parse_quantity
+from kubedrill.kube import storage
+from kubedrill.kube.objects import Object
+from kubedrill.kube.selectors import Labels
+
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+_LABEL = re.compile(r"([a-z0-9.-]{1,253}/)?[a-zA-Z0-9][\w.-]{0,62}=[\w.-]{0,63}", re.ASCII)
+_LOCAL_PROVISIONERS = (storage.PROVISIONER, "kubernetes.io/no-provisioner")
+# Only objects of these kinds have keys such as nodeSelector that are no settings of pods.
+_DEFINITIONS = ("CustomResourceDefinition", "ConfigMap", "Secret")
+# The share of a worker that Kubernetes' own pods leave.
+_USABLE = 0.8
+# The unit in which a lowered request is written, and its size.
+_UNITS = {"cpu": ("m", 1e-3), "memory": ("Mi", 2.0**20)}
+_Fields = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Offer:
+    """What a cluster has for pods.
+
+    Args:
+        workers: the labels of each worker.
+        room: the cores ('cpu') and bytes ('memory') of the smallest worker.
+    """
+
+    workers: Sequence[Labels]
+    control_planes: Sequence[Labels]
+    room: Mapping[str, float]
+    storage_classes: Collection[str] = storage.CLASSES
+    priority_classes: Collection[str] = ("system-cluster-critical", "system-node-critical")
+
+
+@dataclass
+class Fit:
+    """Objects that can run in a cluster, once all its workers have `labels`.
+
+    Args:
+        lines: one for each adaptation.
+    """
+
+    objects: list[Located]
+    labels: dict[str, str] = field(default_factory=dict)
+    lines: list[str] = field(default_factory=list)
+
+
+def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
+    """Return changed copies of the objects, after the classes that they name."""
+    fitted = Fit([item.like(copy.deepcopy(dict(item))) for item in objects])
+    _fit_labels(fitted, inventory, offer)
+    _add_priority_classes(fitted, offer)
+    _add_storage_classes(fitted, offer)
+    for resource in _UNITS:
+        _make_room(fitted, inventory, offer, resource)
+    return fitted
+
+
+def spare_from_events(objects: Sequence[Located]) -> list[Located]:
+    """Return copies whose pods run on the control plane, which no event hits."""
+    spared = [item.like(copy.deepcopy(dict(item))) for item in objects]
+    for item in spared:
+        match item:
+            case {"kind": "Deployment" | "StatefulSet", "spec": {"template": {"spec": dict(pod)}}}:
+                pod["nodeSelector"] = {CONTROL_PLANE: ""}
+                toleration = {"key": CONTROL_PLANE, "operator": "Exists"}
+                pod["tolerations"] = [*(pod.get("tolerations") or ()), toleration]
+                pod.pop("affinity", None)
+                pod.pop("topologySpreadConstraints", None)
+                for resources in _find(pod, "resources", dict):
+                    resources["requests"] = {"cpu": "0", "memory": "0"}
+    return spared
+
+
+def _find(value: object, key: str, kind: type) -> Iterator[Any]:
+    """Yield the values of a key at any depth, since a custom object may have pods anywhere."""
+    if isinstance(value, list):
+        for entry in value:
+            yield from _find(entry, key, kind)
+    elif isinstance(value, dict) and value.get("kind") not in _DEFINITIONS:
+        for name, inner in value.items():
+            if name == key and isinstance(inner, kind):
+                yield inner
+            else:
+                yield from _find(inner, key, kind)
+
+
+def _fit_labels(fitted: Fit, inventory: Inventory, offer: Offer) -> None:
+    labels = _NodeLabels(fitted, offer)
+    serving = {key_of(workload.item) for workload in inventory.serving}
+    # An agent for special nodes, such as those with a GPU, rightly has no pod here.
+    items = [
+        item for item in fitted.objects if item["kind"] != "DaemonSet" or key_of(item) in serving
+    ]
+    for item in items:
+        for selector in _find(item, "nodeSelector", dict):
+            for key, value in selector.items():
+                if isinstance(value, str):
+                    (selector[key],) = labels.provide(key, [value])
+        for terms in _find(item, "nodeSelectorTerms", list):
+            labels.provide_one_of(terms)
+    for item in items:
+        for terms in _find(item, "nodeSelectorTerms", list):
+            _drop_exclusions(fitted, item, terms)
+
+
+def _drop_exclusions(fitted: Fit, item: Located, terms: Sequence[object]) -> None:
+    """Let pods that avoid a node pool run on the workers, although all have its label now."""
+    for expressions in _find(terms, "matchExpressions", list):
+        for expression in expressions:
+            if _excludes(expression, fitted.labels):
+                # A term without any expression would match no node.
+                expression.pop("values", None)
+                expression["operator"] = "Exists"
+                key = expression["key"]
+                fitted.lines.append(f"{item.name} no longer avoids nodes with the label {key}")
+
+
+def _excludes(expression: object, labels: Labels) -> bool:
+    match expression:
+        case {"key": str(key), "operator": "DoesNotExist"}:
+            return key in labels
+        case {"key": str(key), "operator": "NotIn", "values": [*values]}:
+            return key in labels and labels[key] in values
+    return False
+
+
+class _NodeLabels:
+    """Gives all workers a label that no node has. Another value of a label becomes an alias."""
+
+    def __init__(self, fitted: Fit, offer: Offer) -> None:
+        self._fitted = fitted
+        self._offer = offer
+        self._aliases: dict[str, dict[str, str]] = {}
+
+    def provide_one_of(self, terms: Sequence[object]) -> None:
+        """Make the first term of a node affinity match, unless one of them does."""
+        alternatives = [list(_list_demands(term)) for term in terms]
+        if not alternatives or any(all(map(self._is_met, demands)) for demands in alternatives):
+            return
+        for demand in alternatives[0]:
+            if demand["operator"] == "In":
+                demand["values"] = self.provide(demand["key"], demand["values"])
+            elif not self._is_met(demand):
+                self.provide(demand["key"], ["true"])
+
+    def provide(self, key: str, wanted: Sequence[str]) -> list[str]:
+        """Return the values that stand for the wanted ones of a label."""
+        present = self._list_values(key)
+        if set(present).intersection(wanted):
+            return list(wanted)
+        if present:
+            return [self._alias(key, value, present) for value in wanted]
+        label = f"{key}={wanted[0]}"
+        if _LABEL.fullmatch(label):  # else the API refuses the object, and names it
+            self._fitted.labels[key] = wanted[0]
+            self._fitted.lines.append(f"all workers get the label {label}")
+        return list(wanted)
+
+    def _alias(self, key: str, value: str, present: Sequence[str]) -> str:
+        aliases = self._aliases.setdefault(key, {})
+        if value not in aliases:
+            aliases[value] = present[len(aliases) % len(present)]
+            self._fitted.lines.append(f"pods for {key}={value} run on {key}={aliases[value]}")
+        return aliases[value]
+
+    def _is_met(self, demand: _Fields) -> bool:
+        present = set(self._list_values(demand["key"]))
+        return bool(present if demand["operator"] == "Exists" else present & set(demand["values"]))
+
+    def _list_values(self, key: str) -> list[str]:
+        """Return the values of a label, those of workers first."""
+        nodes = [self._fitted.labels, *self._offer.workers, *self._offer.control_planes]
+        return list(dict.fromkeys(labels[key] for labels in nodes if key in labels))
+
+
+def _list_demands(term: object) -> Iterator[_Fields]:
+    """Yield the expressions of a term that need a label. The others hold without one."""
+    for expressions in _find(term, "matchExpressions", list):
+        for expression in expressions:
+            match expression:
+                case {"key": str(), "operator": "Exists"}:
+                    yield expression
+                case {"key": str(), "operator": "In", "values": [*values]} if values:
+                    if all(isinstance(value, str) for value in values):
+                        yield expression
+
+
+def _find_missing(fitted: Fit, key: str, known: Collection[str]) -> dict[str, Located]:
+    """Return the unknown names that objects have under a key, each with the first such object."""
+    missing: dict[str, Located] = {}
+    for item in fitted.objects:
+        for name in _find(item, key, str):
+            if name and name not in known:
+                missing.setdefault(name, item)
+    return missing
+
+
+def _names_of(fitted: Fit, kind: str) -> list[str]:
+    return [item.name for item in fitted.objects if item["kind"] == kind]
+
+
+def _add_priority_classes(fitted: Fit, offer: Offer) -> None:
+    known = [*offer.priority_classes, *_names_of(fitted, "PriorityClass")]
+    for name, user in _find_missing(fitted, "priorityClassName", known).items():
+        about = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
+        fitted.objects.insert(0, user.like({**about, "metadata": _metadata(name), "value": 0}))
+        fitted.lines.append(f"the PriorityClass {name} is created, with the usual priority")
+
+
+def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
+    own_drivers = [*_LOCAL_PROVISIONERS, *_names_of(fitted, "CSIDriver")]
+    of_a_cloud = {}
+    for item in fitted.objects:
+        if item["kind"] == "StorageClass" and item.get("provisioner") not in own_drivers:
+            of_a_cloud[item.name] = item
+    fitted.objects = [item for item in fitted.objects if item not in of_a_cloud.values()]
+    known = [*offer.storage_classes, *_names_of(fitted, "StorageClass")]
+    for volume in fitted.objects:
+        if volume["kind"] == "PersistentVolume":  # its claims need no class
+            known += _find(volume, "storageClassName", str)
+    for name, user in _find_missing(fitted, "storageClassName", known).items():
+        local: _Fields = storage.storage_class(name, default=False)
+        local["metadata"] |= _metadata(name)
+        fitted.objects.insert(0, user.like(local))
+        fitted.lines.append(f"the StorageClass {name} gives directories of nodes")
+        of_a_cloud.pop(name, None)
+    for name in of_a_cloud:
+        fitted.lines.append(f"the StorageClass {name} is left out: the cluster lacks its driver")
+
+
+def _metadata(name: str) -> _Fields:
+    """The API ignores the namespace of a class, but all placed objects have one."""
+    return {"name": name, "namespace": "default"}
+
+
+def _make_room(fitted: Fit, inventory: Inventory, offer: Offer, resource: str) -> None:
+    """Lower all requests alike, until old and new pods fit beside each other without one worker."""
+    total = 0.0
+    largest = 0.0
+    for item in fitted.objects:
+        per_pod = sum(_requested(part, resource) for part in _find(item, "resources", dict))
+        total += per_pod * _count_pods(item, inventory, len(offer.workers))
+        largest = max(largest, per_pod)
+    per_worker = _USABLE * offer.room[resource]
+    if not largest:
+        return
+    factor = per_worker / (2 * largest)
+    if total:
+        factor = min(factor, per_worker * (len(offer.workers) - 1) / (2 * total))
+    if factor >= 1:
+        return
+    unit, size = _UNITS[resource]
+    for resources in _find(fitted.objects, "resources", dict):
+        requested = _requested(resources, resource)
+        if requested:
+            lowered = f"{max(1, int(requested * factor / size))}{unit}"
+            resources["requests"] = {**(resources.get("requests") or {}), resource: lowered}
+    fitted.lines.append(
+        f"requests of {resource} are lowered to {100 * factor:.2g} %, to fit the workers"
+    )
+
+
+def _requested(resources: Object, resource: str) -> float:
+    """Without a request, the API copies the limit."""
+    for part in ("requests", "limits"):
+        amounts = resources.get(part) or {}
+        if not isinstance(amounts, dict):
+            return 0.0
+        if is_quantity(amounts.get(resource)):
+            return parse_quantity(amounts[resource])
+    return 0.0
+
+
+def _count_pods(item: Located, inventory: Inventory, workers: int) -> int:
+    if item["kind"] == "DaemonSet":
+        return workers
+    for workload in inventory.workloads:
+        if key_of(workload.item) == key_of(item):
+            return max(workload.replicas, workload.fewest)
+    return max(_find(item, "replicas", int), default=1)

@@ -1,0 +1,92 @@
+"""Describe a rehearsal without a cluster: `rehearse --dry`."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+
+from kubedrill.application import schemas
+from kubedrill.application.metadata import api_group, named
+from kubedrill.application.objects import Located
+from kubedrill.config.node_settings import ZONE
+from kubedrill.config.spec import ZONES
+from kubedrill.host import facts, processor
+from kubedrill.rehearsal import fitting, guards, routing, stages
+from kubedrill.rehearsal.reading import Plan
+from kubedrill.rehearsal.site import MAX_ZONES
+from kubedrill.scenario.run_verdict import Inconclusive
+
+
+def describe(plan: Plan) -> dict[str, list[str]]:
+    """Return the lines of a plan by their headings. Adaptations are those of a new cluster."""
+    needs = plan.needs.placed
+    everything = [*needs, *plan.manifests.placed]
+    built_in = {api_group(item) for item in everything if schemas.is_built_in(item)}
+    left_out = guards.lacking_crds(everything, built_in)
+    objects = [item for item in plan.manifests.placed if item not in left_out]
+    fitted = fitting.fit(objects, plan.manifests.inventory, _predict_offer(plan))
+    omissions = [*plan.omissions, *plan.doors.notes, *plan.rows.notes]
+    if left_out:
+        omissions.append(guards.describe_left_out(left_out))
+    rows = routing.rows_of(plan.doors.all, plan.settings).followed_by(plan.rows)
+    row_lines = [f"{row.name}: {row.request}" for row in rows.all]
+    if plan.may_get_services:
+        row_lines.append("and one for each Service that an operator creates")
+    installation = [f"--needs, on the control plane: {_count(needs)}"] if needs else []
+    installation += _describe_stages(objects)
+    sections = {
+        "images": plan.images(),
+        "installation": installation,
+        "adaptations": fitted.lines,
+        "rows": row_lines,
+        "events": [
+            *(event.kind.name for event in plan.events),
+            *(drill.name for drill in plan.drills),
+        ],
+        "left out": omissions,
+        "would stop it": list(_foresee_stops(plan, left_out)),
+    }
+    return {heading: lines for heading, lines in sections.items() if lines}
+
+
+def _foresee_stops(plan: Plan, left_out: Sequence[Located]) -> Iterator[str]:
+    """Yield what the files alone show to end a rehearsal before its events."""
+    yield from plan.doors.broken
+    for item in plan.manifests.inventory.everything:
+        if isinstance(item, Located):
+            for _, why in item.refusals:
+                yield f"the API would refuse the {item['kind']} {item.name}: {why}"
+    try:
+        guards.require_no_pods(left_out)
+    except Inconclusive as error:
+        yield str(error)
+
+
+def _describe_stages(objects: Sequence[Located]) -> Iterator[str]:
+    for stage in stages.arrange(objects):
+        if stage.hook:
+            yield f"{_count(stage.objects)}, until the hook {named(stage.hook)} has ended"
+        else:
+            yield _count(stage.objects)
+
+
+def _count(objects: Sequence[Located]) -> str:
+    kinds = [item["kind"] for item in objects]
+    return ", ".join(f"{kinds.count(kind)} {kind}" for kind in dict.fromkeys(kinds))
+
+
+def _predict_offer(plan: Plan) -> fitting.Offer:
+    """Each node of a new cluster offers the whole machine."""
+    count = int(plan.settings.workers)
+    usual = {"kubernetes.io/os": "linux", "kubernetes.io/arch": processor.of_nodes()}
+    workers = []
+    for number in range(count):
+        zone = ZONES[number % min(count, MAX_ZONES)]
+        workers.append({**usual, ZONE: zone, "kubernetes.io/hostname": f"worker-{number + 1}"})
+    room = {"cpu": float(facts.cores()), "memory": _find_memory()}
+    return fitting.Offer(workers, [{fitting.CONTROL_PLANE: ""}], room)
+
+
+def _find_memory() -> float:
+    """Return this machine's bytes. Elsewhere than on Linux, only Docker knows those of its VM."""
+    return facts.memory().total * 2.0**20 if facts.is_linux() else math.inf

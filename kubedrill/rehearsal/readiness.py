@@ -1,0 +1,79 @@
+"""Tell whether an application has all its pods, ready and new. Pure."""
+
+from __future__ import annotations
+
+from kubedrill.application import schemas
+from kubedrill.application.metadata import is_deleting, named
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.kube import objects
+from kubedrill.kube.objects import Object
+from kubedrill.system.wait import CheckResult
+
+
+def rolls(workload: Workload) -> bool:
+    """Return whether a new pod template replaces all pods of a workload."""
+    spec = workload.item["spec"]
+    strategy = spec.get("updateStrategy", {})
+    if not workload.replicas or spec.get("paused") or strategy.get("type") == "OnDelete":
+        return False
+    return not strategy.get("rollingUpdate", {}).get("partition")
+
+
+def all_ready(inventory: Inventory) -> CheckResult:
+    """Return whether all workloads are ready, and all pods that operators run without one."""
+    waiting = []
+    for workload in inventory.workloads:
+        if not _is_ready(workload):
+            waiting.append(_describe_waiting(workload))
+    for pod in list_operated_pods(inventory):
+        if not objects.is_ready(pod):
+            waiting.append(f"the pod {named(pod)} is not ready")
+    if not waiting:
+        return True, f"{len(inventory.workloads)} ready"
+    return False, "; ".join(waiting[:3])
+
+
+def list_operated_pods(inventory: Inventory) -> list[Object]:
+    """Return the pods that belong directly to an operator's object, and are not ending."""
+    operated = []
+    for pod in inventory.strays:
+        owners = pod["metadata"].get("ownerReferences") or ()
+        is_of_operator = any(
+            not schemas.is_built_in({"apiVersion": "v1", **owner}) for owner in owners
+        )
+        # A pod that is never restarted is a task, such as a backup, and does not get ready.
+        serves = pod["spec"].get("restartPolicy") not in ("Never", "OnFailure")
+        if is_of_operator and serves and not is_deleting(pod):
+            operated.append(pod)
+    return operated
+
+
+def _is_ready(workload: Workload) -> bool:
+    """Return whether a workload has exactly the pods that it should have, all ready and new."""
+    status = workload.item.get("status", {})
+    if status.get("observedGeneration", 0) < workload.item["metadata"].get("generation", 0):
+        return False
+    wanted = _wanted_pods(workload)
+    updated = "updatedNumberScheduled" if workload.kind == "DaemonSet" else "updatedReplicas"
+    if rolls(workload) and status.get(updated, 0) < wanted:
+        return False
+    living = [pod for pod in workload.pods if not is_deleting(pod)]
+    return len(workload.ready()) == len(living) == wanted
+
+
+def _wanted_pods(workload: Workload) -> int:
+    """An autoscaler raises the number to its minimum, unless the workload is scaled to zero."""
+    return max(workload.replicas, workload.fewest) if workload.replicas else 0
+
+
+def _describe_waiting(workload: Workload) -> str:
+    reasons = []
+    for condition in workload.item.get("status", {}).get("conditions") or ():
+        if condition["type"] == "ReplicaFailure":
+            reasons.append(condition.get("message"))
+    reasons += [objects.find_obstacle(pod).why for pod in workload.pods if not is_deleting(pod)]
+    text = f"{workload}: {len(workload.ready())} of {_wanted_pods(workload)} ready"
+    for reason in reasons:
+        if reason:
+            return f"{text} ({reason})"
+    return text

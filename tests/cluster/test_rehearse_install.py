@@ -1,0 +1,60 @@
+"""`rehearse` installs manifests as they are in production, and measures them as users call them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from rehearsing import SAMPLES, rehearse, row
+from verdicts import demand
+from workload import kubectl
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.rehearsal import again
+from kubedrill.scenario import runner
+
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
+SPEC = {"controlPlanes": 1, "workers": 3, "zones": 3}
+PRODUCTION = SAMPLES / "production"
+CONFIG = f"--config={PRODUCTION / 'rehearse.yaml'}"
+
+
+def list_traces(lab: Cluster) -> list[str]:
+    kinds = "storageclasses,priorityclasses,clusterroles,ingresses,secrets,pvc,networkpolicies"
+    labels = kubectl(lab, "get", "nodes", "--output=jsonpath={.items[*].metadata.labels}").stdout
+    return [labels, *kubectl(lab, "get", kinds, "--output=name").stdout.split()]
+
+
+def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_path: Path) -> None:
+    before = list_traces(lab)
+    run = rehearse(tmp_path, CONFIG, f"--name={lab.spec.name}")
+    assert list_traces(lab) == before
+    demand(run, "passed")
+    door, client, worker = run.cells
+    assert (door.service, door.request, door.failed) == ("shop.example/", "GET through kubedrill's Traefik", 0)
+    assert (client.service, client.request, client.failed) == ("default/web", "your client", 0)
+    assert min(door.requests, client.requests) > 10
+    assert (worker.service, worker.request) == ("default/worker", "a pod is ready")
+    assert sum(note.startswith("adapted: ") for note in run.notes) == 7
+    directory = max(runner.runs().glob("*-rehearse"))
+    files = [file for file in directory.rglob("*") if file.is_file()]
+    secrets = (b"open-sesame", b"b3Blbi1zZXNhbWU")
+    assert not [file for file in files if any(secret in file.read_bytes() for secret in secrets)]
+    assert again.judge_again(directory)[1].cells == run.cells
+
+
+def test_a_failed_migration_fails_with_its_log(lab: Cluster, tmp_path: Path) -> None:
+    values = tmp_path / "values.yaml"
+    values.write_text("migration: echo no such column; exit 1")
+    run = rehearse(tmp_path / "out", CONFIG, f"--values={values}", f"--name={lab.spec.name}")
+    demand(run, "failed")
+    assert "the Job default/migrate failed" in run.reason
+    assert "logged: no such column" in run.reason
+
+
+def test_the_only_pod_of_an_operator_is_hit_and_measured(lab: Cluster, tmp_path: Path) -> None:
+    files = (f"--filename={SAMPLES / 'operator' / 'site.yaml'}", f"--needs={SAMPLES / 'operator' / 'operator.yaml'}")
+    run = rehearse(tmp_path, *files, "--event=drain", f"--name={lab.spec.name}")
+    demand(run, "failed")
+    assert [cell.service for cell in run.cells] == ["default/blog"]
+    assert row(run.cells, "default/blog")["drain"].state == "failed"

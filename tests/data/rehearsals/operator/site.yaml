@@ -1,0 +1,3 @@
+apiVersion: shop.example/v1
+kind: Site
+metadata: {name: blog}

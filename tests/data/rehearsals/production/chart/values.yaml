@@ -1,0 +1,2 @@
+migration: echo migrated
+lingers: false

@@ -1,0 +1,179 @@
+"""A crash is judged by what the application controls, and each kind of row by what it can show."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from kubedrill.rehearsal import causes
+from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, RowKind
+from kubedrill.report import cells
+from kubedrill.results.run import Cell
+from rehearsed import CART, DB, HIT, cell, event, judge, requests
+from scripted_cluster import ScriptedCluster, application
+
+# The node dies after 10 s, is NotReady after 18 s, and returns after 30 s.
+PART = replace(HIT, eviction=Eviction(20, 30, {CART: 340}, not_ready=18))
+CRASH = event("node-failure", PART)
+UNTIL_NOT_READY = range(100, 180, 4)
+NEVER_RECOVERS = requests(range(100, 300, 4))
+DB_IS_DOWN = event("dependency", replace(HIT, held=(10, 15), dependency=Dependency(DB, 0)))
+
+
+def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
+    run = judge(requests(range(120, 180, 4)), CRASH)
+    (judged,) = run.cells
+    assert (judged.crash_share, judged.crash_seconds) == (25, 6)
+    assert (cells.line(judged), judged.notes) == ("PASS 25 % lost for 6 s", (causes.UNAVOIDABLE,))
+    assert (
+        judged.allowed == "no outage over 5 s, and recovery within 5 s after the node is NotReady"
+    )
+    harm = "shop/cart lost 15 of 400 requests in node-failure"
+    assert cells.summarize(run) == f"Users would notice only what is allowed: at worst, {harm}."
+
+
+@pytest.mark.parametrize(
+    ("failed", "state"),
+    [
+        pytest.param(range(100, 230, 3), "ok", id="just in time"),
+        pytest.param(range(100, 233, 3), "failed", id="too late"),
+        pytest.param(range(100, 300, 20), "failed", id="one in twenty goes on failing"),
+        pytest.param([*range(100, 180, 3), *range(200, 300, 3)], "ok", id="it had recovered"),
+        pytest.param(range(160, 300, 3), "failed", id="good requests before NotReady"),
+        pytest.param(range(300, 340), "ok", id="after the node is back"),
+    ],
+)
+def test_an_application_must_recover_while_the_node_is_dead(failed: range, state: str) -> None:
+    assert cell(requests(failed), CRASH).state == state
+
+
+def test_no_recovery_is_named_as_the_reason() -> None:
+    run = judge(NEVER_RECOVERS, CRASH)
+    assert (run.verdict, cells.line(run.cells[0])) == ("failed", "FAIL no recovery")
+    assert causes.UNAVOIDABLE not in run.cells[0].notes
+    assert cells.summarize(run).endswith("went on losing requests after the node was NotReady.")
+    assert run.requirements[1].measured == "17 of 70 requests failed from then on"
+
+
+def test_slow_nodes_get_more_time_to_recover() -> None:
+    late = requests(range(100, 270, 3))
+    assert cell(late, CRASH, conditions=Conditions(slowdown=2)).state == "ok"
+
+
+def test_without_requests_nothing_shows_a_recovery() -> None:
+    assert (
+        cell(requests(UNTIL_NOT_READY, unsent=range(229, 300)), CRASH, kind=RowKind.CLIENT).state
+        == "undecided"
+    )
+
+
+def test_a_users_limit_replaces_both_defaults_of_a_crash() -> None:
+    assert cell(NEVER_RECOVERS, CRASH, within=["all 5s"]).state == "ok"
+    assert cell(NEVER_RECOVERS, CRASH, within=["all p99 1s"]).state == "failed"
+
+
+@pytest.mark.parametrize(
+    ("missed", "state"), [("recovery", "known"), ("downtime", "known"), ("latency", "failed")]
+)
+def test_a_baseline_that_did_not_recover_excuses_it(missed: str, state: str) -> None:
+    baseline = [Cell(CART, "node-failure", "failed", 400, 50, 9, missed=(missed,))]
+    assert cell(NEVER_RECOVERS, CRASH, baseline=baseline).state == state
+    assert cell(requests(UNTIL_NOT_READY), CRASH, baseline=baseline).state == "ok"
+
+
+def test_a_client_may_wait_for_a_dead_pod_while_another_one_is_left() -> None:
+    waits = requests(range(100, 180))
+    assert cell(waits, CRASH).state == "failed"
+    assert cell(waits, CRASH, kind=RowKind.CLIENT).state == "ok"
+    assert cell(waits, CRASH, kind=RowKind.CLIENT, within=["all 5s"]).state == "failed"
+    assert (
+        cell(waits, event("node-failure", replace(PART, wiped=(CART,))), kind=RowKind.CLIENT).state
+        == "failed"
+    )
+    assert cell(NEVER_RECOVERS, CRASH, kind=RowKind.CLIENT).state == "failed"
+
+
+def test_a_client_that_waits_some_seconds_for_a_good_result_passes() -> None:
+    assert cell(requests(unsent=range(200, 245)), "drain", kind=RowKind.CLIENT).state == "ok"
+
+
+def test_ready_pods_are_judged_only_by_a_limit_with_their_name() -> None:
+    down = requests(range(200, 280))
+    assert cell(down, "drain", kind=RowKind.PODS, within=["all 1s"]).state == "no limit"
+    assert cell(down, "drain", kind=RowKind.PODS, within=["shop/cart 1s"]).state == "failed"
+
+
+@pytest.mark.parametrize("kind", [RowKind.HEALTH, RowKind.CONNECTION])
+def test_a_shallow_request_cannot_pass_a_dependency(kind: RowKind) -> None:
+    run = judge(requests(), DB_IS_DOWN, kind=kind)
+    assert (run.cells[0].state, run.cells[0].notes) == ("not measured", (causes.SHALLOW,))
+    assert (run.verdict, run.reason) == (
+        "inconclusive",
+        "no event has reached a row that could measure it",
+    )
+    assert (
+        judge(requests(), DB_IS_DOWN, kind=kind, within=["dependency all 1s"]).verdict
+        == "inconclusive"
+    )
+    assert judge(requests(), event("drain"), DB_IS_DOWN, kind=kind).verdict == "passed"
+    assert cell(requests(range(100, 150)), DB_IS_DOWN, kind=kind).state == "suffers"
+    assert judge(requests(), DB_IS_DOWN).verdict == "passed"
+
+
+def test_the_node_with_most_pods_of_each_workload_dies(cluster: ScriptedCluster) -> None:
+    cluster.places["web"] = ["worker-2", "worker-1"]
+    cluster.rehearse(*application("web", 3), event=("node-failure",))
+    assert [line for line in cluster.did if line.startswith("Kill")] == ["KillNode worker-2"]
+
+
+def test_a_crash_lasts_until_a_recovery_can_be_seen(cluster: ScriptedCluster) -> None:
+    result = cluster.rehearse(*application("web", 2), event=("node-failure",))
+    eviction = result.record.played.events[0].parts[0].eviction
+    assert eviction.nodes_returned - eviction.not_ready >= 7
+
+
+class TestResult:
+    CAUSE = "it has one pod"
+    BAD = Cell(
+        CART, "drain", "failed", 100, 20, 2.0, missed=("downtime",), notes=(CAUSE,), allowed="A"
+    )
+
+    @pytest.mark.parametrize(
+        ("changes", "text"),
+        [
+            ({}, "FAIL down 2.0 s"),
+            ({"downtime": 0.4}, "FAIL 20 lost"),
+            ({"missed": ("failures",)}, "FAIL 20.0 % lost"),
+            ({"missed": ("latency",), "p99": 0.5}, "FAIL p99 500 ms"),
+            ({"state": "ok", "failed": 0, "missed": ()}, "PASS"),
+            ({"state": "suffers"}, "suffers"),
+        ],
+    )
+    def test_a_cell_has_the_figure_that_decided_it(self, changes: dict, text: str) -> None:
+        assert cells.line(replace(self.BAD, **changes)) == text
+
+    def test_each_cause_and_each_limit_stands_once(self) -> None:
+        table = [
+            self.BAD,
+            replace(self.BAD, event="rollout"),
+            replace(self.BAD, service=DB, allowed="B"),
+        ]
+        assert cells.causes(table) == {
+            self.CAUSE: "shop/cart, shop/db in drain; shop/cart in rollout"
+        }
+        assert cells.legend(table) == [
+            "shop/cart in drain; rollout must have: A",
+            "shop/db in drain must have: B",
+        ]
+
+    def test_the_first_sentence_is_about_the_first_row_that_failed(self) -> None:
+        samples = {CART: requests(range(200, 220)), DB: requests(range(200, 300))}
+        harm = "in drain, shop/cart was down for 2.0 s"
+        sentence = f"Users would notice: {harm}, and 1 other cell failed, too."
+        assert cells.summarize(judge(samples, event("drain"))) == sentence
+        assert (
+            cells.summarize(judge(requests(), event("drain")))
+            == "Users would notice nothing: no request failed."
+        )
+        blocked = judge(requests(), event("drain", problem="it is blocked"))
+        assert cells.summarize(blocked) == "Users may notice: in drain, it is blocked."

@@ -1,0 +1,203 @@
+"""Which rows a table has, what each says of its request, and how the user's own client is read."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from kubedrill.cli.main import program
+from kubedrill.errors import InvalidSpec
+from kubedrill.rehearsal import clients, preview, reading, rows, settings, steps
+from kubedrill.rehearsal.record import RowKind
+from kubedrill.rehearsal.rows import Rows
+from kubedrill.rehearsal.settings import Client, Settings
+from kubedrill.results.run import Sample
+from rehearsed import manifests
+from scripted_cluster import Item, application
+
+WEB = application("web", 2)
+CLIENT = Client("shop/web", "curl", ("sh", "-c", "echo $(date) $$"))
+
+
+def rows_of(*items: Item, **wanted: Any) -> Rows:
+    inventory = manifests(*items).inventory
+    return rows.of_application(inventory, Settings(("-",), **wanted), operators=False)
+
+
+def described(found: Rows) -> list[tuple[str, str, RowKind]]:
+    return [(row.name, row.request, row.kind) for row in found.all]
+
+
+def headless(name: str) -> Item:
+    spec = {**WEB[1]["spec"], "clusterIP": "None"}
+    return {**WEB[1], "metadata": {"name": name, "namespace": "shop"}, "spec": spec}
+
+
+@pytest.mark.parametrize(
+    ("probe", "text", "kind"),
+    [
+        ({"tcpSocket": {"port": 80}}, "only connects", RowKind.CONNECTION),
+        ({"grpc": {"port": 80}}, "gRPC health check", RowKind.HEALTH),
+        ({"httpGet": {"port": 80, "path": "/up?full"}}, "health check /up", RowKind.HEALTH),
+        ({"httpGet": {"port": 80}}, "GET /", RowKind.REQUEST),
+    ],
+)
+def test_a_row_names_its_request(probe: Item, text: str, kind: RowKind) -> None:
+    workload, service = application("web", 1)
+    workload["spec"]["template"]["spec"]["containers"][0]["livenessProbe"] = probe
+    assert described(rows_of(workload, service)) == [("shop/web", text, kind)]
+
+
+def test_a_named_request_is_a_real_one_and_keeps_its_token_to_itself() -> None:
+    found = rows_of(*WEB, service=("shop/web:80/api/opensesame?key=1",))
+    assert described(found) == [("shop/web", "GET /api/...", RowKind.REQUEST)]
+    assert found.by_name()["shop/web:80"] == ["shop/web"]
+    assert "shop" not in found.by_name()
+
+
+def test_a_service_for_peers_has_no_row_but_may_keep_its_limit() -> None:
+    found = rows_of(*WEB, headless("peers"))
+    assert found.notes == (
+        "shop/peers is not probed: it is for peers, and clients have another Service",
+    )
+    assert (found.by_name()["shop/peers"], found.by_name()["all"]) == ([], ["shop/web"])
+    assert len(rows_of(WEB[0], headless("a"), headless("b")).all) == 2
+    assert len(rows_of(*WEB, headless("peers"), service=("shop/peers:80",)).all) == 2
+
+
+def test_a_workload_without_a_service_has_a_row_that_only_its_name_means() -> None:
+    others = [application("worker", 1), application("off", 0), application("agent", 1, "DaemonSet")]
+    found = rows_of(*WEB, *(workload for workload, _ in others))
+    assert described(found)[1:] == [("shop/worker", "a pod is ready", RowKind.PODS)]
+    assert (found.by_name()["all"], found.by_name()["shop/worker"]) == (
+        ["shop/web"],
+        ["shop/worker"],
+    )
+    assert list(found.in_probe_pod) == ["shop/web"]
+
+
+def test_a_client_replaces_the_default_probe_but_no_named_one() -> None:
+    alone = rows_of(*WEB, clients=(CLIENT,))
+    assert (described(alone), alone.in_probe_pod) == (
+        [("shop/web", "your client", RowKind.CLIENT)],
+        {},
+    )
+    both = rows_of(*WEB, clients=(CLIENT,), service=("shop/web:80/",))
+    assert both.by_name()["shop/web"] == ["shop/web", "shop/web (client)"]
+    assert len({row.lane for row in both.all}) == 2
+    with pytest.raises(InvalidSpec, match="did you mean 'shop/web'"):
+        rows_of(*WEB, clients=(replace(CLIENT, service="shop/wep"),))
+
+
+def test_a_clients_command_reaches_its_shell_unchanged() -> None:
+    (container,) = clients.pod_of(CLIENT, "client-1", "plane")["spec"]["containers"]
+    assert container["command"] == ["sh", "-c", "echo $$(date) $$$$"]
+
+
+def results(*lines: tuple[float, str], now: float = 0) -> list[Sample]:
+    log = [f"1970-01-01T00:01:{second:012.9f}Z {text}" for second, text in lines]
+    return clients.parse(log, 60, now)
+
+
+def test_each_line_with_a_result_is_an_operation_from_the_first_good_one_on() -> None:
+    texts = ["F fail", "F OK", "F okay", "F ok 3 ms", "F FAILED: password=x", "P ok", "F fail"]
+    lines = [(number / 4, f"stdout {text}") for number, text in enumerate(texts)]
+    failure = "the client's operation failed"
+    assert results(*lines, (2, "stderr F ok")) == [
+        Sample(0.25, 0.25, "ok"),
+        Sample(0.25, 0.75, "ok"),
+        Sample(0.75, 1, "failed", failure),
+        Sample(1, 1.5, "failed", failure),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("lines", "now", "outcomes"),
+    [
+        ([(6, "stdout F ok")], 11, ["ok"]),
+        ([(7, "stdout F ok")], 7, 6 * ["failed"]),
+        ([(4.5, "stdout F fail")], 5, 3 * ["failed"]),
+        ([], 9, 8 * ["failed"]),
+    ],
+)
+def test_a_long_wait_is_a_failure_for_each_second(
+    lines: list, now: float, outcomes: list[str]
+) -> None:
+    _, *samples = results((1, "stdout F ok"), *lines, now=now)
+    assert [sample.outcome for sample in samples] == outcomes
+    assert (samples[0].start, samples[-1].end) == (1, pytest.approx(lines[0][0] if lines else now))
+
+
+def load(directory: Path, text: str) -> Settings:
+    file = directory / "rehearse.yaml"
+    file.write_text(text)
+    return settings.load(str(file), {})
+
+
+def test_a_file_has_a_chart_needs_and_clients(tmp_path: Path) -> None:
+    second = "{service: a/c, image: c, command: [go]}"
+    client = "{service: a/b, image: c, command: run it, secret: d}, " + second
+    found = load(tmp_path, f"chart: c\nvalues: v.yaml\nneeds: [n]\nclients: [{client}]")
+    paths = [found.chart, *found.values, *found.needs]
+    assert paths == [str(tmp_path / name) for name in ("c", "v.yaml", "n")]
+    assert found.clients == (
+        Client("a/b", "c", ("sh", "-c", "run it"), "d"),
+        Client("a/c", "c", ("go",)),
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("redis", "takes a list"),
+        ("[redis]", "takes keys and values"),
+        ("[{service: a/b, image: c}]", "needs the key command"),
+        ("[{service: a/b, imgae: c, command: d}]", "did you mean 'image'"),
+        ("[{service: b, image: c, command: d}]", "NAMESPACE/NAME"),
+        ("[{service: a/b, image: [c], command: d}]", "image takes text"),
+        ("[{service: a/b, image: c, command: {d: e}}]", "text, or a list of words"),
+        ("[&a {service: a/b, image: c, command: d}, *a]", "the same Service"),
+    ],
+)
+def test_a_wrong_client_is_refused_with_its_line(tmp_path: Path, text: str, words: str) -> None:
+    with pytest.raises(InvalidSpec, match=f"line 2: .*{words}"):
+        load(tmp_path, f"filename: a\nclients: {text}")
+
+
+def test_dry_prints_the_plan(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.delattr(steps, "prepare_site")
+    monitor = {"apiVersion": "a.example/v1", "kind": "Monitor", "metadata": {"name": "a"}}
+    file = tmp_path / "a.yaml"
+    file.write_text(
+        yaml.safe_dump_all([*application("web", 2, nodeSelector={"pool": "a"}), monitor])
+    )
+    program().run(["kubedrill", "rehearse", "--filename", str(file), "--event=drain", "--dry"])
+    assert capsys.readouterr().out.splitlines()[1:] == [
+        *("images:", "  web"),
+        *("installation:", "  1 Deployment, 1 Service"),
+        *("adaptations:", "  all workers get the label pool=a"),
+        *("rows:", "  shop/web: GET /"),
+        *("events:", "  drain"),
+        *("left out:", "  left out, since the cluster lacks their CRDs: Monitor"),
+    ]
+
+
+def test_dry_tells_what_would_stop_the_rehearsal(tmp_path: Path) -> None:
+    rollout = {**application("cart", 1, "Rollout")[0], "apiVersion": "argoproj.io/v1alpha1"}
+    file = tmp_path / "a.yaml"
+    file.write_text(yaml.safe_dump_all([*WEB, {**WEB[0], "kind": "Deploymnet"}, rollout]))
+    refused, left_out = preview.describe(reading.read(Settings((str(file),)), []))["would stop it"]
+    assert refused.startswith("the API would refuse the Deploymnet web: ")
+    assert left_out.startswith("these objects have pods, but no CRD: Rollout cart")
+
+
+def test_an_object_is_either_needed_or_judged(tmp_path: Path) -> None:
+    file = tmp_path / "a.yaml"
+    file.write_text(yaml.safe_dump_all(WEB))
+    with pytest.raises(InvalidSpec, match="the Deployment web is in --needs, too"):
+        reading.read(Settings((str(file),), needs=(str(file),)), [])

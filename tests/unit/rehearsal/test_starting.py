@@ -1,0 +1,357 @@
+"""The order of an installation, and who is to blame if an application does not start."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+import yaml
+from kubedrill.rehearsal import hindrances, stages
+from kubedrill.results.run import Run
+from rehearsed import manifests
+from scripted_cluster import Item, ScriptedCluster, application
+
+WEB = application("web", 2)
+FAILED = {"conditions": [{"type": "Failed", "status": "True", "message": "too many attempts"}]}
+CRD = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "dbs.db.example"},
+    "spec": {"group": "db.example"},
+}
+DB = {"apiVersion": "db.example/v1", "kind": "Db", "metadata": {"name": "db", "namespace": "shop"}}
+
+
+def job(name: str, hook: str = "", weight: str = "0", kind: str = "Job") -> Item:
+    annotations = {"helm.sh/hook": hook, "helm.sh/hook-weight": weight} if hook else {}
+    metadata = {"name": name, "namespace": "shop", "annotations": annotations}
+    spec = {"ttlSecondsAfterFinished": 0, "template": {"spec": {"containers": []}}}
+    return {"apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def waiting(reason: str, message: str = "why") -> Item:
+    state = {"waiting": {"reason": reason, "message": message}}
+    return {"phase": "Pending", "containerStatuses": [{"name": "web", "state": state}]}
+
+
+def crashing(restarts: int) -> Item:
+    return {"phase": "Running", "containerStatuses": [{"name": "web", "restartCount": restarts}]}
+
+
+def rehearse(cluster: ScriptedCluster, *items: Item, **more: Any) -> Run:
+    return cluster.rehearse(*items, event=("rollout",), **more).run
+
+
+def test_crds_and_hooks_go_first_by_their_weights() -> None:
+    hooks = [
+        job("after", "post-install,post-upgrade"),
+        job("b", "pre-install"),
+        job("last", "pre-install", "5", "ConfigMap"),
+        job("a", "Pre-Install", "soon"),
+        job("z", "pre-install", "0", "Secret"),
+        job("first", "pre-install", "-1"),
+    ]
+    arranged = stages.arrange(manifests(*hooks, *WEB, job("plain"), CRD).placed)
+    names = [
+        ([item.name for item in stage.objects], stage.hook and stage.hook.name)
+        for stage in arranged
+    ]
+    assert names == [
+        (["dbs.db.example"], None),
+        (["first"], "first"),
+        (["z", "a"], "a"),
+        (["b"], "b"),
+        (["last"], None),
+        (["web", "web", "plain"], None),
+        (["after"], "after"),
+    ]
+
+
+@pytest.mark.parametrize("kind", ["Namespace", "PriorityClass", "StorageClass"])
+def test_what_pods_need_comes_with_the_first_hook(kind: str) -> None:
+    objects = manifests(job("migrate", "pre-install"), job("needed", kind=kind)).placed
+    assert stages.arrange(objects) == [stages.Stage(objects[::-1], objects[0])]
+
+
+@pytest.mark.parametrize(
+    ("hook", "stages_applied"), [("pre-install", 1), ("post-install", 2), ("", 1)]
+)
+def test_a_failed_job_fails_the_run(
+    cluster: ScriptedCluster, hook: str, stages_applied: int
+) -> None:
+    cluster.statuses["migrate"] = FAILED
+    run = rehearse(cluster, *WEB, job("migrate", hook))
+    assert (run.verdict, run.reason) == ("failed", "the Job shop/migrate failed: too many attempts")
+    assert (len(cluster.applied), cluster.did) == (stages_applied, [])
+    assert "ttlSecondsAfterFinished" not in cluster.applied[-1][-1]["spec"]
+
+
+def test_the_application_waits_for_its_hook(cluster: ScriptedCluster) -> None:
+    assert rehearse(cluster, *WEB, job("migrate", "pre-install")).verdict == "passed"
+    cluster.statuses["migrate"] = {}
+    run = rehearse(cluster, *WEB, job("migrate", "pre-install"), timeout="10s")
+    assert (run.verdict, len(cluster.applied)) == ("inconclusive", 3)
+    assert run.reason == "the hook Job shop/migrate ends: it is running; to wait longer: --timeout"
+
+
+def test_a_job_that_goes_on_is_named_and_not_judged(cluster: ScriptedCluster) -> None:
+    cluster.statuses |= {"load": {}, "later": {}}
+    suspended = job("later")
+    suspended["spec"]["suspend"] = True
+    run = rehearse(cluster, *WEB, job("load"), suspended, job("done"))
+    assert run.verdict == "passed"
+    assert run.notes == ("not judged, since they go on running: the Job shop/load",)
+
+
+@pytest.mark.parametrize(("more", "seconds"), [([], 5), ([job("creates")], 60)])
+def test_a_missing_secret_is_named_and_blames_nobody(
+    cluster: ScriptedCluster, more: list[Item], seconds: int
+) -> None:
+    cluster.statuses["web"] = {"phase": "Pending"}
+    web = application("web", 1, volumes=[{"name": "a", "secret": {"secretName": "vault"}}])
+    run = rehearse(cluster, *web, *more)
+    assert (run.verdict, run.duration) == ("inconclusive", seconds)
+    assert run.reason.endswith("your files have no Secret vault; to install it first: --needs PATH")
+
+
+UNSCHEDULABLE = {
+    "type": "PodScheduled",
+    "status": "False",
+    "reason": "Unschedulable",
+    "message": "no GPU. preemption: not helpful",
+}
+
+
+@pytest.mark.parametrize(
+    ("status", "more", "seconds", "words"),
+    [
+        (
+            waiting("ErrImagePull"),
+            [job("a")],
+            15,
+            "why; load an image of your own with --image NAME",
+        ),
+        ({"conditions": [UNSCHEDULABLE]}, [], 15, "no GPU; if it needs more nodes: --workers N"),
+        (waiting("CreateContainerConfigError"), [job("a")], 60, "why; correct the pod's settings"),
+        ({}, [], 181, "to wait longer: --timeout"),
+    ],
+)
+def test_what_the_cluster_lacks_blames_nobody(
+    cluster: ScriptedCluster, status: Item, more: list[Item], seconds: int, words: str
+) -> None:
+    cluster.statuses["web"] = status
+    run = rehearse(cluster, *WEB, *more)
+    assert (run.verdict, run.duration, run.reason.endswith(words)) == (
+        "inconclusive",
+        seconds,
+        True,
+    )
+
+
+def test_a_pod_that_crashes_alone_fails_at_once_with_its_log(cluster: ScriptedCluster) -> None:
+    cluster.statuses["web"] = crashing(2)
+    run = rehearse(cluster, *application("web", 1))
+    assert (run.verdict, run.duration) == ("failed", 0)
+    assert "has crashed 2 times; web-3 logged: starting | no database" in run.reason
+    assert sum("has crashed; web-3 logged" in line for line in cluster.said) == 1
+
+
+@pytest.mark.parametrize(("restarts", "others"), [(1, []), (9, application("db", 1))])
+def test_a_crash_may_be_a_wait_for_another_pod(
+    cluster: ScriptedCluster, restarts: int, others: list[Item]
+) -> None:
+    cluster.statuses["web"] = crashing(restarts)
+    run = rehearse(cluster, *application("web", 1), *others, timeout="20s")
+    assert (run.verdict, run.duration, "logged: starting" in run.reason) == ("failed", 21, True)
+
+
+@pytest.mark.parametrize(("database", "seconds"), [(None, 4), ({}, 21)])
+def test_crashes_count_once_all_other_pods_work(
+    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch, database: Item | None, seconds: int
+) -> None:
+    status = cluster.statuses["web"] = crashing(3)
+    if database is not None:
+        cluster.statuses["db"] = database
+    hold = cluster.hold
+
+    def crash_each_second(seconds: float) -> None:
+        status["containerStatuses"][0]["restartCount"] += 1
+        hold(seconds)
+
+    monkeypatch.setattr(cluster, "hold", crash_each_second)
+    run = rehearse(cluster, *application("web", 1), *application("db", 1), timeout="20s")
+    assert (run.verdict, run.duration) == ("failed", seconds)
+
+
+def test_a_crash_beside_a_left_out_object_blames_nobody(cluster: ScriptedCluster) -> None:
+    cluster.statuses["web"] = crashing(2)
+    run = rehearse(cluster, *WEB, DB)
+    assert run.verdict == "inconclusive"
+    assert "no database; it may need the objects that were left out" in run.reason
+
+
+def test_left_out_pods_leave_no_verdict(cluster: ScriptedCluster) -> None:
+    rollout, service = application("cart", 1, "Rollout")
+    run = rehearse(cluster, *WEB, {**rollout, "apiVersion": "argoproj.io/v1alpha1"}, service)
+    assert (run.verdict, cluster.applied) == ("inconclusive", [])
+    assert run.reason.startswith("these objects have pods, but no CRD: Rollout cart;")
+
+
+def test_adaptations_are_told_and_undone_in_a_users_cluster(cluster: ScriptedCluster) -> None:
+    web = application("web", 2, nodeSelector={"pool": "web"}, priorityClassName="gold")
+    run = rehearse(cluster, *web, name="lab")
+    assert (run.verdict, len(run.notes)) == ("passed", 2)
+    assert run.notes[0] == "adapted: all workers get the label pool=web"
+    assert "PriorityClass gold" in cluster.removed
+    command = "kubectl label nodes -- worker-1 worker-2 worker-3"
+    assert (f"{command} pool=web", f"{command} pool-") in cluster.scripts
+    rehearse(cluster, *web)
+    assert "label nodes -- worker-1 worker-2 worker-3 pool=web" in cluster.did
+
+
+class TestNeeds:
+    @pytest.fixture
+    def needs(self, cluster: ScriptedCluster) -> tuple[str]:
+        file = cluster.directory / "operator.yaml"
+        file.write_text(yaml.safe_dump_all([CRD, *application("operator", 1)]))
+        return (str(file),)
+
+    def test_only_what_the_operator_creates_is_played(
+        self, cluster: ScriptedCluster, needs: tuple
+    ) -> None:
+        cluster.operator = lambda item: application("db", 2) if item["kind"] == "Db" else []
+        run = rehearse(cluster, DB, needs=needs, name="lab", within=("shop/db 7s",))
+        assert [(cell.service, cell.allowed) for cell in run.cells] == [
+            ("shop/db", "no outage over 7 s")
+        ]
+        assert cluster.did == ["rollout restart --namespace=shop deployment/db"]
+        assert cluster.removed.index("Db db") < cluster.removed.index("Deployment operator")
+        assert "tolerations" in cluster.applied[1][0]["spec"]["template"]["spec"]
+
+    def test_an_operator_that_creates_nothing(self, cluster: ScriptedCluster, needs: tuple) -> None:
+        run = rehearse(cluster, DB, needs=needs, timeout="20s")
+        assert (run.verdict, "no operator has created a pod" in run.reason) == (
+            "inconclusive",
+            True,
+        )
+
+    def test_an_object_that_its_operator_calls_unready(
+        self, cluster: ScriptedCluster, needs: tuple
+    ) -> None:
+        status = {"conditions": [{"type": "Ready", "status": "False", "message": "no primary"}]}
+        run = rehearse(cluster, *WEB, {**DB, "status": status}, needs=needs, timeout="20s")
+        assert run.verdict == "inconclusive"
+        assert "the Db db is not ready (no primary)" in run.reason
+
+    def test_a_limit_for_a_service_that_never_appears(
+        self, cluster: ScriptedCluster, needs: tuple
+    ) -> None:
+        run = rehearse(cluster, *WEB, DB, needs=needs, within=("shop/db 7s",))
+        assert (run.verdict, "no Service or event 'shop/db'" in run.reason) == (
+            "inconclusive",
+            True,
+        )
+
+    def test_their_failure_is_not_the_applications(
+        self, cluster: ScriptedCluster, needs: tuple
+    ) -> None:
+        cluster.statuses["operator"] = crashing(2)
+        run = rehearse(cluster, *WEB, needs=needs)
+        assert (run.verdict, len(cluster.applied)) == ("inconclusive", 2)
+        assert run.reason.endswith("this belongs to --needs, so your application was not installed")
+
+
+def pod(name: str, owner: tuple[str, str], status: Item, created: str = "") -> Item:
+    owners = [{"kind": owner[0], "name": owner[1]}]
+    metadata = {"name": name, "namespace": "shop", "ownerReferences": owners}
+    return {
+        "kind": "Pod",
+        "metadata": {**metadata, "creationTimestamp": created},
+        "spec": {},
+        "status": status,
+    }
+
+
+def refusal(kind: str, name: str, why: str, second: int = 0, namespace: str = "shop") -> Item:
+    return {
+        "involvedObject": {"kind": kind, "name": name, "namespace": namespace},
+        "message": f'Error creating: pods "web-" is forbidden: {why}',
+        "lastTimestamp": f"2026-01-01T00:00:0{second}Z",
+    }
+
+
+@pytest.mark.parametrize(
+    ("why", "is_own_fault", "patience"),
+    [
+        ("violates PodSecurity", True, 5),
+        ("account not found", False, 60),
+        ("failed calling webhook", False, 60),
+    ],
+)
+def test_the_newest_refusal_of_a_workload_without_pods(
+    why: str, is_own_fault: bool, patience: int
+) -> None:
+    events = [
+        refusal("ReplicaSet", "web-abc", why, 2),
+        refusal("ReplicaSet", "web-abc", "older", 1),
+        refusal("StatefulSet", "web", "of another kind", 3),
+        refusal("ReplicaSet", "web-abc", "elsewhere", 3, "other"),
+    ]
+    (found,) = hindrances.find(WEB[:1], events, (), may_be_created=True)
+    assert found.text.startswith(f"the API refuses the pods of the Deployment shop/web: {why}")
+    assert (found.subject, found.is_own_fault, found.patience) == (
+        "shop/web",
+        is_own_fault,
+        patience,
+    )
+    for items in ([WEB[0], pod("a", ("ReplicaSet", "web-abc"), {})], application("web", 0)[:1]):
+        assert list(hindrances.find(items, events, (), may_be_created=True)) == []
+
+
+def test_a_job_has_the_log_of_its_newest_attempt() -> None:
+    new, old = (pod(day, ("Job", "migrate"), {"phase": "Failed"}, day) for day in "21")
+    running = pod("3", ("Job", "migrate"), {"phase": "Running"})
+    items = [new, old, running, pod("4", ("Job", "other"), {"phase": "Failed"}, "4")]
+    retried = {**job("migrate"), "status": {}}
+    assert list(hindrances.find_crashes([retried, *items])) == [
+        hindrances.Crash("the Job shop/migrate", 2, new)
+    ]
+    complete = {**retried, "status": {"conditions": [{"type": "Complete", "status": "True"}]}}
+    assert list(hindrances.find_crashes([complete, *items])) == []
+    ending = {"conditions": [{"type": "FailureTarget", "status": "True", "reason": "Deadline"}]}
+    (found,) = hindrances.find(
+        [{**retried, "status": ending}, *items], [], (), may_be_created=False
+    )
+    assert (found.text, found.pods) == ("the Job shop/migrate failed: Deadline", (new,))
+
+
+@pytest.mark.parametrize(
+    ("status", "counts"),
+    [
+        ({"initContainerStatuses": [{"restartCount": 3}], "containerStatuses": [{}]}, [3]),
+        ({**crashing(3), "conditions": [{"type": "Ready", "status": "True"}]}, []),
+        ({**crashing(3), "phase": "Succeeded"}, []),
+        (crashing(0), []),
+    ],
+)
+def test_a_pod_has_crashed_while_it_is_down_after_a_restart(
+    status: Item, counts: list[int]
+) -> None:
+    crashes = hindrances.find_crashes([pod("a", ("ReplicaSet", "web-abc"), status)])
+    assert [crash.count for crash in crashes] == counts
+
+
+def test_a_pod_needs_all_that_it_names_unless_that_is_optional() -> None:
+    variables = [{"valueFrom": {key: {"name": "a"}}} for key in ("secretKeyRef", "configMapKeyRef")]
+    sources = [{key: {"name": "b"}} for key in ("secretRef", "configMapRef")]
+    spec = {
+        "volumes": [
+            {"configMap": {"name": "c"}},
+            {"secret": {"secretName": "d", "optional": True}},
+        ],
+        "containers": [{"env": [{"value": "x"}, *variables]}],
+        "initContainers": [{"envFrom": sources}],
+    }
+    references = hindrances.list_references({"metadata": {"namespace": "shop"}, "spec": spec})
+    names = " ".join(f"{kind}/{name}" for kind, _, name in references)
+    assert names == "ConfigMap/c Secret/a ConfigMap/a Secret/b ConfigMap/b"
