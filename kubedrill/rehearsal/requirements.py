@@ -105,7 +105,8 @@ def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditi
     recovered = not bad_times or _has_good_series(measured.sent_in((not_ready, end)), deadline)
     text = f"{measured.title}: it has recovered ({period.name})"
     failures = f"{len(bad_times)} of {len(requests)} requests failed from then on"
-    rule = {"kind": FAILURES, "lane": measured.row.lane}
+    limit = RequestLimit(FAILURES, measured.row.lane, 0, period.window, period.name)
+    rule = {**vars(limit), "between": list(period.window)}
     requirement = Requirement(text, failures, recovered, rule)
     if not requests:
         return rules.excused(requirement, "no request was sent then")

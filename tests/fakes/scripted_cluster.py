@@ -68,6 +68,7 @@ class ScriptedCluster:
         operator: returns the objects that an operator creates for an applied one.
         said: the lines of the event log.
         scripts: each script that ran on a node, with its undo.
+        watched: the lane and the Service of each client.
         did: faults, changes and kubectl commands, in order.
         applied: the objects of each installation.
         removed: the names of objects that were deleted afterwards.
@@ -86,6 +87,7 @@ class ScriptedCluster:
         self.statuses: dict[str, Item] = {}
         self.operator: Callable[[Item], list[Item]] = lambda _: []
         self.said: list[str] = []
+        self.watched: list[tuple[str, str]] = []
         self.scripts: list[tuple[str, str]] = []
         self.did: list[str] = []
         self.applied: list[list[Item]] = []
@@ -182,7 +184,7 @@ class ScriptedCluster:
         self.notes: list[str] = []
         self.requirements: list[Requirement] = []
         self.hit_by_drill = True
-        watched = SimpleNamespace(was_hit=lambda _: self.hit_by_drill, down_times=lambda _: [])
+        watched = SimpleNamespace(add=self._watch, was_hit=lambda _: self.hit_by_drill, down_times=lambda _: [])
         self.services = SimpleNamespace(watched=watched)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
@@ -201,6 +203,8 @@ class ScriptedCluster:
         for item in items:
             if item["kind"] == "Job":
                 item["status"] = self.statuses.get(item["metadata"]["name"], COMPLETE)
+            elif item["kind"] == "Pod" and item["metadata"]["name"] in self.statuses:
+                item["status"] = self.statuses[item["metadata"]["name"]]
             item["metadata"]["uid"] = str(next(self._numbers))
             self._objects.append(item)
             if item["kind"] in ("Deployment", "StatefulSet"):
@@ -303,6 +307,9 @@ class ScriptedCluster:
         about = Lane(lane, lane, 0.1, "service", "new")
         return availability.figures(about, self._samples[lane], [(3, self.now())], self.now())
 
+    def _watch(self, probe: Any, service: Item) -> None:
+        self.watched.append((probe.lane, service["metadata"]["name"]))
+
     def add_service(self, probe: Any) -> None:
         if probe.text.startswith("kubedrill/front-door"):
             self._probed[probe.lane] = {"metadata": {"name": "front-door"}}
@@ -345,6 +352,8 @@ class ScriptedCluster:
         elif verb == "exec":  # each request to a route succeeds
             output = "200\n" * stdin.count("url = ")
         elif verb == "logs":
+            assert arguments[1:] == ("--all-containers", "--namespace", "shop", "--tail=3", "--ignore-errors")
+            assert check is False
             output = "starting\nno database\n"
         else:
             self.did.append(" ".join([verb, *arguments]))

@@ -9,6 +9,7 @@ from kubedrill.rehearsal import causes
 from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, RowKind
 from kubedrill.report import cells
 from kubedrill.results.run import Cell
+from kubedrill.scenario.request_rules import RequestLimit
 from rehearsed import CART, DB, HIT, cell, event, judge, requests
 from scripted_cluster import ScriptedCluster, application
 
@@ -52,7 +53,11 @@ def test_no_recovery_is_named_as_the_reason() -> None:
     assert (run.verdict, cells.line(run.cells[0])) == ("failed", "FAIL no recovery")
     assert causes.UNAVOIDABLE not in run.cells[0].notes
     assert cells.summarize(run).endswith("went on losing requests after the node was NotReady.")
-    assert run.requirements[1].measured == "17 of 70 requests failed from then on"
+    missed = run.requirements[1]
+    assert missed.text == "shop/cart: it has recovered (while it happens, 5 s after NotReady)"
+    assert missed.measured == "17 of 70 requests failed from then on"
+    limit = RequestLimit.of(missed)
+    assert (limit.kind, limit.lane, limit.between) == ("failures", "own-shop-cart-80", (23, 30))
 
 
 def test_slow_nodes_get_more_time_to_recover() -> None:

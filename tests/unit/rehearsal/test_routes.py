@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from kubedrill.application.routes import Rule
 from kubedrill.errors import BuildFailed, InvalidSpec
 from kubedrill.kube import rbac
 from kubedrill.probes import own_service
@@ -81,6 +82,7 @@ def test_each_rule_has_a_request_that_matches_it(route: Item, names: list[str]) 
             http_route({"path": {"type": "RegularExpression"}}),
             "it is only for paths that match a regular expression",
         ),
+        (http_route({"queryParams": [{}]}), "it is only for certain headers or queries"),
         (http_route({}, kind="GRPCRoute"), "it is only for gRPC"),
         (ingress(*(f"/{number}" for number in range(21))), "a rehearsal takes 20 routes"),
     ],
@@ -95,6 +97,22 @@ def test_each_host_and_match_of_a_rule_has_a_row() -> None:
     route["spec"]["hostnames"] = ["x", "z"]
     route["spec"]["rules"][0]["matches"].append({"path": {"value": "/b"}})
     assert [door.name for door in doors(route).all] == ["x/a", "x/b", "z/a", "z/b"]
+
+
+def test_a_route_without_hosts_and_matches_takes_any_request() -> None:
+    route = http_route({})
+    del route["spec"]["hostnames"], route["spec"]["rules"][0]["matches"]
+    bare = ingress("/", tls=[{}])
+    del bare["spec"]["rules"][0]["host"]
+    for item in (route, bare, ingress()):
+        (door,) = doors(item).all
+        assert door.rule == Rule("", "/", door.rule.backend)
+        assert (door.backend, door.backend_port) == ("shop/web", 80)
+
+
+def test_a_grpc_route_keeps_its_host() -> None:
+    (note,) = doors(http_route({}, kind="GRPCRoute")).notes
+    assert note.startswith("the route any.example/ of the GRPCRoute shop/shop")
 
 
 def test_rules_without_a_service_are_counted() -> None:

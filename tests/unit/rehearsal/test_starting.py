@@ -8,6 +8,7 @@ import pytest
 import yaml
 from kubedrill.rehearsal import hindrances, stages
 from kubedrill.results.run import Run
+from kubedrill.scenario.run_verdict import Excuse, Inconclusive
 from rehearsed import manifests
 from scripted_cluster import Item, ScriptedCluster, application
 
@@ -92,6 +93,49 @@ def test_the_application_waits_for_its_hook(cluster: ScriptedCluster) -> None:
     run = rehearse(cluster, *WEB, job("migrate", "pre-install"), timeout="10s")
     assert (run.verdict, len(cluster.applied)) == ("inconclusive", 3)
     assert run.reason == "the hook Job shop/migrate ends: it is running; to wait longer: --timeout"
+
+
+@pytest.mark.parametrize(
+    ("phase", "verdict", "words"),
+    [
+        ("Succeeded", "passed", "1 ok"),
+        ("Failed", "failed", "the hook Pod shop/check failed; check logged: starting"),
+        ("Running", "inconclusive", "the hook Pod shop/check ends: it is running"),
+    ],
+)
+def test_a_pod_may_be_a_hook(
+    cluster: ScriptedCluster, phase: str, verdict: str, words: str
+) -> None:
+    hook = {**job("check", "post-install", kind="Pod"), "apiVersion": "v1"}
+    hook["spec"] = {"containers": [{"name": "check", "image": "check"}]}
+    hook["metadata"]["labels"] = {"app": "check"}
+    cluster.statuses["check"] = {"phase": phase}
+    run = rehearse(cluster, *WEB, hook, timeout="5s")
+    assert (run.verdict, run.reason.startswith(words)) == (verdict, True)
+
+
+@pytest.mark.parametrize(("cause", "verdict"), [("busy", "inconclusive"), ("other", "failed")])
+def test_only_a_busy_host_excuses_services_that_do_not_respond(
+    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch, cause: str, verdict: str
+) -> None:
+    def fail(*_: object, **__: object) -> None:
+        raise Inconclusive("no response", Excuse("why", cause))
+
+    monkeypatch.setattr(cluster, "baseline", fail)
+    run = rehearse(cluster, *WEB)
+    assert (run.verdict, run.reason) == (verdict, "no response (why)")
+
+
+def test_a_busy_host_excuses_a_late_start_even_with_crashes(
+    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object, **__: object) -> None:
+        raise Inconclusive("not ready", Excuse("why", "busy"))
+
+    cluster.statuses["web"] = crashing(1)
+    monkeypatch.setattr(cluster, "expect", fail)
+    run = rehearse(cluster, *WEB)
+    assert (run.verdict, run.cause) == ("inconclusive", "busy")
 
 
 def test_a_job_that_goes_on_is_named_and_not_judged(cluster: ScriptedCluster) -> None:
@@ -226,6 +270,7 @@ class TestNeeds:
         ]
         assert cluster.did == ["rollout restart --namespace=shop deployment/db"]
         assert cluster.removed.index("Db db") < cluster.removed.index("Deployment operator")
+        assert len(cluster.scripts) == 1, "conntrack is changed once, so that its undo holds"
         assert "tolerations" in cluster.applied[1][0]["spec"]["template"]["spec"]
 
     def test_an_operator_that_creates_nothing(self, cluster: ScriptedCluster, needs: tuple) -> None:

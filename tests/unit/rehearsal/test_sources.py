@@ -1,0 +1,77 @@
+"""Whole rehearsals with rows that the probe pod does not sample: a client, and ready pods."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from kubedrill.rehearsal import clients, sources
+from kubedrill.rehearsal.record import Row
+from kubedrill.rehearsal.settings import Client
+from kubedrill.results import run as runs
+from kubedrill.results.run import Lane, Sample
+from scripted_cluster import ScriptedCluster, application
+
+WEB = application("web", 2)
+WORKER, _ = application("worker", 1)
+CLIENT = Client("shop/web", "curl", ("go",))
+Fails = Callable[[float], bool]
+
+
+@pytest.fixture
+def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[str, Fails]:
+    """Return by row at which seconds its source fails. Each source has ten samples a second."""
+    by_row: dict[str, Fails] = {}
+
+    @contextlib.contextmanager
+    def sample(lab: ScriptedCluster, row: Row, what: str) -> Iterator[Any]:
+        fails = by_row.get(row.name, lambda _: False)
+
+        def collect() -> list[Sample]:
+            times = [tenth / 10 for tenth in range(round(10 * lab.now()))]
+            return [Sample(at, at + 0.01, "failed" if fails(at) else "ok") for at in times]
+
+        lab.did.append(f"start {what}")
+        lane = Lane(row.lane, row.name, 0.1, "service", "new")
+        yield SimpleNamespace(lane=lane, collect=collect, is_failing=lambda: fails(lab.now()))
+        lab.did.append(f"stop {what}")
+
+    def run(lab: Any, site: Any, client: Client, row: Row, number: int) -> Any:
+        assert site.cluster is cluster
+        return sample(lab, row, f"{client.image} {number}")
+
+    def watch(lab: Any, row: Row, workload: Any) -> Any:
+        return sample(lab, row, workload.name)
+
+    monkeypatch.setattr(clients, "run", run)
+    monkeypatch.setattr(sources, "watch_ready_pods", watch)
+    return by_row
+
+
+def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
+    cluster: ScriptedCluster, failing: dict[str, Fails]
+) -> None:
+    failing["shop/web"] = lambda second: 7.5 <= second < 9.5
+    result = cluster.rehearse(*WEB, WORKER, clients=(CLIENT,), event=("drain",))
+    client, worker = result.run.cells
+    assert (client.request, client.state, client.downtime) == ("your client", "failed", 2.01)
+    assert (worker.request, worker.state) == ("a pod is ready", "ok")
+    assert cluster.did[:2] == ["start curl 1", "start worker"]
+    assert cluster.did[-2:] == ["stop worker", "stop curl 1"]
+    assert cluster.watched == [("own-shop-web-client", "web")]
+    assert "rows: shop/web (your client); shop/worker (a pod is ready)" in cluster.said
+    figures = {item.lane: item for item in result.run.figures}["own-shop-web-client"]
+    stored = runs.read_samples(result.directory, figures.lane)
+    assert (figures.samples, figures.failed, figures.until) == (len(stored), 20, stored[-1].end)
+    assert set(figures.latency) == {"before"}
+
+
+def test_no_event_begins_while_the_client_fails(
+    cluster: ScriptedCluster, failing: dict[str, Fails]
+) -> None:
+    failing["shop/web"] = lambda _: True
+    run = cluster.rehearse(*WEB, clients=(CLIENT,), event=("drain",), timeout="5s").run
+    assert (run.verdict, run.reason) == ("failed", "all Services respond: requests fail: shop/web")
