@@ -18,7 +18,7 @@ from kubedrill.rehearsal import adjustments
 from kubedrill.rehearsal.record import CLIENT_PATIENCE, Row
 from kubedrill.rehearsal.settings import Client
 from kubedrill.rehearsal.site import Site
-from kubedrill.rehearsal.sources import Source
+from kubedrill.rehearsal.sources import BrokenSource, Source
 from kubedrill.rehearsal.verifying import one_line
 from kubedrill.results.run import Lane, Sample
 from kubedrill.scenario.lab import Lab
@@ -108,14 +108,14 @@ class _RunningClient:
     def collect(self) -> Sequence[Sample]:
         return self._read(lines="+1")
 
-    def explain(self, problem: str) -> Inconclusive:
+    def explain(self, problem: str) -> BrokenSource:
         """Return the error for a client that does not work, with the end of its output."""
         arguments = ("logs", self._pod_name, f"--namespace={manifest.NAMESPACE}", "--tail=3")
         log = self._lab.kubectl(*arguments, check=False).stdout.strip()
         why = objects.find_obstacle(self._find_pod()).why
         parts = [f"the client of {self._row.service} {problem}", why]
         parts.append(f"it printed: {one_line(log.splitlines())}" if log else "it printed nothing")
-        return Inconclusive("; ".join(filter(None, [*parts, _CONTRACT])))
+        return BrokenSource("; ".join(filter(None, [*parts, _CONTRACT])))
 
     def _find_pod(self) -> Object:
         path = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"

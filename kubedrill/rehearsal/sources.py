@@ -13,9 +13,14 @@ from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.rehearsal.record import Row
 from kubedrill.results.run import Lane, Sample
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Inconclusive
 
 # Seconds between two looks at a workload. A kubelet checks readiness once a second at most.
 _INTERVAL = 0.5
+
+
+class BrokenSource(Inconclusive):
+    """What should measure a row does not work. That says nothing about the application."""
 
 
 class Source(Protocol):

@@ -17,6 +17,7 @@ from kubedrill.rehearsal import hindrances, readiness
 from kubedrill.rehearsal.hindrances import Crash, Reference
 from kubedrill.rehearsal.manifests import stub
 from kubedrill.rehearsal.running import Application
+from kubedrill.rehearsal.sources import BrokenSource
 from kubedrill.rehearsal.verifying import one_line
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
@@ -114,6 +115,8 @@ class Start:
         with self.blaming():
             try:
                 yield
+            except BrokenSource:
+                raise
             except (Inconclusive, Unmet) as error:
                 if isinstance(error, Inconclusive) and error.cause == "busy":
                     raise

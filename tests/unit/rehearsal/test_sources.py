@@ -75,3 +75,14 @@ def test_no_event_begins_while_the_client_fails(
     failing["shop/web"] = lambda _: True
     run = cluster.rehearse(*WEB, clients=(CLIENT,), event=("drain",), timeout="5s").run
     assert (run.verdict, run.reason) == ("failed", "all Services respond: requests fail: shop/web")
+
+
+def test_a_client_that_ends_before_the_first_event_blames_nobody(
+    cluster: ScriptedCluster, failing: dict[str, Fails]
+) -> None:
+    def end(_: float) -> bool:
+        raise sources.BrokenSource("the client has ended")
+
+    failing["shop/web"] = end
+    run = cluster.rehearse(*WEB, clients=(CLIENT,), event=("drain",)).run
+    assert (run.verdict, run.reason) == ("inconclusive", "the client has ended")
