@@ -32,6 +32,8 @@ _SECURE = (443, 8443)
 _LONGEST = 60
 # Seconds in which a URL must answer well before a run begins, and that one request may take.
 _FIRST, _REQUEST = 10.0, 5.0
+# Modes of the program `probe`: clients that keep their connections, and requests that take seconds.
+KEPT, SLOW = "kept", "slow"
 
 
 @dataclass(frozen=True)
@@ -47,6 +49,7 @@ class OwnService:
         secure: whether a Service of the cluster speaks TLS; None if its port tells.
         number: tells services apart whose names differ only in parts that are not shown; 1 for the first.
         label: the name to show instead of `text`; '' for none.
+        mode: KEPT or SLOW; '' for quick requests, each over a new connection. Only pods have modes.
     """
 
     text: str = field(repr=False)
@@ -58,6 +61,7 @@ class OwnService:
     secure: bool | None = None
     number: int = 1
     label: str = ""
+    mode: str = ""
 
     @property
     def name(self) -> str:
@@ -94,7 +98,8 @@ class OwnService:
 
     def question(self) -> str:
         """Return the service as the program `probe` reads it (cmd/probe/own.go)."""
-        return json.dumps({"url": self.url, "good": self.good, "headers": dict(self.headers), "host": self.host})
+        question = {"url": self.url, "good": self.good, "headers": dict(self.headers), "host": self.host}
+        return json.dumps({**question, "mode": self.mode} if self.mode else question)
 
 
 def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:

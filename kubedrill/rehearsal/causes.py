@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from kubedrill.api import NODE_GRACE
 from kubedrill.checkup.findings import Disruption
 from kubedrill.rehearsal.figures import MeasuredRow
-from kubedrill.rehearsal.record import Advice, Dependency, Part
+from kubedrill.rehearsal.record import Advice, Dependency, Part, Row
 from kubedrill.report.formatting import milliseconds
 from kubedrill.results.availability import percentile
 
@@ -16,6 +16,11 @@ UNKNOWN = "the check-up has no finding for this; see the timeline for the first 
 SHALLOW = (
     "a connection or a health check shows no dependency; name a real request with "
     "--service NAMESPACE/NAME:PORT/PATH, or your own client in rehearse.yaml"
+)
+ONLY_PLANNED = "slow requests need only survive planned events, such as a rollout or a drain"
+ONLY_KEPT = (
+    "only clients that keep their connections lost requests; fix: after SIGTERM, let the server "
+    "close idle connections at once, and respond on the others until it closes them"
 )
 UNAVOIDABLE = (
     "requests go to dead pods until their node is NotReady, whatever the manifests say; "
@@ -69,10 +74,19 @@ def _are_delayed(latencies: Sequence[float], usual: float, delay: float) -> bool
     return percentile(latencies, 10) > usual + 0.8 * delay
 
 
-def cite(advice: Sequence[Advice], service: str, disruption: Disruption) -> list[Advice]:
-    """Return the findings that may explain why requests to a Service failed."""
-    about_service = [item for item in advice if service in item.services]
-    return [item for item in about_service if disruption in item.explains]
+def cite(advice: Sequence[Advice], row: Row, disruption: Disruption) -> list[Advice]:
+    """Return the findings that may explain why the requests of a row failed."""
+    about_row = [item for item in advice if {row.service, row.controller} & set(item.services)]
+    return [item for item in about_row if disruption in item.explains]
+
+
+def describe_cut_off(measured: MeasuredRow) -> str:
+    """Say what slow requests need to survive the end of their pod."""
+    return (
+        f"a request of {measured.usual_latency:.0f} s was cut off; fix: let the server finish open "
+        "requests after SIGTERM, and give it that time plus preStop's in "
+        "terminationGracePeriodSeconds"
+    )
 
 
 def measure_crash(measured: MeasuredRow, parts: Sequence[Part]) -> tuple[float, float]:

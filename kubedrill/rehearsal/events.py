@@ -182,7 +182,7 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
 
     Another Service of the same pods, such as that for the peers of a database, is not one of them.
     """
-    calling = [row for row in app.rows.all if row.kind is not RowKind.PODS]
+    calling = [row for row in app.rows.all if row.kind not in (RowKind.PODS, RowKind.SLOW)]
     pods_by_row = app.pods_by_row()
     dependents = {}
     for row in calling:

@@ -18,12 +18,14 @@ class MeasuredRow:
     Args:
         title: the name of its probe in requirements.
         figures: those of the whole run.
+        kept: the same row with the samples of kept connections, if it has any.
     """
 
     row: Row
     title: str
     samples: Sequence[Sample]
     figures: LaneFigures
+    kept: MeasuredRow | None = None
 
     @property
     def usual_latency(self) -> float:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import Located, as_manifests
@@ -162,6 +162,8 @@ def _aim(
         lab.note(note)
     for probe in plan.rows.in_probe_pod.values():
         lab.add_service(probe)
+    kept = {row: lab.add_service(probe) for row, probe in plan.rows.list_kept_probes().items()}
+    plan = replace(plan, rows=plan.rows.with_kept_lanes(kept))
 
     inventory = application.with_services()
     services = {named(service): service for service in inventory.services}

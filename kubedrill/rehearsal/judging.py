@@ -9,7 +9,7 @@ from dataclasses import replace
 from kubedrill.rehearsal import table
 from kubedrill.rehearsal.event_kinds import Nature
 from kubedrill.rehearsal.figures import MeasuredRow
-from kubedrill.rehearsal.record import Outcome, Record, RowKind
+from kubedrill.rehearsal.record import Outcome, Record, Row, RowKind
 from kubedrill.results import notes
 from kubedrill.results.run import Cell, Run, Sample
 from kubedrill.scenario import run_verdict
@@ -79,9 +79,16 @@ def _measured_rows(
         return []
     titles = {lane.name: lane.title for lane in run.lanes}
     figures = {item.lane: item for item in run.figures}
+
+    def measure(row: Row) -> MeasuredRow:
+        return MeasuredRow(row, titles[row.lane], samples[row.lane], figures[row.lane])
+
     rows = []
     for row in record.rows:
-        rows.append(MeasuredRow(row, titles[row.lane], samples[row.lane], figures[row.lane]))
+        measured = measure(row)
+        if row.kept_lane and record.played.conditions.kept_connections:
+            measured = replace(measured, kept=measure(replace(row, lane=row.kept_lane)))
+        rows.append(measured)
     return rows
 
 
@@ -101,6 +108,7 @@ def _count(cells: Sequence[Cell]) -> str:
 
 def _overloads_host(rows: Sequence[MeasuredRow]) -> bool:
     """Return whether the slow requests of one round take longer than the time between rounds."""
-    probed = [row for row in rows if row.row.kind not in (RowKind.CLIENT, RowKind.PODS)]
+    others = (RowKind.CLIENT, RowKind.PODS, RowKind.SLOW)
+    probed = [row for row in rows if row.row.kind not in others]
     slow = [row.usual_latency for row in probed if row.usual_latency > _SLOW]
     return bool(slow) and sum(slow) > probed[0].figures.interval

@@ -9,11 +9,12 @@ from kubedrill.probes import in_pod
 from kubedrill.probes.access import Access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.read import ApiRead
-from kubedrill.rehearsal.event_kinds import EventKind
+from kubedrill.rehearsal import probe_log
+from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.events import Event
 from kubedrill.rehearsal.installing import Installed
 from kubedrill.rehearsal.reading import NAME
-from kubedrill.rehearsal.record import Conditions, Part, Played, PlayedEvent, Window
+from kubedrill.rehearsal.record import SLOW_PATIENCE, Conditions, Part, Played, PlayedEvent, Window
 from kubedrill.rehearsal.running import Application
 from kubedrill.rehearsal.settings import Settings
 from kubedrill.rehearsal.verifying import verify
@@ -28,6 +29,7 @@ from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
 _BASELINE_SECONDS = 3
+_OLD_PROBE = "the nodes of this cluster come from an older release of kubedrill"
 # The samples of the user's own clients, and of ready pods.
 MoreSamples = Mapping[Lane, Sequence[Sample]]
 
@@ -76,6 +78,12 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
     with installed.start.responding():
         lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
         application.await_normal("all Services respond")
+    problems = application.await_slow_requests()
+    if problems and not probe_log.knows_modes(lab):
+        raise Inconclusive(f"--slow needs a new cluster: {_OLD_PROBE}")
+    if problems:
+        allowed = f"a slow request may take {SLOW_PATIENCE:g} s"
+        raise Inconclusive(f"before any fault, {'; '.join(problems)} ({allowed})")
 
 
 def _play_events(
@@ -83,12 +91,17 @@ def _play_events(
 ) -> list[PlayedEvent]:
     played: list[PlayedEvent] = []
     for event in events:
+        is_planned = event.kind.nature is Nature.PLANNED
+        if is_planned and played and played[-1].kind.nature is not Nature.PLANNED:
+            application.await_slow_requests()  # the last event may have left some hanging
         lab.say(f"{event.kind.name}: {event.play.__doc__}")
         problem_before = _verify_before(lab, settings, event.kind, is_first=not played)
         parts, error = _play_parts(lab, application, event)
         if error:
             played.append(PlayedEvent(event.kind, parts, error, problem_before))
             break  # the application is not as it was, so no other event can follow
+        if is_planned:
+            application.await_slow_requests()  # the next event must not cut them off
         blocked = [part.blocked for part in parts if part.blocked]
         verify_problem = problem_before or _verify_after(lab, settings, event.kind)
         played.append(PlayedEvent(event.kind, parts, next(iter(blocked), ""), verify_problem))
@@ -155,12 +168,16 @@ def _conditions(lab: Lab, application: Application) -> Conditions:
             unsampled[row.name] = reason
         down_times.setdefault(row.service, []).extend(lab.services.watched.down_times(row.lane))
     nodes_down = {row.name: tuple(down_times[row.service]) for row in application.rows.all}
+    keeps = not any(row.kept_lane for row in application.rows.all) or probe_log.knows_modes(lab)
+    if not keeps:
+        lab.note(f"kept connections are not measured: {_OLD_PROBE}")
     return Conditions(
         slowdown=lab.cluster.slow,
         cpu=lab.monitor.cores.notes(),
         heavy_samplers=excuses.of_samplers(lab.monitor, lab.figures),
         unsampled=unsampled,
         nodes_down=nodes_down,
+        kept_connections=keeps,
     )
 
 

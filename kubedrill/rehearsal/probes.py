@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from kubedrill.application import ports
 from kubedrill.application.metadata import named
@@ -19,6 +20,7 @@ from kubedrill.scenario.watching import Watching
 
 # One pod samples all Services, and the dependency event takes its time for each.
 MAX_PROBES = 40
+MAX_SLOW = 5
 
 
 def of(
@@ -104,6 +106,29 @@ def read_given(settings: Settings) -> Sequence[OwnService]:
         host=settings.host,
     )
     return watching.services
+
+
+def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> list[OwnService]:
+    """Return the probes of `--slow`.
+
+    Raises:
+        InvalidSpec: one is no HTTP request to a Service of the application, or there are too many.
+    """
+    if len(settings.slow) > MAX_SLOW:
+        raise InvalidSpec(f"a rehearsal takes up to {MAX_SLOW} slow requests")
+    services = {named(service): service for service in inventory.services}
+    probes: list[OwnService] = []
+    for text in dict.fromkeys(settings.slow):
+        probe = own_service.of_service(text, settings.good, settings.header, settings.host)
+        _require_service(probe, services, operators=operators)
+        if not own_service.located(probe, None).url.startswith("http"):
+            example = "write NAMESPACE/NAME:PORT/PATH, such as --slow shop/web:80/export"
+            raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
+        # `--within` takes a name without spaces, and a path may hold a token.
+        earlier = [other for other in probes if service_of(other) == service_of(probe)]
+        label = f"{service_of(probe)}:slow{len(earlier) + 1 if earlier else ''}"
+        probes.append(replace(probe, mode=own_service.SLOW, label=label))
+    return probes
 
 
 def _require_service(probe: OwnService, services: Mapping[str, Object], *, operators: bool) -> None:

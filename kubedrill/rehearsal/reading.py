@@ -10,6 +10,7 @@ from kubedrill.application import charts, objects, omissions, rendering
 from kubedrill.application.metadata import key_of
 from kubedrill.application.objects import Installation
 from kubedrill.application.workloads import Inventory
+from kubedrill.errors import InvalidSpec
 from kubedrill.kube import namespaces
 from kubedrill.probes import own_service
 from kubedrill.rehearsal import limits, routing, rows
@@ -17,11 +18,13 @@ from kubedrill.rehearsal.events import EVENTS, Event
 from kubedrill.rehearsal.limits import Limits
 from kubedrill.rehearsal.manifests import Manifests
 from kubedrill.rehearsal.probes import service_of
+from kubedrill.rehearsal.record import RowKind
 from kubedrill.rehearsal.routing import Doors
 from kubedrill.rehearsal.rows import Rows
 from kubedrill.rehearsal.settings import Settings
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
+from kubedrill.scenario.request_rules import FAILURES
 
 # The name of the run that plays the events.
 NAME = "rehearse"
@@ -90,6 +93,11 @@ class Plan:
         names = routing.rows_of(doors.all, self.settings).followed_by(found).by_name()
         event_names = [*EVENTS, *(drill.name for drill in self.drills)]
         given = limits.parse_within(self.settings.within, names, event_names, more_rows=more_rows)
+        slow_rows = [row.name for row in found.of_kind(RowKind.SLOW)]
+        for limit in given:
+            if limit.row in slow_rows and limit.kind != FAILURES:
+                example = f'write a percentage: --within "{limit.row} 5%"'
+                raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
         return replace(self, rows=found, doors=doors, limits=replace(self.limits, given=given))
 
     def as_installed(self, inventory: Inventory) -> Plan:

@@ -26,6 +26,8 @@ Window = tuple[float, float]
 RECOVERY_SECONDS = 5
 # Seconds after which an operation of the user's own client has failed, whatever its result.
 CLIENT_PATIENCE = 5.0
+# The same for a request of `--slow` (cmd/probe/own.go).
+SLOW_PATIENCE = 60.0
 
 
 class RowKind(StrEnum):
@@ -35,6 +37,8 @@ class RowKind(StrEnum):
     ROUTE = "route"
     # A request that users send, too.
     REQUEST = "request"
+    # A request that takes seconds, and must not be cut off.
+    SLOW = "slow"
     HEALTH = "health"
     CONNECTION = "connection"
     # The operations of the user's own client.
@@ -51,6 +55,8 @@ class Row:
         service: NAMESPACE/NAME of the Service that responds in the end, or of the workload.
         lane: the name of its samples.
         request: what is sent, in words.
+        controller: the application's own Service through which a route is called.
+        kept_lane: the name of the samples of the same request over kept connections.
     """
 
     name: str
@@ -58,6 +64,13 @@ class Row:
     lane: str
     request: str = ""
     kind: RowKind = RowKind.REQUEST
+    controller: str = ""
+    kept_lane: str = ""
+
+    @property
+    def may_keep_connections(self) -> bool:
+        """Whether an event can end a connection that a client of this row keeps."""
+        return self.kind in (RowKind.REQUEST, RowKind.HEALTH) or bool(self.controller)
 
 
 @dataclass(frozen=True)
@@ -159,6 +172,7 @@ class Conditions:
         heavy_samplers: the excuse of probes that took much of the host's CPU.
         unsampled: by row, why a part of the run has no samples.
         nodes_down: by row, the times in which the nodes of all its pods were down.
+        kept_connections: False if the cluster's probe is too old to keep any.
     """
 
     slowdown: float = 1
@@ -166,6 +180,7 @@ class Conditions:
     heavy_samplers: Excuse | None = None
     unsampled: Mapping[str, str] = field(default_factory=dict)
     nodes_down: Mapping[str, tuple[Window, ...]] = field(default_factory=dict)
+    kept_connections: bool = True
 
 
 @dataclass(frozen=True)

@@ -113,6 +113,17 @@ def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditi
     return _excuse(requirement, measured, bad_times, 0, conditions)
 
 
+def require_survival(measured: MeasuredRow, percent: float, period: Period) -> Requirement:
+    """Return whether slow requests have ended well. They are few, and a busy host cuts none off."""
+    requests = measured.sent_in(period.window)
+    failed = sum(sample.outcome != "ok" for sample in requests)
+    wanted = f"at most {percent:g} % are" if percent else "no request is"
+    text = f"{measured.title}: {wanted} cut off ({period.name})"
+    is_met = 100 * failed <= percent * len(requests)
+    requirement = Requirement(text, f"{failed} of {len(requests)} failed", is_met)
+    return requirement if requests else rules.excused(requirement, "no request was sent then")
+
+
 def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
     """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
     for succeeded, group in groupby(requests, key=lambda sample: sample.outcome == "ok"):

@@ -179,5 +179,6 @@ def rows_of(doors: Sequence[Door], wanted: Settings, expected: Sequence[int] = (
         if status:
             request += f", which gives {status}"
         probes[door.name] = probe
-        rows.append(Row(door.name, door.backend, probe.lane, request, RowKind.ROUTE))
+        own = "" if door.needs_traefik else door.controller
+        rows.append(Row(door.name, door.backend, probe.lane, request, RowKind.ROUTE, own))
     return Rows(tuple(rows), probes)

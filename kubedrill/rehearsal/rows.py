@@ -43,6 +43,21 @@ class Rows:
         """Return the rows of one kind."""
         return [row for row in self.all if row.kind is kind]
 
+    def list_kept_probes(self) -> dict[str, OwnService]:
+        """Return by row the probes that send its request over kept connections."""
+        kept = {}
+        for row in self.all:
+            if row.may_keep_connections:
+                probe = self.probes[row.name]
+                label = f"{probe.name} on kept connections"
+                kept[row.name] = replace(probe, mode=own_service.KEPT, label=label, number=1)
+        return kept
+
+    def with_kept_lanes(self, lanes: Mapping[str, str]) -> Rows:
+        """Return the rows with the lanes of `list_kept_probes`."""
+        rows = [replace(row, kept_lane=lanes.get(row.name, "")) for row in self.all]
+        return replace(self, all=tuple(rows))
+
     def followed_by(self, other: Rows) -> Rows:
         """Return these rows above some others."""
         return Rows(
@@ -57,9 +72,9 @@ class Rows:
         meant: dict[str, list[str]] = {name: [] for name in (ALL, *self.unprobed)}
         for row in self.all:
             names = [row.name]
-            if row.kind is not RowKind.PODS:
+            if row.kind not in (RowKind.PODS, RowKind.SLOW):
                 names += [ALL, row.service]
-            if row.kind not in (RowKind.PODS, RowKind.ROUTE):
+            if row.kind not in (RowKind.PODS, RowKind.SLOW, RowKind.ROUTE):
                 names += _list_names(self.probes[row.name])
             for name in dict.fromkeys(names):
                 meant.setdefault(name, []).append(row.name)
@@ -85,17 +100,22 @@ def of_application(inventory: Inventory, settings: Settings, *, operators: bool)
     with_client = {client.service for client in settings.clients}
     given = {probe.text for probe in probes.read_given(settings)}
     rows = []
-    kept = {}
+    chosen = {}
     for name, probe in found.items():
         if probe.text in given or probes.service_of(probe) not in with_client:
             rows.append(_describe(name, probe, is_given=probe.text in given))
-            kept[name] = probe
+            chosen[name] = probe
+    for slow in probes.read_slow(inventory, settings, operators=operators):
+        probe = own_service.beside(slow, chosen.values())
+        row = _describe(probe.name, probe, is_given=True)
+        rows.append(replace(row, request=f"slow {row.request}", kind=RowKind.SLOW))
+        chosen[probe.name] = probe
     services = [named(service) for service in inventory.services]
     for client in settings.clients:
         probes.require_known(client.service, services, operators=operators)
-        name = f"{client.service} (client)" if client.service in kept else client.service
+        name = f"{client.service} (client)" if client.service in chosen else client.service
         probe = replace(own_service.of_service(client.service), label=f"{client.service} client")
-        kept[name] = probe
+        chosen[name] = probe
         rows.append(Row(name, client.service, probe.lane, "your client", RowKind.CLIENT))
     if not rows and not operators:
         limit = f"a rehearsal probes 1 to {probes.MAX_PROBES} Services"
@@ -107,7 +127,7 @@ def of_application(inventory: Inventory, settings: Settings, *, operators: bool)
     probed = {row.service for row in rows}
     rows += _of_unserved_workloads(inventory, probed)
     unprobed = tuple(name for name in services if name not in probed)
-    return Rows(tuple(rows), kept, unprobed, tuple(notes))
+    return Rows(tuple(rows), chosen, unprobed, tuple(notes))
 
 
 def _describe(name: str, probe: OwnService, *, is_given: bool) -> Row:

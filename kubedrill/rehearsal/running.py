@@ -11,14 +11,13 @@ from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.errors import TimedOut
 from kubedrill.kube import namespaces
 from kubedrill.kube.objects import Object
-from kubedrill.probes import in_pod, manifest
-from kubedrill.rehearsal import readiness
+from kubedrill.probes import manifest
+from kubedrill.rehearsal import probe_log, readiness
 from kubedrill.rehearsal.probes import service_of
 from kubedrill.rehearsal.record import Row, RowKind
 from kubedrill.rehearsal.rows import Rows
 from kubedrill.rehearsal.sources import Source
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.monitor import POD
 from kubedrill.system.wait import CheckResult
 
 _PATHS = {
@@ -33,8 +32,6 @@ _MORE_PATHS = {"Job": "/apis/batch/v1/jobs"}
 _SERVICES = {"Service": "/api/v1/services"}
 # Requests in a row that each probe must have passed before the next event begins.
 _GOOD_IN_A_ROW = 5
-# Lines for each probe that are read from the end of the probe pod's log.
-_LOG_LINES = 40
 
 
 class Application:
@@ -135,20 +132,25 @@ class Application:
     def failing_rows(self) -> list[str]:
         """Return the rows whose newest requests have not all succeeded."""
         failing = [row for row, source in self.sources.items() if source.is_failing()]
-        probes = self.rows.in_probe_pod
-        if not probes:
-            return failing
-        logs = f"{in_pod.LOGS}/{manifest.NAMESPACE}_{POD}_*/probe/*.log"
-        tail = f"tail -n {_LOG_LINES * len(probes)} $(ls -t {logs} | head -n 1)"
-        log = self._lab.control_planes()[0].run(["sh", "-c", tail], show=False).stdout
-        samples = in_pod.parse(log.splitlines(keepends=True), 0.0).lanes
-        for row, probe in probes.items():
-            # A request that waits for its timeout ends after later ones.
-            by_end = sorted(samples.get(probe.lane, ()), key=lambda sample: sample.end)
-            good = [sample for sample in by_end[-_GOOD_IN_A_ROW:] if sample.outcome == "ok"]
-            if len(good) < _GOOD_IN_A_ROW:
-                failing.append(row)
+        quick = [row for row in self.rows.all if row.kind is not RowKind.SLOW]
+        probed = [row for row in quick if row.name in self.rows.in_probe_pod]
+        newest = probe_log.read_newest(self._lab) if probed else {}
+        for row in probed:
+            last = newest.get(row.lane, [])[-_GOOD_IN_A_ROW:]
+            if sum(sample.outcome == "ok" for sample in last) < _GOOD_IN_A_ROW:
+                failing.append(row.name)
         return failing
+
+    def await_slow_requests(self) -> list[str]:
+        """Wait until the open requests of `--slow` have ended. Say which rows fail after that."""
+        rows = self.rows.of_kind(RowKind.SLOW)
+        ended = probe_log.await_next(self._lab, [row.lane for row in rows]) if rows else {}
+        problems = []
+        for row in rows:
+            sample = ended.get(row.lane)
+            if sample is None or sample.outcome != "ok":
+                problems.append(f"{row.name}: {sample.detail if sample else 'no response'}")
+        return problems
 
     def await_ready(self) -> None:
         """Wait until all workloads are ready. Raise Unmet if they are not."""

@@ -57,6 +57,7 @@ class Settings:
     chart: str = ""
     values: tuple[str, ...] = ()
     needs: tuple[str, ...] = ()
+    slow: tuple[str, ...] = ()
     clients: tuple[Client, ...] = ()
     # Not a key: the directory in which `verify` runs.
     directory: Path = Path()

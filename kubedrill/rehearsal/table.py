@@ -11,6 +11,7 @@ from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.figures import MeasuredRow
 from kubedrill.rehearsal.record import RECOVERY_SECONDS, Part, PlayedEvent, Record, Row, RowKind
 from kubedrill.results.run import Cell, CellState, Requirement
+from kubedrill.scenario.request_rules import FAILURES
 
 # Rows that are checks, and no Services.
 VERIFY = "--verify"
@@ -33,7 +34,7 @@ def judge_table(rows: Sequence[MeasuredRow], record: Record) -> Table:
     cells = []
     for event in record.played.events:
         for measured in rows:
-            cell = judge.service_cell(measured, event)
+            cell = judge.row_cell(measured, event)
             cells.append(replace(cell, request=measured.row.request))
         states = {cell.state for cell in cells if cell.event == event.kind.name}
         cells += judge.check_cells(event, is_measured=not states <= {"not measured", "not hit"})
@@ -53,11 +54,53 @@ class _Judge:
         self._record = record
         self.requirements: list[Requirement] = []
 
-    def service_cell(self, measured: MeasuredRow, event: PlayedEvent) -> Cell:
+    def row_cell(self, measured: MeasuredRow, event: PlayedEvent) -> Cell:
         """Return what the clients of a row saw during an event, judged and explained."""
-        row = measured.row.name
         if event.parts is None:
-            return Cell(row, event.kind.name, "not played")
+            return Cell(measured.row.name, event.kind.name, "not played")
+        if measured.row.kind is RowKind.SLOW:
+            return self._slow_cell(measured, event.kind, event.parts)
+        new = self._probe_cell(measured, event)
+        # A fault of another Service ends none of a row's own connections.
+        if measured.kept is None or event.kind.nature is Nature.DEPENDENCY:
+            return new
+        kept = self._probe_cell(measured.kept, event)
+        worse = new
+        if _harm(kept) > _harm(new):
+            notes = [note for note in kept.notes if note != causes.UNKNOWN]
+            if kept.failed and not new.failed:
+                notes.insert(0, causes.ONLY_KEPT)
+            worse = replace(kept, notes=tuple(notes))
+        return replace(worse, kept_requests=kept.requests, kept_failed=kept.failed)
+
+    def _slow_cell(self, measured: MeasuredRow, event: EventKind, parts: Sequence[Part]) -> Cell:
+        """Return whether a planned event has cut off requests, also those that were open before."""
+        row = measured.row.name
+        if event.nature is not Nature.PLANNED:
+            return Cell(row, event.name, "not measured", notes=(causes.ONLY_PLANNED,))
+        if not parts:
+            return Cell(row, event.name, "not hit")
+        window = (parts[0].start - measured.usual_latency, parts[-1].end)
+        cell = replace(measured.cell(event.name, [window]), downtime=0, at_least=0, at_most=0)
+        if not cell.failed and not any(row in part.hit for part in parts):
+            return replace(cell, state="not hit")
+        share = self._record.limits.wanted(row, event).get(FAILURES, 0)
+        allowed = self._record.limits.allowed(row, event, FAILURES, share)
+        requirement = requirements.require_survival(
+            measured, allowed, requirements.Period(event.name, window)
+        )
+        self._add(requirement, event)
+        missed = (FAILURES,) if limits.exceeds(cell, FAILURES, share) else ()
+        return replace(
+            cell,
+            state=_state([requirement], missed),
+            missed=missed,
+            notes=(causes.describe_cut_off(measured),) if missed else (),
+            allowed=limits.describe({FAILURES: share} if share else {limits.DOWNTIME: 0}, 0),
+        )
+
+    def _probe_cell(self, measured: MeasuredRow, event: PlayedEvent) -> Cell:
+        row = measured.row.name
         parts = _parts_for(row, event)
         cell = measured.cell(event.kind.name, [part.window for part in parts])
         if not cell.failed and not any(row in part.hit for part in parts):
@@ -77,7 +120,7 @@ class _Judge:
         notes = [*cell.notes, *(suffering.note for suffering in sufferings)]
         advice = []
         if is_bad:
-            advice = causes.cite(self._record.advice, measured.row.service, event.kind.disruption)
+            advice = causes.cite(self._record.advice, measured.row, event.kind.disruption)
         notes += [item.text for item in advice]
         notes += causes.describe_defaults(measured, parts)
         share, seconds = causes.measure_crash(measured, parts)
@@ -196,6 +239,12 @@ class _Judge:
 def _parts_for(row: str, event: PlayedEvent) -> list[Part]:
     """Return the parts of an event that count for a row: all but the faults of its own pods."""
     return [part for part in event.parts or () if part.dependency is None or row in part.hit]
+
+
+def _harm(cell: Cell) -> tuple[int, bool]:
+    """Return a key by which a worse cell sorts after a better one."""
+    states = ("no limit", "known", "undecided", "failed")
+    return states.index(cell.state) if cell.state in states else -1, cell.failed > 0
 
 
 def _state(judged: Sequence[Requirement], missed: Sequence[str]) -> CellState:

@@ -249,6 +249,8 @@ class Cell:
         request: what the row sends, in words.
         allowed: the cell's limits, in words.
         crash_share: percent of requests that failed for `crash_seconds`, until a dead node was NotReady.
+        kept_requests: those over kept connections, of which `kept_failed` failed. The other figures are of new
+            connections, unless the kept ones fared worse.
     """
 
     service: str
@@ -267,6 +269,8 @@ class Cell:
     allowed: str = ""
     crash_share: float = 0.0
     crash_seconds: float = 0.0
+    kept_requests: int = 0
+    kept_failed: int = 0
 
 
 @dataclass(frozen=True)

@@ -162,7 +162,8 @@ class Monitor:
             except TimedOut as error:
                 why = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
                 raise Inconclusive(why, busy(self.cores.taken([(began, self._now())]))) from error
-            lanes = len(trial.probes) + len(self._pod_lanes())
+            # A lane with kept connections or slow requests sends fewer of them, and costs little.
+            lanes = len(trial.probes) + sum(one.lane.interval <= self._interval for one in self._pod_lanes())
         self._interval = max(interval(self._work(cost), lanes, free.cores), every * slow)
         return (
             f"every {self._interval:g} s: a request takes {1000 * cost:.0f} ms, there are {lanes} probes, and "

@@ -8,7 +8,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod
 from kubedrill.probes.base import Probe
 from kubedrill.probes.in_pod import PodLane
-from kubedrill.probes.own_service import OwnService, OwnUrl
+from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
 from kubedrill.results.run import OWN, Lane, Sample
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
@@ -48,4 +48,8 @@ def of_pod(lane: str, found: in_pod.PodSamples) -> Sequence[Sample]:
 
 
 def _lane(service: OwnService, interval: float) -> Lane:
+    if service.mode == KEPT:  # these requests come on top of those with new connections
+        return Lane(service.lane, service.title, max(interval, min(2 * interval, 1)), "service", "kept")
+    if service.mode == SLOW:
+        interval = max(interval, 1)
     return Lane(service.lane, service.title, interval, "service", "new")

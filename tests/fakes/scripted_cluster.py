@@ -188,6 +188,7 @@ class ScriptedCluster:
         self.services = SimpleNamespace(watched=watched)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
+            own=[],
             names=list,
             unasked=lambda _: "",
             cores=CpuLog(self.now, lambda: None, 2),
@@ -274,7 +275,7 @@ class ScriptedCluster:
         lines = []
         for lane, samples in self._samples.items():
             for sample in samples[-5:]:
-                lines.append(f"now stdout F {json.dumps({'lane': lane, **vars(sample)})}\n")
+                lines.append(f"now stdout F {json.dumps({'lane': lane, 'mode': 'kept', **vars(sample)})}\n")
         return shell.Result(0, "".join(lines), "")
 
     @contextlib.contextmanager
@@ -310,12 +311,14 @@ class ScriptedCluster:
     def _watch(self, probe: Any, service: Item) -> None:
         self.watched.append((probe.lane, service["metadata"]["name"]))
 
-    def add_service(self, probe: Any) -> None:
+    def add_service(self, probe: Any) -> str:
+        self.monitor.own.append(probe)
         if probe.text.startswith("kubedrill/front-door"):
             self._probed[probe.lane] = {"metadata": {"name": "front-door"}}
         for service in self._of_kind("Service"):
             if probe.name.startswith(f"shop/{service['metadata']['name']}:"):
                 self._probed[probe.lane] = service
+        return probe.lane
 
     @contextlib.contextmanager
     def fault(self, *faults: Any, role: str) -> Iterator[None]:

@@ -212,7 +212,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
     ),
     klass=Gating,
     plan=_print_plan,
-    iterable=["filename", "image", "event", "service", "within", "header", "allow", "values", "needs"],
+    iterable=["filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow"],
     help={
         "filename": "file, directory or kustomization with your manifests; - for standard input; repeatable",
         "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
@@ -237,6 +237,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "chart": "Helm chart with your application: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
         "needs": "manifests or chart to install first and not to judge, such as an operator; repeatable",
+        "slow": "request that takes up to 60 s, and must survive rollouts and drains: shop/web:80/export; repeatable",
     },
     values={
         **_WATCHING_VALUES,
@@ -251,6 +252,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "chart": "PATH",
         "values": "FILE",
         "needs": "PATH",
+        "slow": "REQUEST",
     },
 )
 def rehearse(
@@ -278,6 +280,7 @@ def rehearse(
     chart: str = "",
     values: _Texts = None,
     needs: _Texts = None,
+    slow: _Texts = None,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -295,7 +298,7 @@ def rehearse(
     lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
-    flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
+    flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs, "slow": slow}
     return command.rehearse(console(), settings.load(config, flags), name=name, keep=keep, out=out)
 
 

@@ -3,11 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -16,18 +14,17 @@ import (
 // A message of gRPC's health protocol: not compressed, two bytes long, and its field 1 is SERVING.
 var serving = []byte{0, 0, 0, 0, 2, 8, 1}
 
+func (o own) grpcTransport() *http.Transport {
+	transport := o.transport()
+	transport.Protocols = new(http.Protocols)
+	transport.Protocols.SetHTTP2(true)
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	return transport
+}
+
 // check calls grpc.health.v1.Health/Check. The URL's path names the service; without one, it asks for the whole server.
 // https://github.com/grpc/grpc/blob/master/doc/health-checking.md
-func (o own) check(ctx context.Context, target *url.URL) (string, string) {
-	var protocols http.Protocols
-	protocols.SetHTTP2(true)
-	protocols.SetUnencryptedHTTP2(true)
-	transport := &http.Transport{
-		Protocols:       &protocols,
-		DialContext:     (&net.Dialer{Resolver: newResolver()}).DialContext,
-		TLSClientConfig: &tls.Config{InsecureSkipVerify: true, ServerName: o.Host},
-	}
-	defer transport.CloseIdleConnections()
+func (o own) check(ctx context.Context, transport *http.Transport, target *url.URL) (string, string) {
 	service := strings.TrimPrefix(target.Path, "/")
 	message := append(binary.AppendUvarint([]byte{10}, uint64(len(service))), service...)
 	body := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
@@ -41,7 +38,7 @@ func (o own) check(ctx context.Context, target *url.URL) (string, string) {
 	}
 	request.Header.Set("Content-Type", "application/grpc")
 	request.Header.Set("TE", "trailers")
-	request.Host, request.Close = o.Host, true
+	request.Host = o.Host
 	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return unanswered(err)

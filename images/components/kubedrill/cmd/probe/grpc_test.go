@@ -29,7 +29,7 @@ func TestHealthCheck(t *testing.T) {
 	server.Start()
 	defer server.Close()
 	for path, wanted := range map[string]string{"": "ok ", "/cart": "failed not SERVING", "/x": "failed gRPC status 5"} {
-		ask, err := askOwn(`{"url":"grpc` + strings.TrimPrefix(server.URL, "http") + path + `"}`)
+		ask, _, err := askOwn(`{"url":"grpc` + strings.TrimPrefix(server.URL, "http") + path + `"}`)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -3,9 +3,9 @@
 //	probe [-timeout 1s] KIND,LANE,INTERVAL,TARGET ...
 //
 // KIND is http (TARGET is a URL of `hello`), dns (TARGET is a name) or own (TARGET is a service in JSON, see own.go).
-// Question n is due at the start + n intervals, whatever the answers take; each has a connection of its own. Times are
-// calendar seconds. Outcomes: ok; failed (refused, or a wrong answer); unknown (no answer). Every 10 seconds a line tells
-// the CPU that all lanes used.
+// Question n is due at the start + n intervals, whatever the answers take; each has a connection of its own, unless
+// its service has another mode. Times are calendar seconds. Outcomes: ok; failed (refused, or a wrong answer); unknown
+// (no answer). Every 10 seconds a line tells the CPU that all lanes used.
 package main
 
 import (
@@ -34,6 +34,8 @@ type sample struct {
 	End     float64 `json:"end"`
 	Outcome string  `json:"outcome"`
 	Detail  string  `json:"detail"`
+	// Tells the reader that this program knows the mode. Older ones ignore it.
+	Mode string `json:"mode,omitempty"`
 }
 
 type cost struct {
@@ -43,10 +45,13 @@ type cost struct {
 	Lanes int     `json:"lanes"`
 }
 
+type asker func(context.Context) (outcome, detail string)
+
 type lane struct {
 	name     string
 	interval time.Duration
-	ask      func(context.Context) (outcome, detail string)
+	ask      asker
+	mode     string
 }
 
 // began ties the monotonic clock to the calendar once, so that a step of the calendar's clock bends no duration.
@@ -80,12 +85,12 @@ func parse(argument string) (lane, error) {
 	}
 	switch parts[0] {
 	case "http":
-		return lane{parts[1], interval, askHTTP(parts[3])}, nil
+		return lane{parts[1], interval, askHTTP(parts[3]), ""}, nil
 	case "dns":
-		return lane{parts[1], interval, askDNS(parts[3])}, nil
+		return lane{parts[1], interval, askDNS(parts[3]), ""}, nil
 	case "own":
-		ask, err := askOwn(parts[3])
-		return lane{parts[1], interval, ask}, err
+		ask, mode, err := askOwn(parts[3])
+		return lane{parts[1], interval, ask, mode}, err
 	}
 	return lane{}, fmt.Errorf("%q: %q is neither http, dns nor own", argument, parts[0])
 }
@@ -102,7 +107,7 @@ func newResolver() *net.Resolver {
 	return &net.Resolver{PreferGo: true}
 }
 
-func askHTTP(url string) func(context.Context) (string, string) {
+func askHTTP(url string) asker {
 	return func(ctx context.Context) (string, string) {
 		dialer := &net.Dialer{Resolver: newResolver()}
 		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dialer.DialContext}}
@@ -132,7 +137,7 @@ func askHTTP(url string) func(context.Context) (string, string) {
 	}
 }
 
-func askDNS(name string) func(context.Context) (string, string) {
+func askDNS(name string) asker {
 	// A Service has the cluster's primary IP family, as that of the API does.
 	family := "ip4"
 	if strings.Contains(os.Getenv("KUBERNETES_SERVICE_HOST"), ":") {
@@ -154,6 +159,9 @@ func askDNS(name string) func(context.Context) (string, string) {
 
 func run(ctx context.Context, l lane, timeout time.Duration, open *sync.WaitGroup) {
 	room := make(chan struct{}, int(timeout/l.interval)+1+spare)
+	if l.mode == slow {
+		timeout, room = slowFactor*timeout, make(chan struct{}, slowAtOnce)
+	}
 	origin := time.Now()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -173,7 +181,7 @@ func run(ctx context.Context, l lane, timeout time.Duration, open *sync.WaitGrou
 				defer cancel()
 				start := time.Now()
 				outcome, detail := l.ask(limit)
-				print(sample{l.name, calendar(start), calendar(time.Now()), outcome, detail})
+				print(sample{l.name, calendar(start), calendar(time.Now()), outcome, detail, l.mode})
 			}()
 		default:
 			// Passed over: a gap between two starts, which is reported as a stall.

@@ -12,6 +12,15 @@ import (
 	"net/url"
 )
 
+// Modes of a service. Without one, each request has a new connection.
+const (
+	kept = "kept"
+	// A request that takes seconds. It has slowFactor times the usual timeout, and at most slowAtOnce are open.
+	slow       = "slow"
+	slowFactor = 60
+	slowAtOnce = 8
+)
+
 // own is a service of the user's. Its answers are good by their status alone; one with a tcp URL need only accept a
 // connection, and one with a grpc URL must pass a health check (grpc.go).
 type own struct {
@@ -19,24 +28,36 @@ type own struct {
 	Good    [][2]int          `json:"good"`
 	Headers map[string]string `json:"headers"`
 	Host    string            `json:"host"`
+	Mode    string            `json:"mode"`
 }
 
-func askOwn(text string) (func(context.Context) (string, string), error) {
+func askOwn(text string) (ask asker, mode string, err error) {
 	var asked own
 	if err := json.Unmarshal([]byte(text), &asked); err != nil {
-		return nil, fmt.Errorf("%q: %w", text, err)
+		return nil, "", fmt.Errorf("%q: %w", text, err)
 	}
 	target, err := url.Parse(asked.URL)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if target.Scheme == "tcp" {
-		return func(ctx context.Context) (string, string) { return dial(ctx, target.Host) }, nil
+		return func(ctx context.Context) (string, string) { return dial(ctx, target.Host) }, "", nil
 	}
+	open, send := asked.transport, asked.get
 	if target.Scheme == "grpc" || target.Scheme == "grpcs" {
-		return func(ctx context.Context) (string, string) { return asked.check(ctx, target) }, nil
+		open = asked.grpcTransport
+		send = func(ctx context.Context, over *http.Transport) (string, string) {
+			return asked.check(ctx, over, target)
+		}
 	}
-	return func(ctx context.Context) (string, string) { return asked.get(ctx) }, nil
+	if asked.Mode == kept {
+		return keeping(open, send), kept, nil
+	}
+	return func(ctx context.Context) (string, string) {
+		transport := open()
+		defer transport.CloseIdleConnections()
+		return send(ctx, transport)
+	}, asked.Mode, nil
 }
 
 func dial(ctx context.Context, address string) (string, string) {
@@ -49,14 +70,18 @@ func dial(ctx context.Context, address string) (string, string) {
 	return "ok", ""
 }
 
-func (o own) get(ctx context.Context) (string, string) {
-	dialer := &net.Dialer{Resolver: newResolver()}
-	// As the kubelet's probes do, it does not check certificates: those of Services seldom name them.
-	transport := &http.Transport{
-		DisableKeepAlives: true,
-		DialContext:       dialer.DialContext,
-		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true, ServerName: o.Host},
+func (o own) transport() *http.Transport {
+	return &http.Transport{
+		DisableKeepAlives: o.Mode != kept,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return (&net.Dialer{Resolver: newResolver()}).DialContext(ctx, network, address)
+		},
+		// As the kubelet's probes do, it does not check certificates: those of Services seldom name them.
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true, ServerName: o.Host},
 	}
+}
+
+func (o own) get(ctx context.Context, transport *http.Transport) (string, string) {
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client := &http.Client{Transport: transport, CheckRedirect: stay}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, o.URL, nil)

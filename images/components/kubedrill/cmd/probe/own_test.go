@@ -43,7 +43,7 @@ func TestAskOwn(t *testing.T) {
 		if strings.Contains(test.more, "good") {
 			good = ""
 		}
-		ask, err := askOwn(fmt.Sprintf(`{"url":%q%s%s}`, test.url, good, test.more))
+		ask, _, err := askOwn(fmt.Sprintf(`{"url":%q%s%s}`, test.url, good, test.more))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,96 @@
+"""Clients that keep their connections, and requests that take seconds."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from kubedrill.errors import InvalidSpec
+from kubedrill.rehearsal import causes, judging
+from kubedrill.rehearsal.record import Conditions, Part, RowKind
+from kubedrill.results.run import Cell, Run, Sample
+from rehearsed import CART, DB, PROBES, by_lane, cell, event, measured, record_of, requests
+from scripted_cluster import ScriptedCluster, application
+
+EXPORT = "shop/web:80/export"
+
+
+def judge_both(new: list[Sample], kept: list[Sample], name: str = "rollout", **more: object) -> Run:
+    """Judge the cart, whose kept connections borrow the lane of the database."""
+    samples = {CART: new, DB: kept}
+    record = record_of([CART], event(name), **more)
+    rows = (replace(record.rows[0], kept_lane=PROBES[DB].lane),)
+    return judging.judge(measured(samples), by_lane(samples), replace(record, rows=rows))
+
+
+def test_a_reset_of_a_kept_connection_fails_a_rollout() -> None:
+    run = judge_both(requests(), requests({200, 300}))
+    (found,) = run.cells
+    assert (run.verdict, found.state, found.failed, found.kept_failed) == ("failed", "failed", 2, 2)
+    assert found.notes[0] == causes.ONLY_KEPT
+
+
+def test_the_figures_are_those_of_new_connections_unless_kept_ones_fare_worse() -> None:
+    (found,) = judge_both(requests({200, 201, 202}), requests({200})).cells
+    assert (found.failed, found.kept_failed, found.kept_requests) == (3, 1, 400)
+    assert causes.ONLY_KEPT not in found.notes
+
+
+def test_the_probe_of_an_older_cluster_is_not_taken_for_kept_connections() -> None:
+    old = Conditions(kept_connections=False)
+    (found,) = judge_both(requests(), requests({200}), conditions=old).cells
+    assert (found.state, found.kept_requests) == ("ok", 0)
+
+
+def slow_cell(failed: int, name: str = "rollout", **more: object) -> Cell:
+    """Requests of 4 s begin each second, and the event lasts from 10 s to 50 s."""
+    samples = [Sample(start, start + 4, "ok") for start in range(56)]
+    samples[failed] = Sample(failed, failed + 3, "unknown")
+    return cell(samples, event(name), kind=RowKind.SLOW, **more)
+
+
+@pytest.mark.parametrize(("start", "state"), [(2, "ok"), (8, "failed"), (49, "failed"), (52, "ok")])
+def test_a_slow_request_counts_if_it_is_open_during_the_event(start: int, state: str) -> None:
+    assert slow_cell(start).state == state
+
+
+def test_a_request_that_was_cut_off_names_the_grace_period() -> None:
+    (note,) = slow_cell(20).notes
+    assert note.startswith("a request of 4 s was cut off; fix: ")
+    assert "terminationGracePeriodSeconds" in note
+
+
+def test_a_percentage_excuses_slow_requests() -> None:
+    assert slow_cell(20, within=[f"{CART} 5%"]).state == "ok"
+    assert slow_cell(20, within=[f"{CART} 1%"]).state == "failed"
+
+
+def test_a_crash_may_cut_off_slow_requests() -> None:
+    assert slow_cell(20, "node-failure").state == "not measured"
+
+
+def test_a_slow_row_that_no_fault_reached_does_not_pass() -> None:
+    samples = [Sample(start, start + 4, "ok") for start in range(56)]
+    elsewhere = event("drain", Part("it happens", 10, (DB,), end=50))
+    assert cell(samples, elsewhere, kind=RowKind.SLOW).state == "not hit"
+
+
+def test_a_slow_request_has_a_row_beside_that_of_its_service(cluster: ScriptedCluster) -> None:
+    result = cluster.rehearse(*application("web", 2), slow=(EXPORT,), event=("rollout", "drain"))
+    rows = [(row.name, row.request, bool(row.kept_lane)) for row in result.record.rows]
+    assert rows == [("shop/web", "GET /", True), ("shop/web:slow", "slow GET /...", False)]
+    assert result.run.verdict == "passed"
+
+
+@pytest.mark.parametrize(
+    ("settings", "reason"),
+    [
+        ({"slow": ("shop/web:80",)}, "--slow takes an HTTP request"),
+        ({"slow": ("shop/wbe:80/export",)}, "no Service shop/wbe"),
+        ({"slow": (EXPORT,) * 6}, "up to 5 slow requests"),
+        ({"slow": (EXPORT,), "within": ("shop/web:slow 5s",)}, "no limit in time"),
+    ],
+)
+def test_mistakes(cluster: ScriptedCluster, settings: dict[str, object], reason: str) -> None:
+    with pytest.raises(InvalidSpec, match=reason):
+        cluster.rehearse(*application("web", 2), **settings)
