@@ -5,7 +5,7 @@ from __future__ import annotations
 import statistics
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kubedrill.host import cpu
 
@@ -84,6 +84,15 @@ class Figure:
 def figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:
     """Create a figure from readings."""
     return Figure(what, unit, tuple(one.value for one in readings), goal, tuple(one.cores for one in readings))
+
+
+def together(runs: Sequence[Figure]) -> Figure:
+    """Return one figure with the values of all runs."""
+    return replace(
+        runs[0],
+        values=tuple(value for one in runs for value in one.values),
+        cores=tuple(cores for one in runs for cores in one.cores),
+    )
 
 
 def timed(work: Callable[[], object]) -> Reading:

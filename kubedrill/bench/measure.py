@@ -8,8 +8,8 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 
-from kubedrill.bench import application, idle_drill
-from kubedrill.bench.figures import Figure, Reading, Used, between, figure, of_cluster, timed, worst
+from kubedrill.bench import application, idle_drill, images
+from kubedrill.bench.figures import Figure, Reading, Used, between, figure, of_cluster, timed, together, worst
 from kubedrill.bench.user_commands import NAME, Fresh
 from kubedrill.clusters import usage
 from kubedrill.clusters.cluster import Platform
@@ -32,9 +32,10 @@ SIZES = {
     "many": (1, 20, ""),
     "idle": (3, 2, ""),
     application.GROUP: (1, 2, ""),
+    images.GROUP: (1, 3, ""),
 }
 # These groups take long, and are measured only if they are named.
-LONG = ("many", "hollow", "idle")
+LONG = ("many", "hollow", "idle", images.GROUP)
 USUAL = ("tasks", *(size for size in SIZES if size not in LONG), "scale", "nodes", "restart", "drill")
 GROUPS = (*USUAL, *LONG)
 # Numbers of hollow nodes, in a cluster that also has a control plane and a worker.
@@ -78,6 +79,8 @@ def take(group: str, fresh: Fresh, runs: int, left_out: Callable[[str], None]) -
     """
     if group == application.GROUP:
         return _application(fresh, runs)
+    if group == images.GROUP:
+        return _images(fresh, runs)
     if group in SIZES:
         return _bring_up(fresh, runs, group)
     if group == "drill":
@@ -151,6 +154,15 @@ def _application(fresh: Fresh, runs: int) -> list[Figure]:
             ups.append(up)
             starts.append(timed(lambda: application.start(fresh.kubeconfig)))
     return application.figures(f"{control_planes}+{workers}", ups, starts)
+
+
+def _images(fresh: Fresh, runs: int) -> list[Figure]:
+    control_planes, workers, _ = SIZES[images.GROUP]
+    taken = []
+    for _ in range(runs):
+        with fresh.cluster(control_planes, workers) as up:
+            taken.append(images.measure(up, fresh.load, fresh.kubeconfig))
+    return [together(of_runs) for of_runs in zip(*taken, strict=True)]
 
 
 def _further_workers(fresh: Fresh, runs: int) -> list[Figure]:

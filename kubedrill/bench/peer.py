@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from kubedrill.bench import application, compare, measure
-from kubedrill.bench.figures import Figure, Used, figure, of_cluster, timed
+from kubedrill.bench import application, compare, images, measure
+from kubedrill.bench.figures import Figure, Used, figure, of_cluster, timed, together
 from kubedrill.bench.user_commands import Fresh
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
@@ -27,6 +27,8 @@ GOALS = {
     "up 3+2": GOAL,
     application.WHAT: "at most 0.55",
     application.EARLY: "at most 0.5",
+    images.LOADING: "at most 0.4",
+    images.TOTAL: "at most 0.5",
     "down": "at most 1",
 }
 
@@ -45,6 +47,10 @@ class Side(Protocol):
 
     def up(self, control_planes: int, workers: int) -> None:
         """Create a cluster, and wait until all nodes are Ready and CoreDNS is available."""
+        ...
+
+    def load(self, names: Sequence[str]) -> None:
+        """Load images of Docker's into all nodes."""
         ...
 
     def used(self) -> Used:
@@ -81,6 +87,10 @@ class Ours:
         file.write_text(application.manifest())
         self.fresh.up(control_planes, workers, "--source", build.CONDA_FORGE, "--apply", str(file))
         application.start(self.kubeconfig, applied=True)
+
+    def load(self, names: Sequence[str]) -> None:
+        """Load images with `kubedrill load`."""
+        self.fresh.load(names)
 
     def used(self) -> Used:
         """Return the memory and disk that the nodes use."""
@@ -124,10 +134,11 @@ def in_turn(ours: Side, peer: Side, group: str, runs: int, console: Console) -> 
             # The cluster before this one may have left data to write to the disk (kind's images are gigabytes). Write
             # them now, so that they do not slow this one.
             os.sync()
-            into.append(_application(side) if group == application.GROUP else _cluster(side, group))
+            take = {application.GROUP: _application, images.GROUP: _images}.get(group)
+            into.append(take(side) if take else _cluster(side, group))
             times = ", ".join(f"{one.what}: {one.median:.1f} s" for one in into[-1] if one.unit == "s")
             console.say(f"run {number + 1} of {runs}, {name}: {times}")
-    mine, theirs = (list(map(_together, zip(*side, strict=True))) for side in taken)
+    mine, theirs = (list(map(together, zip(*side, strict=True))) for side in taken)
     return mine, theirs
 
 
@@ -182,13 +193,14 @@ def _application(side: Side) -> list[Figure]:
     return [total, after, figure(application.EARLY, "s", [early])]
 
 
-def _together(runs: Sequence[Figure]) -> Figure:
-    """Return one figure with the values of all runs."""
-    return replace(
-        runs[0],
-        values=tuple(value for one in runs for value in one.values),
-        cores=tuple(cores for one in runs for cores in one.cores),
-    )
+def _images(side: Side) -> list[Figure]:
+    """Create one cluster, load images, start their pods, and remove the cluster."""
+    control_planes, workers, _ = measure.SIZES[images.GROUP]
+    up = timed(lambda: side.create(control_planes, workers))
+    try:
+        return images.measure(up, side.load, side.kubeconfig)
+    finally:
+        side.down()
 
 
 def _words(one: Figure) -> tuple[str, str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -65,6 +65,11 @@ class Fresh:
         except BaseException:
             self.remove()
             raise
+
+    def load(self, images: Sequence[str]) -> None:
+        """Load images with `kubedrill load`, one after another."""
+        for image in images:
+            self.run("load", image, "--name", NAME)
 
     def down(self) -> None:
         """Remove the cluster with `kubedrill down`.

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from kubedrill.clusters import shared_images
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache, processor
 from kubedrill.images import archives
@@ -101,7 +102,7 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
 
 
 def archive(file: Path, nodes: Sequence[Node]) -> None:
-    """Import an image archive into the container runtime of nodes.
+    """Import an image archive into the container runtime of each node, with its layers.
 
     Args:
         nodes: load balancers and computers of an external etcd are skipped.
@@ -111,7 +112,7 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
         KubedrillError: a node refused the image.
     """
     with _converted(file) as converted:
-        distribute(converted, nodes)
+        import_into_each(converted, of_role(nodes, *KUBERNETES))
 
 
 @contextlib.contextmanager
@@ -143,13 +144,48 @@ def distribute(
         into(nodes, archive.file)
         return
 
-    def one(node: Node) -> str | None:
+    targets = of_role(nodes, *KUBERNETES)
+    is_shared = bool(targets) and shared_images.are_sharing(targets)
+    digests = shared_images.unpack(archive.file, targets[0]) if is_shared else {}
+    if digests:
+        link_into_each(digests, targets)
+    else:
+        import_into_each(archive, targets)
+
+
+def link_into_each(digests: Mapping[str, str], nodes: Sequence[Node]) -> None:
+    """Give nodes the images that are unpacked in their shared volume. `digests` has them by name."""
+
+    def give(node: Node) -> None:
+        for name, digest in digests.items():
+            shared_images.link(node, name, digest, platform())
+
+    _on_each(nodes, give, list(digests))
+
+
+def import_into_each(archive: Archive, nodes: Sequence[Node]) -> None:
+    """Let the containerd of each node unpack an archive."""
+
+    def give(node: Node) -> None:
         path = f"/var/lib/kubedrill/load-{uuid.uuid4().hex}.tar"
         try:
             node.send(archive.file, path)
             take = ["ctr", "--namespace", "k8s.io", "images", "import", "--local", "--platform", platform(), path]
             node.run(take, timeout=600)
-            for name in archive.names:
+        finally:
+            with contextlib.suppress(KubedrillError):  # the node may be gone
+                node.run(["rm", "-f", path], check=False, show=False)
+
+    _on_each(nodes, give, archive.names)
+
+
+def _on_each(nodes: Sequence[Node], give: Callable[[Node], None], names: Sequence[str]) -> None:
+    """Give images to all nodes at once, and wait until their kubelets see them."""
+
+    def find_problem(node: Node) -> str | None:
+        try:
+            give(node)
+            for name in names:
                 look = ["crictl", "inspecti", "--quiet", name]
                 until(
                     partial(node.run, look, check=False, show=False),
@@ -159,14 +195,10 @@ def distribute(
                 )
         except KubedrillError as error:
             return f"{node.name}: {error}"
-        finally:
-            with contextlib.suppress(KubedrillError):  # the node may be gone
-                node.run(["rm", "-f", path], check=False, show=False)
         return None
 
-    targets = of_role(nodes, *KUBERNETES)
     with ThreadPoolExecutor(max_workers=8) as pool:
-        problems = [problem for problem in pool.map(one, targets) if problem]
+        problems = [problem for problem in pool.map(find_problem, nodes) if problem]
     if problems:
-        have = len(targets) - len(problems)
+        have = len(nodes) - len(problems)
         raise KubedrillError(f"{several(len(problems), 'node')} refused the image, {have} have it", evidence=problems)

@@ -13,7 +13,7 @@ import uuid
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from kubedrill.clusters import load, logs
+from kubedrill.clusters import load, logs, shared_images
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
 from kubedrill.providers.base import KUBERNETES, Node, names
@@ -53,7 +53,10 @@ def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Re
         where = ", ".join(names(lacking))
         try:
             with console.step(f"{where}: {image} copied from {source.name}"):
-                _copy(image, source, lacking)
+                if shared_images.has(source, image, digest):
+                    load.link_into_each({image: digest}, lacking)
+                else:
+                    _copy(image, source, lacking)
         except (KubedrillError, OSError) as error:
             why = error.what if isinstance(error, KubedrillError) else error.strerror
             console.say(f"{image} could not be copied to {where}: {why}")
@@ -85,7 +88,7 @@ def _copy(image: str, source: Node, targets: Sequence[Node]) -> None:
                     logs.unpack(source.read_tree(f"{pieces}/{name}"), folder)
                     sink.write((folder / name).read_bytes())
                     (folder / name).unlink()
-            load.distribute(load.Archive(archive, (image,)), targets)
+            load.import_into_each(load.Archive(archive, (image,)), targets)
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone
             source.run(["rm", "-rf", pieces], check=False, show=False)

@@ -7,6 +7,8 @@ from pathlib import PurePosixPath
 
 # The directory with the data of PersistentVolumes (kube/storage.py).
 VOLUMES = "/var/local-path"
+# The volume with the layers of loaded images, which the nodes of a cluster share (clusters/shared_images.py).
+LOADED_IMAGES = "/opt/kubedrill/loaded"
 
 _SYSTEM = "the node's operating system"
 # A mount at one of these paths, or above it, hides what the node needs. The node would also write its own files into

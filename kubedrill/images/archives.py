@@ -134,6 +134,7 @@ def _images(source: Path, read: _Open, platform: str) -> list[_Image]:
     # Docker 25.0 writes both files, but to the OCI part neither all layers nor images without a name.
     if not any(image.platform == platform for image in found):
         found += [image for entry in (index or {}).get("manifests") or () for image in _of_oci(read, entry, platform)]
+        _verify(read, [image for image in found if image.platform == platform])
     images = [image for image in found if image.platform == platform]
     if not images:
         platforms = ", ".join(sorted({image.platform for image in found})) or "none"
@@ -143,6 +144,15 @@ def _images(source: Path, read: _Open, platform: str) -> list[_Image]:
             todo=[f"build or save it for that platform: docker build --platform {platform}"],
         )
     return images
+
+
+def _verify(read: _Open, images: Sequence[_Image]) -> None:
+    """Raise ValueError if a blob differs from its digest. Nodes unpack layers without that check."""
+    for digest, name in {digest: name for image in images for digest, name in image.files.items()}.items():
+        algorithm, _, wanted = digest.partition(":")
+        with read(name) as blob:
+            if hashlib.file_digest(blob, algorithm).hexdigest() != wanted:  # type: ignore[call-overload]
+                raise ValueError(f"{name} is damaged: its content has another digest")
 
 
 def _of_docker(read: _Open, entry: Mapping[str, Any]) -> _Image:

@@ -6,6 +6,7 @@ import hashlib
 import io
 import json
 import mmap
+import re
 import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -116,6 +117,11 @@ def blob_path(digest: str) -> str:
 def digest(blob: bytes) -> str:
     """Return the digest by which descriptors name a blob."""
     return "sha256:" + hashlib.sha256(blob).hexdigest()
+
+
+def is_sha256(value: object) -> bool:
+    """Return whether a value is a digest as `digest` makes them."""
+    return isinstance(value, str) and re.fullmatch("sha256:[0-9a-f]{64}", value) is not None
 
 
 def descriptor(media_type: str, blob: bytes) -> dict[str, object]:

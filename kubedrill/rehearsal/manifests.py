@@ -84,11 +84,6 @@ class Manifests:
         """Whether an operator may create pods and Services for one of the objects."""
         return any(map(operators.may_create_pods, self.objects))
 
-    @property
-    def may_use_control_planes(self) -> bool:
-        """Whether a pod could get past the taint of a control plane."""
-        return self.defines_kinds or _has_key(self.placed, ("tolerations", "nodeName"))
-
     def images(self) -> list[str]:
         """Return the images of all containers, each once."""
         images = [container["image"] for container in find_containers(self.placed)]
@@ -134,10 +129,3 @@ def _cite(finding: Finding) -> str:
     if finding.patch:
         return f"{problem}; fix: {finding.remedy}"
     return f"{problem}; {finding.remedy}"
-
-
-def _has_key(value: object, keys: Collection[str]) -> bool:
-    """Return whether one of these keys stands at any depth of a value."""
-    if isinstance(value, dict):
-        return any(key in keys or _has_key(inner, keys) for key, inner in value.items())
-    return isinstance(value, list) and any(_has_key(entry, keys) for entry in value)

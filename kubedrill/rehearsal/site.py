@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from functools import partial
+from typing import TypeVar
 
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster, lab
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import archives
-from kubedrill.providers.base import Node
-from kubedrill.providers.nodes import of_role
 from kubedrill.rehearsal.reading import NAME, Plan
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.pool import Pool
@@ -19,6 +20,9 @@ from kubedrill.system.locks import only_one
 from kubedrill.terminal.console import Console
 
 MAX_ZONES = 3
+_AT_ONCE = 3
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
 # A kubelet renews its lease after a quarter of its duration, so three renewals in a row must fail
 # before a node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
 TUNED = {
@@ -60,15 +64,15 @@ def prepare_site(plan: Plan, console: Console, *, name: str, keep: bool) -> Iter
     for drill in plan.drills:
         runner.build(drill, console)
     with contextlib.closing(Pool(name=name, fresh=not borrowed, keep=keep, merge=False)) as pool:
-        with contextlib.ExitStack() as open_files:
-            # Images come first, so that a missing one costs no cluster.
-            images = _read_images(plan, console, open_files)
+        with contextlib.ExitStack() as open_files, ThreadPoolExecutor(1) as background:
+            read = partial(_read_image, console, open_files)
+            # These come first, so that a missing one costs no cluster.
+            images = _each(read, list(dict.fromkeys(plan.settings.image)))
+            reading = background.submit(_each, read, _find_in_docker(plan, console, images))
             cluster = pool.cluster(needs)
-            nodes = _nodes_with_pods(plan, cluster, used_afterwards=borrowed or keep)
-            for archive in images:
-                step = f"loaded {', '.join(archive.names)}"
-                with only_one(cluster.spec.name), console.step(step):
-                    load.distribute(archive, nodes)
+            images += reading.result()
+            with only_one(cluster.spec.name):
+                _each(partial(_load, cluster, console), images)
         yield Site(cluster, console, _names(images), borrowed, keep)
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
@@ -97,23 +101,31 @@ def cluster_needs(plan: Plan, *, borrowed: bool) -> Scenario:
     return needs
 
 
-def _read_images(
-    plan: Plan, console: Console, open_files: contextlib.ExitStack
-) -> list[load.Archive]:
-    """Return the images that `--image` names, and those of the manifests that Docker has."""
+def _read_image(console: Console, open_files: contextlib.ExitStack, image: str) -> load.Archive:
+    with console.step(f"read {image}"):
+        return open_files.enter_context(load.found(lab(console).engine, image))
+
+
+def _find_in_docker(plan: Plan, console: Console, given: Sequence[load.Archive]) -> list[str]:
+    """Return the images of the manifests that Docker has, and `--image` does not give."""
     engine = lab(console).engine
-
-    def read(image: str) -> load.Archive:
-        with console.step(f"read {image}"):
-            return open_files.enter_context(load.found(engine, image))
-
-    images = [read(image) for image in dict.fromkeys(plan.settings.image)]
-    given = _names(images)
+    images = []
     for image in plan.images():
         full_name = archives.full_name(image)
-        if full_name and full_name not in given and engine.has_image(image):
-            images.append(read(image))
+        if full_name and full_name not in _names(given) and engine.has_image(image):
+            images.append(image)
     return images
+
+
+def _load(cluster: Cluster, console: Console, archive: load.Archive) -> None:
+    with console.step(f"loaded {', '.join(archive.names)}"):
+        load.distribute(archive, cluster.nodes)
+
+
+def _each(work: Callable[[_Item], _Result], items: Sequence[_Item]) -> list[_Result]:
+    """Work on several images at once: Docker and tar use one core for each."""
+    with ThreadPoolExecutor(max_workers=_AT_ONCE) as pool:
+        return list(pool.map(work, items))
 
 
 def _names(images: Sequence[load.Archive]) -> frozenset[str]:
@@ -121,12 +133,3 @@ def _names(images: Sequence[load.Archive]) -> frozenset[str]:
     for archive in images:
         names.update(archive.names)
     return frozenset(names)
-
-
-def _nodes_with_pods(plan: Plan, cluster: Cluster, *, used_afterwards: bool) -> Sequence[Node]:
-    """Return the nodes that may need the images. Leaving out the control planes saves time."""
-    others_start_pods = used_afterwards or plan.drills or plan.settings.verify
-    outside_events = plan.needs.objects or plan.settings.clients
-    if others_start_pods or outside_events or plan.manifests.may_use_control_planes:
-        return cluster.nodes
-    return of_role(cluster.nodes, "worker")

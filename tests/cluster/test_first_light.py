@@ -226,6 +226,20 @@ def test_an_image_of_the_engine_is_loaded_into_every_node(
     _runs_on_both_workers(lab, api, "loaded", image)
 
 
+def test_layers_are_unpacked_once_and_hide_what_they_delete(lab: Cluster, place: Platform, tmp_path: Path) -> None:
+    base = tar_of({"kept": (b"", 0o644), "deleted": (b"", 0o644), "emptied/old": (b"", 0o644)})
+    (empty := tmp_path / "empty").touch()
+    files = dict.fromkeys(("/.wh.deleted", "/emptied/.wh..wh..opq", "/emptied/new"), empty)
+    image = oci.Image("kubedrill.local/layers:1", files, base=base)
+    oci.archive(image, platform.machine(), tmp_path / "image.tar")
+    for _ in range(2):
+        load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes)
+    script = f"""set -e; mkdir /run/layers; ctr -n k8s.io images mount {image.name} /run/layers >/dev/null
+        find /run/layers -type f -printf '%P\\n' | sort; ctr -n k8s.io images unmount --rm /run/layers >/dev/null
+        find /var/lib/containerd -name emptied"""
+    assert lab.node("worker-2").run(["sh", "-c", script]).stdout.split() == ["emptied/new", "kept"]
+
+
 def test_an_archive_is_loaded_into_every_node(lab: Cluster, place: Platform, api: Kube, tmp_path: Path) -> None:
     image = oci.Image("kubedrill.local/archived:1", {"/hello": _programs() / "hello"}, ["/hello"])
     oci.archive(image, platform.machine(), tmp_path / "image.tar")

@@ -81,7 +81,7 @@ containerd dpkg dpkg-deb eval mktemp trap
 ip iptables journalctl jq kill ln logger ls mkdir mount mv nft openssl paste pgrep pidof pkill printf ps read readlink
 return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync systemctl systemd-run tail tar tc test time
 timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-bootstrap-objects
-find findmnt realpath systemd-detect-virt shift ip6tables
+find findmnt mountpoint realpath systemd-detect-virt shift ip6tables
 """
 # The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides check-etcd.
 _PHASES = {

@@ -115,6 +115,10 @@ class Kind:
                 self.remove()
                 raise
 
+    def load(self, names: Sequence[str]) -> None:
+        """Load images of Docker's into all nodes, with one command."""
+        self._run("load", "docker-image", *names, within=_CREATE)
+
     def used(self) -> Used:
         """Return the memory of all containers, and the disk (/var) of all nodes. The load balancer has no own /var."""
         names = [container["Names"][0].lstrip("/") for container in self._containers()]
@@ -146,7 +150,7 @@ class Kind:
             "DOCKER_CONTEXT": "default",
         }
         argv = [str(self.program), *words, "--name", NAME]
-        if words[0] != "export":
+        if words[0] not in ("export", "load"):
             argv += ["--kubeconfig", str(self.kubeconfig)]
         return shell.run(argv, env=environment, timeout=within)
 

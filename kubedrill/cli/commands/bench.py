@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from kubedrill.bench import compare, machine, measure, peer, user_commands
+from kubedrill.bench import compare, images, machine, measure, peer, user_commands
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, percent
 from kubedrill.bench.kind import clusters, image
@@ -57,7 +58,9 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
     place = cluster.lab(console)
     described = machine.describe(place.engine.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT]))
     sheet = Sheet(described, wanted, Path(json_file) if json_file else None)
-    with user_commands.alone(place, console) as commands:
+    with user_commands.alone(place, console) as commands, contextlib.ExitStack() as provided:
+        if images.GROUP in wanted:
+            provided.enter_context(images.provide(place.engine, console.say))
         if beside:
             _beside_kind(place, console, commands, sheet, wanted, runs)
         else:

@@ -251,7 +251,7 @@ def test(
         "runs": "how often each figure is measured (default: 3)",
         "only": "one group: tasks, single, small, large, ten, app, scale, nodes, restart, drill; or a long one, which "
         "only runs if you name it: many (1+20), hollow (1+1 with 100 and with 1000 hollow nodes), "
-        "idle (3+2 at rest)",
+        "idle (3+2 at rest), images (four images into 1+3)",
         "json": "also write the figures, and a description of this machine, to this file after each group",
         "compare": "file of --json to compare with; given twice, the two files are compared and nothing is measured",
         "peer": "create clusters with kind and kubedrill in turn, from the same binaries, and print ratios",

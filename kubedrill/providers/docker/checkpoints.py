@@ -21,7 +21,7 @@ from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.docker import engine_host, guests, mounts
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.engine import BUILDER, Engine
-from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, LOST, disk, network
+from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, disk, network
 from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
 
 # Label of the volume that completes a checkpoint.
@@ -114,7 +114,7 @@ class DockerCheckpoints:
             _each(pool, docker_labels.nodes(self._engine, cluster), self._engine.remove_container)
             # The disks of missing nodes are removed too. Otherwise a new node of the same name would find the old data
             # later.
-            _each(pool, self._disks(cluster), self._engine.remove_volume)
+            _each(pool, docker_labels.disks(self._engine, cluster), self._engine.remove_volume)
             for name in recipes:
                 self._engine.create_volume(disk(name), {CLUSTER: cluster})
             image = _image(cluster, checkpoint, next(iter(recipes)))
@@ -191,21 +191,14 @@ class DockerCheckpoints:
 
     def _require_unused_disks(self, cluster: str) -> None:
         """Raise if a container of the user has a node's disk. The restore would fail when the nodes are gone."""
-        users = {
-            name: volume for volume in self._disks(cluster) for name in guests.users_of(self._engine, cluster, volume)
-        }
+        disks = docker_labels.disks(self._engine, cluster)
+        users = {name: volume for volume in disks for name in guests.users_of(self._engine, cluster, volume)}
         if users:
             raise KubedrillError(
                 f"disks of {cluster} are in use; nothing was restored",
                 evidence=[f"your container {name} mounts the volume {volume}" for name, volume in users.items()],
                 todo=["remove these containers when you no longer need them, then run the command again"],
             )
-
-    def _disks(self, cluster: str) -> list[str]:
-        """Return the volumes that are disks of a cluster's nodes, including missing nodes."""
-        others = {CHECKPOINT, docker_labels.CHANGE, LOST}
-        found = self._engine.volumes(f"{CLUSTER}={cluster}")
-        return [one["Name"] for one in found if not others & set(one["Labels"] or {})]
 
     def _index(self, cluster: str, checkpoint: str) -> Mapping[str, Any] | None:
         for volume in self._engine.volumes(f"{CHECKPOINT}={checkpoint}"):

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.engine import BUILDER, Engine
-from kubedrill.providers.docker.labels import CHECKPOINT, CLUSTER, HELPS, LOST, disk
+from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 from kubedrill.providers.metadata import JOINED
 
 # Path in the volume, which is a node's /var.
@@ -33,10 +33,7 @@ class DockerDisks:
     def lost(self, cluster: str) -> Mapping[str, str]:
         """Return the volumes of nodes that had joined and whose containers are missing, by host name."""
         containers = {found["Names"][0].lstrip("/") for found in self._engine.containers(f"{CLUSTER}={cluster}")}
-        others = {CHECKPOINT, docker_labels.CHANGE, LOST}
-        volumes = [
-            one["Name"] for one in self._engine.volumes(f"{CLUSTER}={cluster}") if not others & set(one["Labels"] or {})
-        ]
+        volumes = docker_labels.disks(self._engine, cluster)
         nodes = {name.removeprefix("kubedrill-").removesuffix("-var"): name for name in volumes}
         orphans = {node: name for node, name in sorted(nodes.items()) if node not in containers}
         return {node: name for node, name in orphans.items() if self._held_a_node(cluster, name)}

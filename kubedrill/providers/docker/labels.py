@@ -27,6 +27,8 @@ META = "kubedrill.meta."
 CHECKPOINT = "kubedrill.checkpoint"
 # Label with the host name of the lost node whose disk a volume was.
 LOST = "kubedrill.lost"
+# Label of the volume with the layers of a cluster's loaded images.
+IMAGES = "kubedrill.images"
 # Label of a helper container, which works on a cluster's disks for a moment and is not a node: the cluster's name.
 HELPS = "kubedrill.helps"
 # Label of the container with a cluster's proxy: the cluster's name.
@@ -93,3 +95,15 @@ def network(cluster: str) -> str:
 def disk(node: str) -> str:
     """Return the name of the volume that is a node's /var."""
     return f"kubedrill-{node}-var"
+
+
+def loaded_images(cluster: str) -> str:
+    """Return the name of the volume that all nodes of a cluster share."""
+    return f"kubedrill-{cluster}.images"
+
+
+def disks(engine: Engine, cluster: str) -> list[str]:
+    """Return the volumes that are disks of a cluster's nodes, including missing nodes."""
+    others = {CHECKPOINT, CHANGE, LOST, IMAGES}
+    volumes = engine.volumes(f"{CLUSTER}={cluster}")
+    return [volume["Name"] for volume in volumes if others.isdisjoint(volume["Labels"] or {})]

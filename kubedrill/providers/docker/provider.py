@@ -15,7 +15,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import ssh_ports
 from kubedrill.providers import speed
-from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer, Role
+from kubedrill.providers.base import KUBERNETES, Checkpoint, NetworkSpec, Node, NodeSpec, Observer, Role
 from kubedrill.providers.docker import bridges, engine_host, entrance, guests, mounts, ports, refusals
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.checkpoints import DockerCheckpoints, images_of
@@ -165,12 +165,17 @@ class DockerProvider:
         # An existing disk may hold data that somebody needs. If the node cannot be created, only a new disk is removed.
         new = disk not in {volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")}
         self._engine.create_volume(disk, {CLUSTER: cluster})
+        host = self._host(spec, metadata) | limits.host()
+        if spec.role in KUBERNETES and spec.stores:
+            shared = docker_labels.loaded_images(cluster)
+            self._engine.create_volume(shared, {CLUSTER: cluster, docker_labels.IMAGES: "yes"})
+            host["binds"].append(f"{shared}:{node_paths.LOADED_IMAGES}")
         made = False
         try:
             self._engine.create_container(
                 spec.name,
                 spec.image,
-                host=self._host(spec, metadata) | limits.host(),
+                host=host,
                 network=docker_labels.network(cluster),
                 address=spec.address,
                 address6=labels.get(ADDRESS6, ""),

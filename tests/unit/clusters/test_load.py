@@ -62,6 +62,8 @@ class Imports:
     def __call__(self, node: FakeNode, call: Call) -> Result:
         """Answer ctr, crictl and rm."""
         path = call.argv[-1]
+        if call.argv[0] == "mountpoint":  # as VMs, these nodes share no volume
+            return Result(1, "", "")
         if call.argv[0] == "rm":
             node.disk.pop(path)
             return Result(0, "", "")

@@ -21,7 +21,9 @@ def test_only_the_users_image_is_copied(monkeypatch: pytest.MonkeyPatch, in_new_
     """After an upgrade, old nodes have the store's images from archives, with other digests."""
     have = {"lab-control-plane-1": {OF_STORE: "sha256:a", OF_USER: "sha256:a"}, "lab-worker-1": in_new_node}
 
-    def listing(node: FakeNode, _: Call) -> Result:
+    def listing(node: FakeNode, call: Call) -> Result:
+        if call.argv[0] == "test":  # the image is not in a shared volume
+            return Result(1, "", "")
         return Result(0, "".join(f"{name} type {digest}\n" for name, digest in have[node.name].items()), "")
 
     def copy(image: str, _: Node, targets: Sequence[Node]) -> None:

@@ -129,15 +129,3 @@ def test_a_mistake_costs_no_cluster(
     with locks.directory(tmp_path / "busy"), pytest.raises(SystemExit, match="2"):
         program().run(["kubedrill", "rehearse", "--filename", "a.yaml", *words])
     assert reason in capsys.readouterr().err
-
-
-@pytest.mark.parametrize("more", [{}, {"tolerations": [{"operator": "Exists"}]}, {"nodeName": "a"}])
-def test_control_planes_get_images_only_if_a_pod_may_run_there(more: dict[str, Any]) -> None:
-    pod = {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": "a"},
-        "spec": {"containers": [], **more},
-    }
-    objects = manifest_objects.objects([Manifest("a.yaml", json.dumps(pod))])
-    assert Manifests(objects).may_use_control_planes == bool(more)

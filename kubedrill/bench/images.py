@@ -1,0 +1,69 @@
+"""Measure how long four images take into a cluster, and until their pods are ready.
+
+The images have the sizes and the numbers of files of a small shop: an ingress controller, a
+database, a Python application and a cache. Each is `hello` with random files beside it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import tarfile
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from kubedrill.bench.figures import Figure, Reading, figure, timed, worst
+from kubedrill.host import cache, kubectl
+from kubedrill.images import components, oci
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.scenario import workload
+from kubedrill.system import paths, shell
+
+GROUP = "images"
+LOADING = "load four images of 0.45 GB"
+TOTAL = "until an application of these images is ready"
+# Megabytes, and the number of files.
+_CONTENTS = {"proxy": (270, 10), "database": (80, 500), "web": (60, 3000), "cache": (10, 50)}
+NAMES = {part: f"kubedrill.local/bench-{part}:1" for part in _CONTENTS}
+_READY = "300s"
+
+
+@contextlib.contextmanager
+def provide(engine: Engine, say: Callable[[str], None]) -> Iterator[None]:
+    """Give Docker the images for the time of a block."""
+    hello = components.build("kubedrill", components.go_version(), say) / "hello"
+    with contextlib.ExitStack() as removals:
+        for part, (megabytes, count) in _CONTENTS.items():
+            with cache.workplace(paths.cache()) as directory:
+                _write_files(directory / "files.tar", hello, megabytes * 10**6 // count, count)
+                removals.callback(engine.remove_image, NAMES[part])
+                engine.import_configured(directory / "files.tar", NAMES[part], ['CMD ["/hello"]'])
+        yield
+
+
+def _write_files(target: Path, hello: Path, size: int, count: int) -> None:
+    with tarfile.open(target, "w") as tar:
+        oci.add(tar, "hello", hello.read_bytes(), 0o755)
+        for number in range(count):
+            oci.add(tar, f"files/{number}", random.randbytes(size))
+
+
+def start(kubeconfig: Path) -> None:
+    """Apply a Deployment for each image, and wait until all are available."""
+    deployments = []
+    for part, image in NAMES.items():
+        deployment = workload.deployment(part, 1, spread=False)
+        deployment["spec"]["template"]["spec"]["containers"][0]["image"] = image
+        deployments.append(deployment)
+    command = (kubectl.program(), f"--kubeconfig={kubeconfig}")
+    shell.run([*command, "apply", "--filename=-"], stdin=workload.manifest(*deployments))
+    wait = ("wait", "deployments", "--all", "--for=condition=Available", f"--timeout={_READY}")
+    shell.run([*command, *wait, f"--namespace={workload.NAMESPACE}"])
+
+
+def measure(up: Reading, load: Callable[[Sequence[str]], None], kubeconfig: Path) -> list[Figure]:
+    """Return the figures of one cluster, whose creation took `up`."""
+    loading = timed(lambda: load(list(NAMES.values())))
+    steps = [up, loading, timed(lambda: start(kubeconfig))]
+    total = Reading(sum(step.value for step in steps), worst(steps))
+    return [figure(LOADING, "s", [loading]), figure(TOTAL, "s", [total])]

@@ -1,0 +1,88 @@
+"""Layers are unpacked once, in the form that overlayfs wants."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import os
+import stat
+import tarfile
+from pathlib import Path
+
+import pytest
+import saved_images as saved
+from saved_images import Built
+from tars import tar_bytes
+
+from kubedrill.clusters import shared_images
+from kubedrill.errors import InvalidSpec
+from kubedrill.images import archives, oci
+from kubedrill.system import shell
+
+
+def archive_of(directory: Path, *layers: bytes, kind: str = "", diff_ids: object = None) -> Path:
+    """Return an archive as `load` has it. With the kind '+gzip', its layers are compressed."""
+    rootfs = {"diff_ids": diff_ids or [oci.digest(layer) for layer in layers]}
+    config = json.dumps({"rootfs": rootfs}).encode()
+    blobs = [gzip.compress(layer) if kind else layer for layer in layers]
+    parts = [oci.descriptor(oci.LAYER + kind, blob) for blob in blobs]
+    manifest = json.dumps({"config": oci.descriptor(oci.CONFIG, config), "layers": parts}).encode()
+    with tarfile.open(directory / "image.tar", "w") as tar:
+        oci.begin(tar, [("docker.io/me/app:1", oci.descriptor(oci.MANIFEST, manifest))])
+        for blob in (config, manifest, *blobs):
+            oci.add(tar, oci.blob_path(oci.digest(blob)), blob)
+    return directory / "image.tar"
+
+
+def layer(*names: str) -> bytes:
+    return tar_bytes([(tarfile.TarInfo(name), b"") for name in names])
+
+
+def unpack(archive: Path) -> list[Path]:
+    """Run the script on this machine, and return the directory of each layer."""
+    (image,) = shared_images.read_images(archive)
+    prefix = archive.with_name("app")
+    shell.run(["bash", "-c", shared_images.UNPACK, "bash", str(archive), str(prefix), *image.layers])
+    chains = prefix.with_suffix(".layers").read_text().split()
+    return [archive.parent / "layers" / chain for chain in chains]
+
+
+needs_gnu_tar = pytest.mark.skipif(os.uname().sysname != "Linux", reason="the script is for nodes")
+
+
+@needs_gnu_tar
+@pytest.mark.parametrize("kind", ["", "+gzip"])
+def test_a_repeated_layer_gets_a_directory_of_its_own(tmp_path: Path, kind: str) -> None:
+    """Overlayfs refuses the same directory twice."""
+    first, second = unpack(archive_of(tmp_path, layer("a"), layer("a"), kind=kind))
+    diff_id = oci.digest(layer("a"))
+    assert f"sha256:{first.name}" == diff_id
+    assert f"sha256:{second.name}" == oci.digest(f"{diff_id} {diff_id}".encode())
+    assert [path.name for path in (*first.iterdir(), *second.iterdir())] == ["a", "a"]
+
+
+@needs_gnu_tar
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root may mark files for overlayfs")
+def test_deleted_files_are_marked(tmp_path: Path) -> None:
+    (top,) = unpack(archive_of(tmp_path, layer("etc/.wh.old file", "a\\b/.wh..wh..opq", "a\\b/new")))
+    deleted = (top / "etc" / "old file").stat()
+    assert (stat.S_ISCHR(deleted.st_mode), deleted.st_rdev) == (True, 0)
+    assert os.getxattr(top / "a\\b", "trusted.overlay.opaque") == b"y"
+    assert not list(top.rglob(".wh.*"))
+
+
+@pytest.mark.parametrize(
+    "flaw", [{"kind": "+zstd"}, {"diff_ids": [oci.digest(b"other")]}, {"diff_ids": ["../x"]}, {"diff_ids": [1, 2]}]
+)
+def test_unusual_images_are_left_to_containerd(tmp_path: Path, flaw: dict[str, object]) -> None:
+    assert shared_images.read_images(archive_of(tmp_path, layer("a"), **flaw)) == []
+
+
+def test_a_damaged_blob_is_refused(tmp_path: Path) -> None:
+    files, entry = saved.oci(Built())
+    name = next(name for name, data in files.items() if data.startswith(b"\x1f\x8b"))
+    files[name] = gzip.compress(layer("other"))
+    source = saved.folder({**files, **saved.layout([saved.called(entry, "me/app:1")])}, tmp_path / "app")
+    with pytest.raises(InvalidSpec) as caught:
+        archives.convert(source, tmp_path / "image.tar", "linux/amd64")
+    assert "is damaged" in str(caught.value)
