@@ -1,10 +1,19 @@
 name: kubedrill rehearsal
-description: Check Kubernetes manifests, then measure their downtime in rollouts, drains, and node and zone failures.
+description: Check Kubernetes manifests, then measure their downtime in releases, rollouts, drains, and node and zone failures.
 
 inputs:
   filename:
-    description: File or directory with rendered manifests.
-    required: true
+    description: File, directory or kustomization with manifests. Give this, `chart`, or both.
+    default: ""
+  chart:
+    description: Directory or .tgz file of a Helm chart.
+    default: ""
+  values:
+    description: File with values for the chart.
+    default: ""
+  from:
+    description: The old version, as a git revision or a path. Empty rehearses no release.
+    default: ${{ github.event.pull_request.base.sha }}
   checkup:
     description: Further flags of `kubedrill checkup`, such as --fail-on error.
     default: ""
@@ -37,21 +46,41 @@ runs:
         cd "$GITHUB_ACTION_PATH"
         key=$(find images kubedrill -type f ! -name '*.pyc' -print0 | sort -z | xargs -0 sha256sum | sha256sum)
         echo "key=kubedrill-$RUNNER_OS-$RUNNER_ARCH-${key:0:16}" >>"$GITHUB_OUTPUT"
+    - name: Name the application
+      shell: bash
+      env:
+        FILENAME: ${{ inputs.filename }}
+        CHART: ${{ inputs.chart }}
+        VALUES: ${{ inputs.values }}
+        FROM: ${{ inputs.from }}
+        BASE: ${{ github.event.pull_request.base.sha }}
+        OUT: ${{ steps.install.outputs.out }}
+      run: |
+        if [ -n "$FROM" ] && [ "$FROM" = "$BASE" ]; then
+          # A checkout has only the commit under test.
+          git cat-file -e "$BASE" 2>/dev/null || git fetch --quiet --depth=1 origin "$BASE" || true
+          # The base lacks a new application, and files that the job has rendered.
+          if [ -z "$(git ls-tree "$BASE" -- "${CHART:-$FILENAME}" 2>/dev/null)" ]; then
+            echo "::notice title=kubedrill::No release is rehearsed: git does not find your files in the base"
+            FROM=
+          fi
+        fi
+        printf '%s\0' ${FILENAME:+--filename "$FILENAME"} ${CHART:+--chart "$CHART"} \
+          ${VALUES:+--values "$VALUES"} ${FROM:+--from "$FROM"} >"$OUT.flags"
     - name: Check the manifests
       id: checkup
       shell: bash
       env:
-        FILENAME: ${{ inputs.filename }}
         FLAGS: ${{ inputs.checkup }}
         OUT: ${{ steps.install.outputs.out }}
       run: |
         # Quotes group words, and nothing is expanded.
-        mapfile -d '' flags < <(xargs -r printf '%s\0' <<<"$FLAGS")
+        mapfile -d '' flags < <(cat "$OUT.flags"; xargs -r printf '%s\0' <<<"$FLAGS")
         wait $!
         status=0
-        kubedrill checkup --filename "$FILENAME" "${flags[@]}" --format sarif >"$OUT/checkup.sarif" || status=$?
+        kubedrill checkup "${flags[@]}" --format sarif >"$OUT/checkup.sarif" || status=$?
         [ "$status" -le 1 ] || exit "$status"
-        kubedrill checkup --filename "$FILENAME" "${flags[@]}" --format markdown >>"$GITHUB_STEP_SUMMARY" || true
+        kubedrill checkup "${flags[@]}" --format markdown >"$OUT/checkup.md" || true
         echo "status=$status" >>"$GITHUB_OUTPUT"
     - name: Upload the findings
       # This needs code scanning, and the permission `security-events: write`. The summary has the findings anyway.
@@ -102,16 +131,24 @@ runs:
       id: rehearse
       shell: bash
       env:
-        FILENAME: ${{ inputs.filename }}
         FLAGS: ${{ inputs.rehearse }}
         OUT: ${{ steps.install.outputs.out }}
       run: |
-        mapfile -d '' flags < <(xargs -r printf '%s\0' <<<"$FLAGS")
+        mapfile -d '' flags < <(cat "$OUT.flags"; xargs -r printf '%s\0' <<<"$FLAGS")
         wait $!
         status=0
-        kubedrill rehearse --filename "$FILENAME" "${flags[@]}" --out "$OUT" || status=$?
-        [ ! -e "$OUT/summary.md" ] || cat "$OUT/summary.md" >>"$GITHUB_STEP_SUMMARY"
+        kubedrill rehearse "${flags[@]}" --out "$OUT" || status=$?
         echo "status=$status" >>"$GITHUB_OUTPUT"
+    - name: Write the summary
+      if: always()
+      shell: bash
+      env:
+        OUT: ${{ steps.install.outputs.out }}
+      run: |
+        # The rehearsal's table begins with the release.
+        for part in "$OUT/summary.md" "$OUT/checkup.md"; do
+          [ ! -e "$part" ] || { cat "$part"; echo; } >>"$GITHUB_STEP_SUMMARY"
+        done
     - name: Upload the report
       uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
       with:

@@ -17,6 +17,8 @@ from kubedrill.errors import InvalidSpec
 MAX_MIB = 16
 MAX_FILES = 5000
 STDIN = "standard input"
+# The beginning of the name of a rendered chart.
+OF_CHART = "helm template "
 # Files of kubedrill's that may stand among manifests: the name of a rehearsal's settings, and the
 # first line of a component with fixes.
 SETTINGS = "rehearse.yaml"
@@ -74,7 +76,7 @@ def read(
     reader = _Reader(leave_out)
     for chart in charts:
         text = rendering.render_chart(chart, namespace)
-        reader.add_data(f"helm template {chart.path}", text.encode())
+        reader.add_data(f"{OF_CHART}{chart.path}", text.encode())
     for path in paths:
         reader.add_path(path)
     return reader.manifests

@@ -18,6 +18,7 @@ from kubedrill.kube.objects import Object
 # The keys and indexes that lead to a field of an object.
 FieldPath = tuple[str | int, ...]
 
+NEVER_INSTALLED = "Helm's hooks that no installation runs"
 # `helm template` writes this line before each object.
 _SOURCE = "# Source: "
 # The beginning of a variable of Helm or envsubst.
@@ -32,6 +33,8 @@ class Located(dict[str, Any]):
         line: the line of its first key, from 1.
         template: the file of a Helm chart from which it was rendered; '' if there is none.
         source: the kustomization from which it was rendered; '' if there is none.
+        revision: the git revision that has the file; '' if the file is on the disk.
+        is_old: whether it is of the old version, while a rehearsal adapts both.
         names_namespace: whether the file names the object's namespace.
         written: the object as the file has it, without defaults. It must not be changed.
         replaces: earlier definitions of the same object that differ from this one.
@@ -42,6 +45,8 @@ class Located(dict[str, Any]):
     line = 1
     template = ""
     source = ""
+    revision = ""
+    is_old = False
     names_namespace = False
     written: Object = {}  # noqa: RUF012
     replaces: Sequence[Located] = ()
@@ -51,6 +56,30 @@ class Located(dict[str, Any]):
     def name(self) -> str:
         """The object's name, or the prefix of its generated name."""
         return str(self["metadata"].get("name") or self["metadata"]["generateName"])
+
+    @property
+    def is_derived(self) -> bool:
+        """Whether it is in no file, but was made for an object of another kind."""
+        return bool(self["kind"] != self.written.get("kind", self["kind"]))
+
+    @property
+    def has_generated_name(self) -> bool:
+        """Whether the API gives it a new name each time."""
+        return "name" not in self.written.get("metadata", self["metadata"])
+
+    @property
+    def is_never_upgraded(self) -> bool:
+        """Whether it is from a chart's directory crds, which Helm only installs."""
+        is_of_chart = self.file.startswith(files.OF_CHART) or bool(self.template)
+        is_crd = self["kind"] == "CustomResourceDefinition"
+        return is_crd and is_of_chart and "/templates/" not in self.template
+
+    def place(self, path: FieldPath = ()) -> str:
+        """Return FILE:LINE of a field, with its revision and the template of its chart."""
+        place = f"{self.file}:{self.line_of(path)}"
+        if self.revision:
+            place += f" in {self.revision}"
+        return f"{place}, from {self.template}" if self.template else place
 
     def like(self, content: Object) -> Located:
         """Return other content at the same place."""
@@ -79,10 +108,15 @@ class Located(dict[str, Any]):
 
 
 class Installation(NamedTuple):
-    """The objects that an installation of some files creates, and what it leaves out."""
+    """The objects that an installation of some files creates, and what it leaves out.
+
+    Args:
+        later_hooks: Helm's hooks that only an upgrade or a rollback runs.
+    """
 
     objects: list[Located]
     omissions: list[Omission]
+    later_hooks: Sequence[Located] = ()
 
 
 def read(paths: Sequence[str], namespace: str = "", charts: Sequence[Chart] = ()) -> Installation:
@@ -92,11 +126,23 @@ def read(paths: Sequence[str], namespace: str = "", charts: Sequence[Chart] = ()
         InvalidSpec: a file cannot be read, holds something else, or exceeds a limit.
     """
     omissions: list[Omission] = []
+    return install(files.read(paths, omissions.append, charts, namespace), namespace, omissions)
+
+
+def install(
+    manifests: Sequence[Manifest], namespace: str, omitted: Sequence[Omission] = ()
+) -> Installation:
+    """Return what an installation makes of manifests."""
+    omissions = list(omitted)
+    later_hooks = []
     by_identity: dict[object, Located] = {}
-    for item in objects(files.read(paths, omissions.append, charts, namespace)):
+    for item in objects(manifests):
         title = f"{item['kind']} {item.name}"
-        if _is_never_installed(item):
-            omissions.append(Omission("Helm's hooks that no installation runs", title))
+        hooks = list_hooks(item)
+        if hooks and "install" not in hooks:
+            omissions.append(Omission(NEVER_INSTALLED, title))
+            if "upgrade" in hooks or "rollback" in hooks:
+                later_hooks.append(item)
             continue
         identity = _identify(item, namespace)
         earlier = by_identity.get(identity)
@@ -105,7 +151,7 @@ def read(paths: Sequence[str], namespace: str = "", charts: Sequence[Chart] = ()
             omissions.append(Omission(reason, f"{title} at {earlier.file}:{earlier.line}"))
             item.replaces = earlier.replaces if earlier == item else [earlier]
         by_identity[identity] = item
-    return Installation(list(by_identity.values()), omissions)
+    return Installation(list(by_identity.values()), omissions, later_hooks)
 
 
 def _identify(item: Located, namespace: str) -> object:
@@ -116,11 +162,12 @@ def _identify(item: Located, namespace: str) -> object:
     return api_group(item), item["kind"], namespace, item.name
 
 
-def _is_never_installed(item: Located) -> bool:
+def list_hooks(item: Object) -> str:
+    """Return when Helm runs an object, such as 'pre-install,pre-upgrade'; '' if it is no hook."""
     match item["metadata"]:
         case {"annotations": {"helm.sh/hook": str(hooks)}}:
-            return "install" not in hooks.lower()
-    return False
+            return hooks.lower()
+    return ""
 
 
 def as_manifests(items: Sequence[Located]) -> list[Manifest]:

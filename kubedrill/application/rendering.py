@@ -12,7 +12,7 @@ from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
 from kubedrill.system import shell
 
-_KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _CHART_NAME = re.compile(r"""^name: ["']?([\w.-]+)""", re.MULTILINE)
 # Seconds. A kustomization may clone its bases.
 _TIMEOUT = 120
@@ -26,11 +26,13 @@ class Chart:
     Args:
         values: files, of which later ones win.
         api_versions: what the chart may find in `.Capabilities`, such as 'policy/v1/Eviction'.
+        release: the name of its release; '' for that of the chart.
     """
 
     path: str
     values: Sequence[str] = ()
     api_versions: Sequence[str] = ()
+    release: str = ""
 
 
 def is_chart(path: str) -> bool:
@@ -40,39 +42,57 @@ def is_chart(path: str) -> bool:
 
 
 def render_chart(chart: Chart, namespace: str) -> str:
-    """Return what `helm install` would create. The release has the name of the chart.
+    """Return what `helm install` would create.
 
     Raises:
         InvalidSpec: the chart or a file of values is missing, or Helm refuses them.
     """
+    flags = [f"--api-versions={version}" for version in chart.api_versions]
+    # Without --namespace, Helm would take that of the user's current context.
+    flags += [f"--namespace={namespace or 'default'}", "--include-crds"]
+    flags.append(f"--kube-version={versions.FIXED[versions.DEFAULT]}")
+    arguments = list_arguments(chart)
+    command = [find_helm(), "template", *flags, *arguments]
+    return _run(command, f"Helm cannot render the chart {chart.path}")
+
+
+def list_arguments(chart: Chart) -> list[str]:
+    """Return the last arguments of Helm's commands: the values, the release and the chart."""
+    release = chart.release or name_release(chart)
+    _require_chart(chart)
+    flags = []
+    for name in chart.values:
+        # Helm reads the flag as a line of CSV.
+        flags += ["--values", '"{}"'.format(_absolute(name).replace('"', '""'))]
+    return [*flags, "--", release, _absolute(chart.path)]
+
+
+def name_release(chart: Chart) -> str:
+    """Return the name of a chart, as that of its release."""
+    _require_chart(chart)
+    command = [find_helm(), "show", "chart", _absolute(chart.path)]
+    names = _CHART_NAME.findall(_run(command, f"Helm cannot render the chart {chart.path}"))
+    return str(names[0]).lower() if names else "release"
+
+
+def _require_chart(chart: Chart) -> None:
     if not is_chart(chart.path):
         raise InvalidSpec(
             f"there is no chart at '{chart.path}'",
             evidence=["a chart is a directory with Chart.yaml, or a .tgz file"],
             todo=["to get one from a repository: helm pull REPOSITORY/CHART"],
         )
-    flags = [f"--api-versions={version}" for version in chart.api_versions]
     for name in chart.values:
         if not Path(name).expanduser().is_file():
             raise InvalidSpec(f"--values: there is no file '{name}'")
-        # Helm reads the flag as a line of CSV.
-        flags += ["--values", '"{}"'.format(_absolute(name).replace('"', '""'))]
-    # Without --namespace, Helm would take that of the user's current context.
-    flags += [f"--namespace={namespace or 'default'}", "--include-crds"]
-    flags.append(f"--kube-version={versions.FIXED[versions.DEFAULT]}")
-    helm = _find_helm()
-    what = f"Helm cannot render the chart {chart.path}"
-    about = _run([helm, "show", "chart", _absolute(chart.path)], what)
-    names = _CHART_NAME.findall(about) or ["release"]
-    return _run([helm, "template", *flags, "--", names[0].lower(), _absolute(chart.path)], what)
 
 
 def find_kustomization(path: str) -> Path | None:
     """Return the kustomization that a path is, or that a directory has at its top."""
     named = Path(path).expanduser()
-    if named.name in _KUSTOMIZATIONS and named.is_file():
+    if named.name in KUSTOMIZATIONS and named.is_file():
         return named
-    files = [named / name for name in _KUSTOMIZATIONS]
+    files = [named / name for name in KUSTOMIZATIONS]
     return next((file for file in files if file.is_file()), None)
 
 
@@ -104,7 +124,7 @@ def _run(command: Sequence[str], what: str) -> str:
     return result.stdout
 
 
-def _find_helm() -> str:
+def find_helm() -> str:
     """Return the user's Helm, or else fetch conda-forge's."""
     users_own = shutil.which("helm")
     if users_own:

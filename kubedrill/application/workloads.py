@@ -207,6 +207,7 @@ class Inventory:
         others: the other objects in files that are for Kubernetes itself, such as ConfigMaps.
         custom: the objects in files from which an operator may create pods and Services.
         mixed_namespaces: the namespaces that the files name, if some objects name none.
+        previous: the version that runs today, if `--from` names it.
     """
 
     workloads: tuple[Workload, ...] = ()
@@ -226,6 +227,7 @@ class Inventory:
     custom: tuple[Located, ...] = ()
     omissions: tuple[Omission, ...] = ()
     mixed_namespaces: tuple[str, ...] = ()
+    previous: Inventory | None = None
 
     @cached_property
     def serving(self) -> list[Workload]:

@@ -52,6 +52,7 @@ class Problem:
             patch only if the user allows them.
         field: the field of the subject that has the problem, or should be there.
         culprit: the object and field to edit, if they are not the subject's.
+        before: the object and field in the old version, if a release has the problem.
     """
 
     subject: Workload | Object
@@ -65,6 +66,7 @@ class Problem:
     safe_if: str = "your program can bear it"
     field: FieldPath = ()
     culprit: Culprit | None = None
+    before: Culprit | None = None
 
     @property
     def item(self) -> Object:
@@ -144,6 +146,7 @@ class Rule:
             held_back=held_back,
             path=problem.field,
             culprit=problem.culprit,
+            before=problem.before,
         )
 
 

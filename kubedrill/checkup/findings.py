@@ -33,6 +33,7 @@ class Disruption(enum.StrEnum):
     BLOCKED_DRAIN = enum.auto()  # a drain that does not end
     NODE_LOSS = enum.auto()
     ZONE_LOSS = enum.auto()
+    RELEASE = enum.auto()  # the step to another version, or back
     OTHER = enum.auto()  # any other drill in which pods move
 
 
@@ -57,6 +58,8 @@ class Finding:
         held_back: whether there would be a patch if the user allowed it.
         path: the field of the subject that has the problem, or should be there.
         culprit: the object and field to edit, if they are not the subject's.
+        before: the object and field in the old version, for a finding about a release.
+        known: whether the old version has the same finding.
     """
 
     rule: str
@@ -76,6 +79,8 @@ class Finding:
     held_back: bool = False
     path: FieldPath = ()
     culprit: Culprit | None = field(default=None, repr=False, compare=False)
+    before: Culprit | None = field(default=None, repr=False, compare=False)
+    known: bool = False
 
     @property
     def patches(self) -> list[Object]:
@@ -109,13 +114,17 @@ class Finding:
 
     @property
     def place(self) -> str:
-        """FILE:LINE of the subject, with the template of its chart; '' on a cluster."""
-        item = self.subject
-        if not isinstance(item, Located):
-            return ""
-        if item.template:
-            return f"{item.file}:{item.line}, from {item.template}"
-        return f"{item.file}:{item.line}"
+        """FILE:LINE of the subject, or of the field that a release changes; '' on a cluster."""
+        item, path = self.subject, self.path if self.before else ()
+        if self.before and self.culprit:
+            item, path = self.culprit
+        return item.place(path) if isinstance(item, Located) else ""
+
+    @property
+    def old_place(self) -> str:
+        """The place of `before`; '' if there is none."""
+        item, path = self.before or ({}, ())
+        return item.place(path) if isinstance(item, Located) else ""
 
     def explains(self, disruption: Disruption) -> bool:
         """Return whether the finding may be the cause of a failure during a disruption."""

@@ -49,8 +49,10 @@ class Checked:
         return [finding for finding in self.everything if finding.accepted]
 
     def grouped(self) -> dict[str, list[Finding]]:
-        """Return the findings of each workload, worst first."""
-        worst_first = sorted(self.findings, key=lambda finding: SEVERITIES.index(finding.severity))
+        """Return the findings of each workload, worst first, and known ones last."""
+        worst_first = sorted(
+            self.findings, key=lambda finding: (finding.known, SEVERITIES.index(finding.severity))
+        )
         groups: dict[str, list[Finding]] = {}
         for finding in worst_first:
             groups.setdefault(finding.workload, []).append(finding)
@@ -67,7 +69,11 @@ class Checked:
             but = f", apart from {kinds}" if kinds else ""
             return f"nothing found in {workloads} behind a Service{but}"
         patched = sum(bool(finding.patch) for finding in self.findings)
-        return f"{several(len(self.findings), 'finding')}, {patched} with a patch: {kinds}"
+        line = f"{several(len(self.findings), 'finding')}, {patched} with a patch: {kinds}"
+        if self.inventory.previous:
+            known = sum(finding.known for finding in self.findings)
+            line += f"; {len(self.findings) - known} new, {known} known from the old version"
+        return line
 
     def scope(self) -> list[str]:
         """Return lines that say what was examined, and what was not."""
@@ -127,7 +133,9 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
     for finding in findings:
         # The heading has the first place. Objects of one name are often in several files.
         place = "" if finding.place == findings[0].place else finding.place
-        yield f"  {finding.severity:7}  {finding.what} ({finding.rule})  {place}".rstrip()
+        yield f"  {finding.severity:7}  {finding.what} ({_name_rule(finding)})  {place}".rstrip()
+        if finding.before:
+            yield f"{_INDENT}old version: {finding.old_place}"
         if not legend.take_impact(finding):
             yield _INDENT + finding.hurts
         if not legend.take_remedy(finding) and finding.remedy not in said:
@@ -138,6 +146,10 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
         for change in finding.by_hand:
             fields = _in_one_line(change["spec"])
             yield f"{_INDENT}for you to judge, in the spec of the {change['kind']}: {fields}"
+
+
+def _name_rule(finding: Finding) -> str:
+    return f"{finding.rule}, known" if finding.known else finding.rule
 
 
 def _in_one_line(fields: Object) -> str:
@@ -159,7 +171,7 @@ def _json(result: Checked) -> str:
 
 def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
     patches = [component.as_written(patch, finding, inventory) for patch in finding.patches]
-    return {
+    data = {
         "rule": finding.rule,
         "severity": finding.severity,
         "workload": finding.workload,
@@ -174,6 +186,12 @@ def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
         "held_back": finding.held_back,
         "by_hand": [component.as_written(change, finding, inventory) for change in finding.by_hand],
     }
+    if inventory.previous:
+        data |= {"known": finding.known, "before": None}
+    match finding.before:
+        case (Located() as old, path):
+            data["before"] = {**_place_as_data(old), "line": old.line_of(path)}
+    return data
 
 
 def _place_as_data(item: Object) -> dict[str, Any]:
@@ -201,5 +219,8 @@ def _markdown(result: Checked) -> str:
 
 def _markdown_row(finding: Finding) -> str:
     text = f"{finding.what}: {finding.hurts}"
-    cells = (finding.workload, finding.severity, finding.rule, text, finding.remedy, finding.place)
+    place = finding.place
+    if finding.before:
+        place += f"; old version: {finding.old_place}"
+    cells = (finding.workload, finding.severity, _name_rule(finding), text, finding.remedy, place)
     return f"| {' | '.join(map(markdown, cells))} |"

@@ -26,6 +26,7 @@ class Gate:
         accepted: each RULE:NAMESPACE/NAME, RULE:NAME, or RULE for all workloads.
         fail_on: the mildest severity that fails, or NEVER.
         allowed: each RULE:NAMESPACE/NAME or RULE:NAME, for one workload.
+        only_new: whether findings pass that the old version has, too.
 
     Raises:
         InvalidSpec: there is no such rule or severity.
@@ -34,6 +35,7 @@ class Gate:
     accepted: Sequence[str] = ()
     fail_on: str = "warning"
     allowed: Sequence[str] = ()
+    only_new: bool = False
 
     def __post_init__(self) -> None:
         known = [*SEVERITIES, NEVER]
@@ -60,9 +62,12 @@ class Gate:
             rule, _, name = text.partition(":")
             _add_rule(_find_workload(name, inventory), ALLOW, rule)
         unknown = []
+        items = list(inventory.everything)
+        if inventory.previous:  # a finding about a removed object belongs to the old version
+            items += inventory.previous.everything
         for text in self.accepted:
             rule, colon, name = text.partition(":")
-            meant = [item for item in inventory.everything if not colon or _has_name(item, name)]
+            meant = [item for item in items if not colon or _has_name(item, name)]
             for item in meant:
                 _add_rule(item, ACCEPT, rule)
             if not meant and inventory.items:
@@ -74,7 +79,8 @@ class Gate:
         if self.fail_on == NEVER:
             return 0
         failing = SEVERITIES[: SEVERITIES.index(self.fail_on) + 1]
-        return int(any(finding.severity in failing for finding in findings))
+        counted = [finding for finding in findings if not (finding.known and self.only_new)]
+        return int(any(finding.severity in failing for finding in counted))
 
 
 def _require_rule(flag: str, text: str) -> None:

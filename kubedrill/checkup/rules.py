@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import importlib
 import pkgutil
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -37,7 +38,16 @@ def findings_of(inventory: Inventory) -> list[Finding]:
     findings = []
     for rule in RULES.values():
         findings += rule.findings(inventory)
+    if inventory.previous:
+        old = {_identify(finding) for finding in findings_of(inventory.previous)}
+        findings = [replace(finding, known=_identify(finding) in old) for finding in findings]
     return sorted(findings, key=lambda finding: finding.note)
+
+
+def _identify(finding: Finding) -> tuple[str, ...]:
+    """Return what stays the same when a finding moves to another file or line."""
+    what = re.sub(r" at .*:\d+$", "", finding.what)
+    return finding.rule, finding.subject["kind"], finding.workload, what
 
 
 def examine(workloads: Sequence[Workload], nodes: int) -> list[Finding]:

@@ -49,11 +49,14 @@ def _describe_rule(rule: Rule) -> Object:
 
 def _build_result(finding: Finding, charts: Charts) -> Object:
     message = f"{finding.workload}: {finding.what}; {finding.hurts}. Fix: {finding.remedy}"
+    if finding.before:
+        message += f". Old version: {finding.old_place}"
     identity = ascii((finding.rule, finding.subject["kind"], finding.workload, finding.path))
     return {
         "ruleId": finding.rule,
         "ruleIndex": list(RULES).index(finding.rule),
         "level": finding.severity,
+        **({"baselineState": "unchanged"} if finding.known else {}),
         "message": {"text": message.translate(_PLAIN)},
         "locations": [_locate(finding, charts)],
         "partialFingerprints": {

@@ -97,16 +97,21 @@ def admission(denying: Object, service: Object, client: Client, port: int) -> Ob
     """
     selector = dict(denying["spec"].get("podSelector") or {})
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), **service["spec"]["selector"]}
-    peer = {
-        "namespaceSelector": {"matchLabels": {_NAMESPACE: client.namespace}},
-        "podSelector": {"matchLabels": dict(client.labels)},
-    }
+    peer = peer_of(client)
     about = service["metadata"]
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": {"name": f"kubedrill-to-{about['name']}-{port}", "namespace": about["namespace"]},
         "spec": {"podSelector": selector, "ingress": [{"from": [peer], "ports": [{"port": port}]}]},
+    }
+
+
+def peer_of(client: Client) -> Object:
+    """Return the entry of a policy's `from` that selects a client."""
+    return {
+        "namespaceSelector": {"matchLabels": {_NAMESPACE: client.namespace}},
+        "podSelector": {"matchLabels": dict(client.labels)},
     }
 
 

@@ -13,8 +13,8 @@ import io
 import json
 import re
 import tarfile
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import PurePath
 from typing import Any
@@ -63,6 +63,19 @@ class PodLane:
 
 
 @dataclass(frozen=True)
+class Comfort:
+    """What keeps the probe pod's requests on time while other pods take the host's CPU.
+
+    Args:
+        millicores: its request, which is its weight among the pods of its node.
+        addresses: by host name, those that it need not ask DNS for.
+    """
+
+    millicores: int = 50
+    addresses: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
 class PodSamples:
     """The content of the probe pod's log.
 
@@ -107,6 +120,7 @@ def pod_manifest(
     image: str = HELLO,
     host_network: bool = False,
     namespace: str = NAMESPACE,
+    comfort: Comfort | None = None,
 ) -> str:
     """Return the manifest of a pod that samples lanes.
 
@@ -116,6 +130,8 @@ def pod_manifest(
         timeout: seconds for each request.
         image: must contain the program `probe`.
     """
+    comfort = comfort or Comfort()
+    aliases = [{"ip": address, "hostnames": [host]} for host, address in comfort.addresses.items()]
     return to_yaml(
         [
             {
@@ -128,6 +144,7 @@ def pod_manifest(
                     "automountServiceAccountToken": False,
                     "terminationGracePeriodSeconds": 1,
                     "tolerations": [{"operator": "Exists"}],
+                    **({"hostAliases": aliases} if aliases else {}),
                     "containers": [
                         {
                             "name": "probe",
@@ -137,7 +154,7 @@ def pod_manifest(
                             **environment(lanes),
                             # Without a CPU request, the pod would be the last on its node to get CPU, and its samples
                             # would be late.
-                            "resources": {"requests": {"cpu": "50m"}},
+                            "resources": {"requests": {"cpu": f"{comfort.millicores}m"}},
                         }
                     ],
                 },

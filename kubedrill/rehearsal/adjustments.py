@@ -12,6 +12,7 @@ from typing import Any
 
 from kubedrill.application import ports
 from kubedrill.application.metadata import labels_of, named
+from kubedrill.application.pods import all_containers
 from kubedrill.config.quantities import parse_quantity
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.injection import inject
@@ -22,6 +23,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
 from kubedrill.kube.storage import CLASSES
+from kubedrill.probes.in_pod import Comfort
 from kubedrill.providers.base import names
 from kubedrill.rehearsal.fitting import CONTROL_PLANE, Offer
 from kubedrill.rehearsal.guards import Key
@@ -33,6 +35,8 @@ from kubedrill.terminal.console import Console
 
 _SYN_SENT = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent"
 _SAVED_SYN_SENT = "/run/kubedrill-syn-sent"
+# Twice the request of the API server, which shares its node.
+_PROBE_MILLICORES = 500
 
 
 def journalled(lab: Lab, change: Fault) -> AbstractContextManager[object]:
@@ -85,6 +89,36 @@ def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
             "containers": [{**container, "resources": {"requests": {"cpu": "50m"}}}],
         },
     }
+
+
+def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
+    """Keep the probe pod on time while the application's pods start and take the host's CPU.
+
+    Each request would cost four queries of DNS, which no event is about.
+
+    Args:
+        services: those that keep their addresses during the run.
+    """
+    addresses = {}
+    for service in services:
+        address = service["spec"].get("clusterIP")
+        if address and not ports.is_headless(service):
+            metadata = service["metadata"]
+            addresses[f"{metadata['name']}.{metadata['namespace']}"] = address
+    free = _find_free_millicores(lab, lab.control_planes()[0].name)
+    lab.monitor.comfort = Comfort(max(Comfort.millicores, min(free, _PROBE_MILLICORES)), addresses)
+
+
+def _find_free_millicores(lab: Lab, name: str) -> int:
+    """Return what a node has left for requests. Its kubelet refuses a pod that wants more."""
+    nodes = lab.read(lambda: lab.api.items("/api/v1/nodes"))
+    (node,) = [node for node in nodes if node["metadata"]["name"] == name]
+    free = parse_quantity(node["status"]["allocatable"]["cpu"])
+    selector = f"spec.nodeName={name}"
+    for pod in lab.read(lambda: lab.api.items("/api/v1/pods", fieldSelector=selector)):
+        for container in all_containers(pod["spec"]):
+            free -= parse_quantity(container.get("resources", {}).get("requests", {}).get("cpu", 0))
+    return int(1000 * free)
 
 
 def read_offer(lab: Lab) -> Offer:

@@ -24,7 +24,8 @@ ONLY_KEPT = (
 )
 UNAVOIDABLE = (
     "requests go to dead pods until their node is NotReady, whatever the manifests say; "
-    f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s"
+    f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
+    "connection waits until its own timeout"
 )
 _STUCK = "it is down until the node is back, or somebody removes the node and its pods"
 
@@ -77,7 +78,14 @@ def _are_delayed(latencies: Sequence[float], usual: float, delay: float) -> bool
 def cite(advice: Sequence[Advice], row: Row, disruption: Disruption) -> list[Advice]:
     """Return the findings that may explain why the requests of a row failed."""
     about_row = [item for item in advice if {row.service, row.controller} & set(item.services)]
+    if disruption is Disruption.RELEASE:  # it replaces pods as a rollout does
+        return [*cite_release(advice), *cite(advice, row, Disruption.ROLLOUT)]
     return [item for item in about_row if disruption in item.explains]
+
+
+def cite_release(advice: Sequence[Advice]) -> list[Advice]:
+    """Return the findings about the step between two versions. Any row may suffer from them."""
+    return [item for item in advice if Disruption.RELEASE in item.explains]
 
 
 def describe_cut_off(measured: MeasuredRow) -> str:

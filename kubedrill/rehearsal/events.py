@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kubedrill.api import (
@@ -23,6 +23,7 @@ from kubedrill.api import (
     SlowService,
     names,
 )
+from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.drain import require_drainable
 from kubedrill.kube.objects import Object
@@ -32,7 +33,7 @@ from kubedrill.rehearsal.record import Dependency, Part, RowKind
 from kubedrill.rehearsal.running import Application
 
 # A release restarts all workloads at once, but their starts would take the cores from the probes.
-_RESTARTS_AT_ONCE = 4
+_PODS_AT_ONCE = 5
 _DRAIN_FLAGS = ("--ignore-daemonsets", "--delete-emptydir-data", "--force")
 # Milliseconds that each round trip to a slow Service takes.
 _DELAY = 250
@@ -48,6 +49,11 @@ class Event:
 
     kind: EventKind
     play: Player
+
+    @property
+    def needs_old_version(self) -> bool:
+        """Whether the event is played only with `--from`."""
+        return self.kind.disruption is Disruption.RELEASE
 
 
 EVENTS: dict[str, Event] = {}
@@ -82,6 +88,20 @@ def event(
     return register
 
 
+@event("release", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+def release(_: Lab, app: Application) -> Iterator[Part]:
+    """Go from the old version to the new one, as Helm or kubectl would."""
+    assert app.release, "this event needs --from"
+    yield from app.release.forward()
+
+
+@event("rollback", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+def rollback(_: Lab, app: Application) -> Iterator[Part]:
+    """Go back to the old version, with the data as the new one left it."""
+    assert app.release, "this event needs --from"
+    yield from app.release.back()
+
+
 @event("rollout", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.ROLLOUT)
 def rollout(lab: Lab, app: Application) -> Iterator[Part]:
     """Restart each workload, as a new release does."""
@@ -95,8 +115,8 @@ def rollout(lab: Lab, app: Application) -> Iterator[Part]:
     for pod in readiness.list_operated_pods(lab.read(app.inventory)):
         owner = pod["metadata"]["ownerReferences"][0]
         lab.note(f"the {owner['kind']} {owner['name']} is not restarted: only its operator can")
-    for first in range(0, len(rolling), _RESTARTS_AT_ONCE):
-        for workload in rolling[first : first + _RESTARTS_AT_ONCE]:
+    for group in _group_by_pods(rolling):
+        for workload in group:
             yield Part(f"{workload} restarts", lab.now(), hit=app.rows_of(workload))
             target = f"{workload.kind.lower()}/{workload.name}"
             arguments = ("rollout", "restart", f"--namespace={workload.namespace}", target)
@@ -105,6 +125,20 @@ def rollout(lab: Lab, app: Application) -> Iterator[Part]:
         app.await_normal("the new pods serve")
     app.await_old_pods()
     app.await_normal("all Services respond")
+
+
+def _group_by_pods(workloads: Sequence[Workload]) -> list[list[Workload]]:
+    groups: list[list[Workload]] = []
+    pods = 0
+    for workload in workloads:
+        # The other kinds replace one pod at a time.
+        starting = workload.replicas if workload.kind == "Deployment" else 1
+        if not groups or pods + starting > _PODS_AT_ONCE:
+            groups.append([])
+            pods = 0
+        groups[-1].append(workload)
+        pods += starting
+    return groups
 
 
 @event("drain", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.DRAIN)

@@ -53,21 +53,35 @@ class Fit:
 
     Args:
         lines: one for each adaptation.
+        factors: by which the requests of each resource were lowered; 1 if they were not.
     """
 
     objects: list[Located]
     labels: dict[str, str] = field(default_factory=dict)
     lines: list[str] = field(default_factory=list)
+    factors: dict[str, float] = field(default_factory=dict, compare=False)
 
 
-def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
-    """Return changed copies of the objects, after the classes that they name."""
+def fit(
+    objects: Sequence[Located],
+    inventory: Inventory,
+    offer: Offer,
+    factors: Mapping[str, float] | None = None,
+) -> Fit:
+    """Return changed copies of the objects, after the classes that they name.
+
+    Args:
+        factors: those of an earlier fit, if requests must stay as they were then.
+    """
     fitted = Fit([item.like(copy.deepcopy(dict(item))) for item in objects])
     _fit_labels(fitted, inventory, offer)
     _add_priority_classes(fitted, offer)
     _add_storage_classes(fitted, offer)
     for resource in _UNITS:
-        _make_room(fitted, inventory, offer, resource)
+        factor = (factors or {}).get(resource) or _find_factor(fitted, inventory, offer, resource)
+        fitted.factors[resource] = factor
+        if factor < 1:
+            _lower_requests(fitted, resource, factor)
     return fitted
 
 
@@ -249,8 +263,8 @@ def _metadata(name: str) -> _Fields:
     return {"name": name, "namespace": "default"}
 
 
-def _make_room(fitted: Fit, inventory: Inventory, offer: Offer, resource: str) -> None:
-    """Lower all requests alike, until old and new pods fit beside each other without one worker."""
+def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str) -> float:
+    """Return the share of the requests with which old and new pods fit without one worker."""
     total = 0.0
     largest = 0.0
     for item in fitted.objects:
@@ -259,12 +273,14 @@ def _make_room(fitted: Fit, inventory: Inventory, offer: Offer, resource: str) -
         largest = max(largest, per_pod)
     per_worker = _USABLE * offer.room[resource]
     if not largest:
-        return
+        return 1
     factor = per_worker / (2 * largest)
     if total:
         factor = min(factor, per_worker * (len(offer.workers) - 1) / (2 * total))
-    if factor >= 1:
-        return
+    return min(1, factor)
+
+
+def _lower_requests(fitted: Fit, resource: str, factor: float) -> None:
     unit, size = _UNITS[resource]
     for resources in _find(fitted.objects, "resources", dict):
         requested = _requested(resources, resource)

@@ -47,8 +47,13 @@ class Statuses(NamedTuple):
 
 
 @contextlib.contextmanager
-def open_doors(lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings) -> Iterator[Rows]:
+def open_doors(
+    lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings, *, has_rules: bool
+) -> Iterator[Rows]:
     """Yield the rows of the doors that work, with a note for each other one.
+
+    Args:
+        has_rules: whether the cluster has the objects of `copy_rule` already.
 
     Raises:
         Unmet: the application responds to a route with an error of its own.
@@ -67,7 +72,10 @@ def open_doors(lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings) ->
     if not doors:
         yield Rows(notes=tuple(notes))
         return
-    with adjustments.add_objects(lab, site.console, objects_for(of_traefik, node.name)):
+    objects = objects_for(of_traefik, node.name)
+    if has_rules:
+        objects = [item for item in objects if item["kind"] != "Ingress"]
+    with adjustments.add_objects(lab, site.console, objects):
         rows = judge_doors(doors, _try_doors(lab, site, doors, wanted), wanted)
         yield replace(rows, notes=(*notes, *rows.notes))
 
@@ -98,11 +106,11 @@ def objects_for(doors: Sequence[Door], node: str) -> list[dict[str, Any]]:
         },
     }
     identity = rbac.identity(f"kubedrill-{TRAEFIK}", manifest.NAMESPACE, traefik.FOR_INGRESSES)
-    copies = [_copy_rule(door, number) for number, door in enumerate(doors, 1)]
+    copies = [copy_rule(door, number) for number, door in enumerate(doors, 1)]
     return [*identity, *copies, service, pod]
 
 
-def _copy_rule(door: Door, number: int) -> dict[str, Any]:
+def copy_rule(door: Door, number: int) -> dict[str, Any]:
     """Return an Ingress with only this rule. The user's own is meant for another controller."""
     backend = door.rule.backend
     service = {"name": backend.name, "port": {"number": door.backend_port}}

@@ -3,30 +3,25 @@
 from __future__ import annotations
 
 import contextlib
-import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from kubedrill.application.metadata import named
-from kubedrill.application.objects import Located, as_manifests
-from kubedrill.clusters.user_manifests import UserManifests
-from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
-from kubedrill.kube.objects import Object
-from kubedrill.rehearsal import adjustments, clients, fitting, front_door, guards, sources, stages
-from kubedrill.rehearsal.guards import Key
-from kubedrill.rehearsal.manifests import Manifests
+from kubedrill.host import cache
+from kubedrill.rehearsal import adjustments, clients, front_door, guards, sources
+from kubedrill.rehearsal.installer import Installer
 from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.record import RowKind
+from kubedrill.rehearsal.releasing import Release
 from kubedrill.rehearsal.running import Application
 from kubedrill.rehearsal.site import Site
 from kubedrill.rehearsal.starting import Start
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
-
-_REFUSED = "the API refuses the manifests"
-_NEEDS_FAILED = "this belongs to --needs, so your application was not installed"
+from kubedrill.system import paths
 
 
 @dataclass(frozen=True)
@@ -53,10 +48,16 @@ def install(lab: Lab, plan: Plan, site: Site, *, stays: bool) -> Iterator[Instal
     if site.borrowed:
         guards.require_no_data_loss(_lost_in_a_drain(lab))
     with contextlib.ExitStack() as undo:
-        installer = _Installer(lab, site, undo, duration(plan.settings.timeout), stays=stays)
+        installer = Installer(lab, site, undo, duration(plan.settings.timeout), stays=stays)
         if plan.needs.objects:
             installer.install(plan.needs, is_judged=False)
-        application, start = installer.install(plan.manifests, is_judged=True)
+        if plan.upgrade:
+            directory = undo.enter_context(cache.workplace(paths.cache()))
+            release = Release(lab, installer, plan, directory)
+            application, start = release.install_old()
+            application.release = release
+        else:
+            application, start = installer.install(plan.manifests, is_judged=True)
         adjustments.await_dns(lab)
         try:
             plan = plan.as_installed(application.with_services())
@@ -67,88 +68,6 @@ def install(lab: Lab, plan: Plan, site: Site, *, stays: bool) -> Iterator[Instal
         yield Installed(application, start, plan)
 
 
-class _Installer:
-    """Applies sets of manifests one after another, and leaves their removal on a stack."""
-
-    def __init__(
-        self, lab: Lab, site: Site, undo: contextlib.ExitStack, timeout: float, *, stays: bool
-    ) -> None:
-        self._lab = lab
-        self._site = site
-        self._undo = undo
-        self._timeout = timeout
-        self._stays = stays
-        self._is_first = True
-
-    def install(self, manifests: Manifests, *, is_judged: bool) -> tuple[Application, Start]:
-        """Apply manifests in Helm's order, and wait until their workloads are ready."""
-        application = Application(self._lab, self._timeout)
-        versions = self._lab.kubectl_retrying("api-versions").stdout.split()
-        served_groups = {version.rpartition("/")[0] for version in versions}
-        objects = manifests.to_apply(self._site.images)
-        left_out = guards.lacking_crds(objects, served_groups)
-        excuse = self._leave_out(left_out)
-        objects = [item for item in objects if item not in left_out]
-        if not is_judged:
-            objects = fitting.spare_from_events(objects)
-            excuse = _NEEDS_FAILED
-        fitted = fitting.fit(objects, manifests.inventory, adjustments.read_offer(self._lab))
-        start = Start(self._lab, application, fitted.objects, excuse)
-        with start.blaming():
-            objects = self._reserve(fitted.objects, manifests.claims(), served_groups)
-            self._prepare_cluster(fitted)
-            for stage in stages.arrange(objects):
-                self._apply(stage.objects)
-                if stage.hook:
-                    start.await_hook(stage.hook)
-        start.await_workloads(needs_pods=is_judged)
-        return application, start
-
-    def _leave_out(self, left_out: Sequence[Located]) -> str:
-        """Note the objects without a CRD, and return the excuse that they give the others."""
-        if not left_out:
-            return ""
-        self._lab.note(guards.describe_left_out(left_out))
-        return guards.require_no_pods(left_out)
-
-    def _reserve(
-        self, objects: Sequence[Located], claims: Sequence[Object], served_groups: set[str]
-    ) -> list[Located]:
-        """Return the objects to apply, and journal the removal of those that are new."""
-        objects = guards.with_namespaces(objects)
-        stubs = [*guards.stubs_of(objects, served_groups), *claims]
-        existing = _find_existing(self._lab, stubs)
-        if self._site.borrowed:
-            guards.require_no_conflict(existing)
-            objects = [item for item in objects if not guards.exists(item, existing)]
-        new = [item for item in stubs if not guards.exists(item, existing)]
-        if new and not self._stays:
-            self._undo.enter_context(adjustments.remove_afterwards(self._lab, new))
-        return objects
-
-    def _prepare_cluster(self, fitted: fitting.Fit) -> None:
-        lab = self._lab
-        if self._is_first:
-            self._is_first = False
-            self._undo.enter_context(adjustments.spare_dns(lab, move_back=self._site.borrowed))
-            self._undo.enter_context(adjustments.shorten_conntrack(lab))
-        for line in fitted.lines:
-            lab.note(f"adapted: {line}")
-        if fitted.labels:
-            self._undo.enter_context(
-                adjustments.label_workers(lab, fitted.labels, stays=self._stays)
-            )
-
-    def _apply(self, objects: Sequence[Located]) -> None:
-        console = self._site.console
-        try:
-            # The log of a run's commands must not get the Secrets.
-            with console.keeping_no_commands():
-                UserManifests(as_manifests(objects), console).finish(self._lab.cluster)
-        except KubedrillError as error:
-            raise Unmet(f"{_REFUSED}: {'; '.join(error.evidence) or error.what}") from error
-
-
 def _aim(
     lab: Lab, plan: Plan, site: Site, application: Application, undo: contextlib.ExitStack
 ) -> Plan:
@@ -156,7 +75,9 @@ def _aim(
     if plan.doors.broken:
         raise Unmet("; ".join(plan.doors.broken))
     undo.enter_context(adjustments.admit_probes(lab, plan.called_ports()))
-    opening = front_door.open_doors(lab, site, plan.doors.all, plan.settings)
+    opening = front_door.open_doors(
+        lab, site, plan.doors.all, plan.settings, has_rules=plan.upgrade is not None
+    )
     plan = plan.with_routes(undo.enter_context(opening))
     for note in (*plan.doors.notes, *plan.rows.notes):
         lab.note(note)
@@ -179,19 +100,6 @@ def _aim(
     application.watch(plan.rows, started)
     lab.say(f"rows: {'; '.join(f'{row.name} ({row.request})' for row in plan.rows.all)}")
     return plan
-
-
-def _find_existing(lab: Lab, stubs: Sequence[Object]) -> set[Key]:
-    arguments = ("get", "--ignore-not-found", "--output=json", "--filename=-")
-    result = lab.kubectl(*arguments, stdin=adjustments.as_yaml(stubs), check=False)
-    if result.status:
-        first_lines = result.stderr.strip().splitlines()[:5]
-        raise Unmet(f"{_REFUSED}: {'; '.join(first_lines)}")
-    if not result.stdout:
-        return set()
-    response = json.loads(result.stdout)
-    # A single object comes without a list around it.
-    return {Key.of(item) for item in response.get("items", [response])}
 
 
 def _lost_in_a_drain(lab: Lab) -> list[str]:

@@ -41,7 +41,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], record: Record) -> 
     for outcome in outcomes:
         cells += outcome.cells
     reason = worst.reason
-    if worst is own and _cells_tell_all(own, record):
+    if reason == _count(worst.cells) or (worst is own and _cells_tell_all(own, record)):
         reason = _count(cells)
     elif (
         worst is own

@@ -22,11 +22,19 @@ from kubedrill.rehearsal.record import Advice
 
 @dataclass(frozen=True)
 class Manifests:
-    """The objects of an application. `namespace` is that of objects without one."""
+    """The objects of an application.
+
+    Args:
+        namespace: that of objects without one.
+        later_hooks: those that only an upgrade or a rollback runs.
+        previous: the old version, if the findings are for a release.
+    """
 
     objects: Sequence[Located]
     namespace: str = ""
     allowed: Sequence[str] = ()
+    later_hooks: Sequence[Located] = ()
+    previous: Inventory | None = None
 
     @cached_property
     def placed(self) -> list[Located]:
@@ -44,7 +52,7 @@ class Manifests:
     @cached_property
     def inventory(self) -> Inventory:
         """The model that the rules of a check-up read."""
-        inventory = defaults.inventory(self.placed)
+        inventory = replace(defaults.inventory(self.placed), previous=self.previous)
         Gate(allowed=self.allowed).annotate(inventory)
         return inventory
 
@@ -83,6 +91,10 @@ class Manifests:
     def has_custom_kinds(self) -> bool:
         """Whether an operator may create pods and Services for one of the objects."""
         return any(map(operators.may_create_pods, self.objects))
+
+    def with_later_hooks(self) -> Manifests:
+        """Return all objects that Helm stores with a release."""
+        return replace(self, objects=[*self.objects, *self.later_hooks], later_hooks=())
 
     def images(self) -> list[str]:
         """Return the images of all containers, each once."""
@@ -126,6 +138,8 @@ def _copy(objects: Sequence[Located]) -> list[Located]:
 
 def _cite(finding: Finding) -> str:
     problem = f"{finding.workload}: {finding.what} ({finding.rule}, {finding.place})"
+    if finding.explains(Disruption.RELEASE):
+        return f"{problem}: {finding.hurts}; fix: {finding.no_patch}"
     if finding.patch:
         return f"{problem}; fix: {finding.remedy}"
     return f"{problem}; {finding.remedy}"

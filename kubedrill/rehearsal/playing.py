@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
+from kubedrill.application.metadata import key_of
+from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod
 from kubedrill.probes.access import Access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.read import ApiRead
-from kubedrill.rehearsal import probe_log
+from kubedrill.rehearsal import adjustments, probe_log
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.events import Event
 from kubedrill.rehearsal.installing import Installed
@@ -75,6 +77,7 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
     # The probe pod ends at once if it has nothing to send.
     probe_node = lab.control_planes()[0].name if application.rows.in_probe_pod else None
     interval = duration(installed.plan.settings.interval)
+    adjustments.comfort_probes(lab, _list_lasting_services(installed))
     with installed.start.responding():
         lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
         application.await_normal("all Services respond")
@@ -84,6 +87,15 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
     if problems:
         allowed = f"a slow request may take {SLOW_PATIENCE:g} s"
         raise Inconclusive(f"before any fault, {'; '.join(problems)} ({allowed})")
+
+
+def _list_lasting_services(installed: Installed) -> list[Object]:
+    """A Service that a release removes comes back with another address."""
+    services = installed.application.with_services().services
+    upgrade = installed.plan.upgrade
+    if upgrade is None:
+        return list(services)
+    return [item for item in services if key_of(item) in upgrade.manifests.inventory.by_key]
 
 
 def _play_events(

@@ -11,7 +11,7 @@ from kubedrill.application.objects import Located
 from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ZONES
 from kubedrill.host import facts, processor
-from kubedrill.rehearsal import fitting, guards, routing, stages
+from kubedrill.rehearsal import causes, fitting, guards, routing, stages
 from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.site import MAX_ZONES
 from kubedrill.scenario.run_verdict import Inconclusive
@@ -39,7 +39,9 @@ def describe(plan: Plan) -> dict[str, list[str]]:
         "installation": installation,
         "adaptations": fitted.lines,
         "rows": row_lines,
+        "release": list(_describe_release(plan.release)),
         "events": [
+            *(event.kind.name for event in (plan.release.events if plan.release else ())),
             *(event.kind.name for event in plan.events),
             *(drill.name for drill in plan.drills),
         ],
@@ -47,6 +49,14 @@ def describe(plan: Plan) -> dict[str, list[str]]:
         "would stop it": list(_foresee_stops(plan, left_out)),
     }
     return {heading: lines for heading, lines in sections.items() if lines}
+
+
+def _describe_release(plan: Plan | None) -> Iterator[str]:
+    if plan and plan.upgrade:
+        tool = "helm upgrade" if plan.upgrade.uses_helm(plan.manifests) else "kubectl apply --prune"
+        yield f"from {_count(plan.manifests.placed)}, by {tool}"
+        yield from (item.text for item in causes.cite_release(plan.advice))
+        yield from plan.omissions
 
 
 def _foresee_stops(plan: Plan, left_out: Sequence[Located]) -> Iterator[str]:

@@ -6,22 +6,23 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from kubedrill.application import charts, objects, omissions, rendering
+from kubedrill.application import charts, objects, omissions, rendering, versions
 from kubedrill.application.metadata import key_of
 from kubedrill.application.objects import Installation
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube import namespaces
 from kubedrill.probes import own_service
-from kubedrill.rehearsal import limits, routing, rows
+from kubedrill.rehearsal import limits, routing, rows, upgrade
 from kubedrill.rehearsal.events import EVENTS, Event
 from kubedrill.rehearsal.limits import Limits
 from kubedrill.rehearsal.manifests import Manifests
 from kubedrill.rehearsal.probes import service_of
-from kubedrill.rehearsal.record import RowKind
+from kubedrill.rehearsal.record import Advice, RowKind
 from kubedrill.rehearsal.routing import Doors
 from kubedrill.rehearsal.rows import Rows
 from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal.upgrade import Upgrade
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.request_rules import FAILURES
@@ -39,6 +40,8 @@ class Plan:
         omissions: lines on what is left out of the files.
         drills: those that `--event` names besides the events.
         rows: lacks those of the doors until `with_routes` adds them.
+        release: the plan of the events that need `--from`. They have a run of their own, first.
+        upgrade: the new version, in such a plan. Its `manifests` are the old version.
     """
 
     settings: Settings
@@ -50,6 +53,13 @@ class Plan:
     limits: Limits
     rows: Rows = Rows()  # noqa: RUF009
     doors: Doors = Doors()  # noqa: RUF009
+    release: Plan | None = None
+    upgrade: Upgrade | None = None
+
+    @property
+    def advice(self) -> tuple[Advice, ...]:
+        """The findings that cells cite."""
+        return (self.upgrade or self).manifests.advice
 
     @property
     def may_get_services(self) -> bool:
@@ -60,7 +70,11 @@ class Plan:
     def images(self) -> list[str]:
         """Return the images of all containers and clients, each once."""
         of_clients = [client.image for client in self.settings.clients]
-        return list(dict.fromkeys([*self.needs.images(), *self.manifests.images(), *of_clients]))
+        images = [*self.needs.images(), *self.manifests.images(), *of_clients]
+        if self.release:
+            for version in (self.manifests, self.release.manifests):
+                images += version.with_later_hooks().images()
+        return list(dict.fromkeys(images))
 
     def called_ports(self) -> set[tuple[str, int | None]]:
         """Return the Services and ports that are called. A client may call any port: None."""
@@ -73,13 +87,18 @@ class Plan:
         return called | {(client.service, None) for client in self.settings.clients}
 
     @property
-    def runs(self) -> list[Scenario | None]:
-        """What each run plays. All events share the first one, for which None stands."""
-        return [None, *self.drills] if self.events else [*self.drills]
+    def runs(self) -> list[tuple[Plan, Scenario | None]]:
+        """The plan of each run, and its drill. None stands for the events of that plan."""
+        with_events = [plan for plan in (self.release, self) if plan and plan.events]
+        return [(plan, None) for plan in with_events] + [(self, drill) for drill in self.drills]
 
     def with_fixes(self) -> Plan:
         """Return the same plan for the patched manifests."""
-        return replace(self, manifests=self.manifests.fixed())
+        if self.upgrade:
+            fixed = replace(self.upgrade, manifests=self.upgrade.manifests.fixed(), is_fixed=True)
+            return replace(self, upgrade=fixed)
+        release = self.release.with_fixes() if self.release else None
+        return replace(self, manifests=self.manifests.fixed(), release=release)
 
     def aimed_at(self, inventory: Inventory, *, more_rows: bool) -> Plan:
         """Return the plan with the rows, doors and limits of an application's objects.
@@ -90,6 +109,10 @@ class Plan:
         found = rows.of_application(inventory, self.settings, operators=more_rows)
         controllers = [self.manifests.inventory, self.needs.inventory]
         doors = routing.find_doors(self.manifests.inventory, inventory.services, controllers)
+        if self.upgrade:
+            found = self.upgrade.narrow_rows(found, self.manifests.inventory)
+            doors = self.upgrade.narrow_doors(doors)
+            more_rows = True  # a limit may be for a row that only the new version has
         names = routing.rows_of(doors.all, self.settings).followed_by(found).by_name()
         event_names = [*EVENTS, *(drill.name for drill in self.drills)]
         given = limits.parse_within(self.settings.within, names, event_names, more_rows=more_rows)
@@ -114,11 +137,16 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> Plan:
 
     Raises:
         InvalidSpec: a file, a Service, a limit or the baseline is not valid.
+        NothingToRelease: `--event` asks for a release, and the files show that there is none.
     """
     needed = _read_needs(settings)
-    chart = charts.of_flags(settings.chart, settings.values, needed.objects)
-    installation = objects.read(settings.filename, settings.namespace, chart)
-    manifests = Manifests(installation.objects, settings.namespace, settings.allow)
+    places = (settings.filename, settings.chart, settings.values, settings.namespace)
+    found = versions.read(versions.Sources(*places, settings.from_, needed.objects))
+    settings = replace(settings, namespace=found.namespace)
+    installation = found.new
+    manifests = Manifests(
+        installation.objects, settings.namespace, settings.allow, installation.later_hooks
+    )
     needs = Manifests(needed.objects, settings.namespace)
     _require_own_namespaces(manifests)
     _require_own_namespaces(needs)
@@ -126,11 +154,51 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> Plan:
     baseline: tuple[Cell, ...] = ()
     if settings.baseline:
         baseline = limits.read_baseline(Path(settings.baseline).expanduser())
-    chosen = dict.fromkeys(settings.event or EVENTS)
-    events = [EVENTS[name] for name in chosen if name in EVENTS]
+    chosen = [EVENTS[name] for name in dict.fromkeys(settings.event or EVENTS) if name in EVENTS]
+    events = [event for event in chosen if not event.needs_old_version]
     left_out = omissions.describe([*needed.omissions, *installation.omissions])
     plan = Plan(settings, manifests, needs, left_out, events, drills, Limits(baseline=baseline))
-    return plan.aimed_at(manifests.inventory, more_rows=plan.may_get_services)
+    plan = plan.aimed_at(manifests.inventory, more_rows=plan.may_get_services)
+    wanted = [event.kind.name for event in chosen if event.needs_old_version]
+    if wanted and found.old:
+        return _with_release(plan, found, rolls_back="rollback" in wanted)
+    if wanted and settings.event:
+        todo = ["add --from origin/main, or --from with its files or its chart"]
+        raise InvalidSpec(f"the event {wanted[0]} needs the old version", todo=todo)
+    return plan
+
+
+def _with_release(plan: Plan, found: versions.Versions, *, rolls_back: bool) -> Plan:
+    """Return a plan with that of its release, or with a line on why there is none."""
+    assert found.old, "--from names the old version"
+    settings = plan.settings
+    old = Manifests(found.old.objects, settings.namespace, later_hooks=found.old.later_hooks)
+    _require_own_namespaces(old)
+    new = replace(plan.manifests, previous=old.inventory)
+    # Each of these hooks runs in the release, or never.
+    omitted = [*found.new.omissions, *found.old.omissions]
+    lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
+    if set(old.images()) == set(new.images()):
+        lines.append(upgrade.SAME_IMAGES)
+    release = replace(
+        plan,
+        settings=upgrade.narrow_settings(settings, old.inventory, new.inventory),
+        manifests=old,
+        omissions=[*found.notes, *lines],
+        events=[EVENTS["release"], *([EVENTS["rollback"]] if rolls_back else [])],
+        drills=(),
+        upgrade=Upgrade(new, plan.rows, plan.doors, found.chart),
+    )
+    problem = upgrade.UNCHANGED
+    if not upgrade.are_alike(old, new):
+        try:
+            release = release.aimed_at(old.inventory, more_rows=release.may_get_services)
+            return replace(plan, release=release)
+        except InvalidSpec as error:
+            problem = f"the release was not measured: in the old version, {error.what}"
+    if settings.event:
+        raise upgrade.NothingToRelease(problem)
+    return replace(plan, omissions=[*plan.omissions, problem])
 
 
 def _read_needs(settings: Settings) -> Installation:

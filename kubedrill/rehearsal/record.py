@@ -128,6 +128,7 @@ class Part:
         wiped: the rows that lost all their pods.
         held: the time in which the fault of a dependency was in place on all nodes.
         blocked: why the fault could not be carried out.
+        evidence: by row, what its pods logged when its requests failed.
     """
 
     situation: str
@@ -139,6 +140,7 @@ class Part:
     blocked: str = ""
     eviction: Eviction | None = None
     dependency: Dependency | None = None
+    evidence: dict[str, str] = field(default_factory=dict)
 
     @property
     def window(self) -> Window:

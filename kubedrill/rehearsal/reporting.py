@@ -14,7 +14,7 @@ from kubedrill.checkup.findings import describe_held_back
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.rehearsal import record as records
 from kubedrill.rehearsal import table
-from kubedrill.rehearsal.reading import Plan
+from kubedrill.rehearsal.reading import NAME, Plan
 from kubedrill.rehearsal.record import Record
 from kubedrill.report import cells
 from kubedrill.results import notes
@@ -80,7 +80,11 @@ def join(first: Result, later: Sequence[Result]) -> Result:
         page = f"drill-{result.run.drill}.html"
         shutil.copyfile(result.directory / "index.html", first.directory / page)
         where = f"its own report is beside this one: {page}"
-        remarks.append(f"{result.run.drill}: {result.run.verdict}; {where}")
+        if result.run.drill == NAME:  # the events that follow a release
+            remarks += [note for note in result.run.notes if note not in first.run.notes]
+            remarks.append(f"the timeline of the other events is beside this page: {page}")
+        else:
+            remarks.append(f"{result.run.drill}: {result.run.verdict}; {where}")
     return write(replace(first, run=notes.add_notes(first.run, remarks)))
 
 

@@ -57,6 +57,22 @@ def fails_by_chance(row: str, event: EventKind, parts: Sequence[Part]) -> bool:
     return event.nature is Nature.CRASH and not any(row in part.wiped for part in parts)
 
 
+def is_bad_luck(measured: MeasuredRow, parts: Sequence[Part], limit: float) -> bool:
+    """Return whether a row's long outages are few requests that went to dead pods by chance.
+
+    Those end once the node is NotReady. If the row needs a dead pod, its outage lasts until that
+    pod is evicted.
+    """
+    outages = measured.outages_in((parts[0].start, parts[-1].end))
+    long_ones = [outage for outage in outages if outage.longest > limit]
+    evictions = [part.eviction.time for part in parts if part.eviction]
+    for outage in long_ones:
+        lasts = any(outage.start < time < outage.end for time in evictions)
+        if lasts or outage.bad >= rules.IN_A_ROW:
+            return False
+    return bool(long_ones and evictions)
+
+
 def _list_recoveries(parts: Sequence[Part], slowdown: float) -> Iterator[Period]:
     """Yield the end of each crash, in which the application has had time to recover."""
     for part in parts:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Protocol
 
 from kubedrill.application import workloads
 from kubedrill.application.label_index import selector_of
@@ -14,7 +15,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
 from kubedrill.rehearsal import probe_log, readiness
 from kubedrill.rehearsal.probes import service_of
-from kubedrill.rehearsal.record import Row, RowKind
+from kubedrill.rehearsal.record import Part, Row, RowKind
 from kubedrill.rehearsal.rows import Rows
 from kubedrill.rehearsal.sources import Source
 from kubedrill.scenario.lab import Lab
@@ -34,6 +35,18 @@ _SERVICES = {"Service": "/api/v1/services"}
 _GOOD_IN_A_ROW = 5
 
 
+class Versions(Protocol):
+    """Changes an application's version. Each method yields its one part before the change."""
+
+    def forward(self) -> Iterator[Part]:
+        """Release the new version."""
+        ...
+
+    def back(self) -> Iterator[Part]:
+        """Go back to the old version."""
+        ...
+
+
 class Application:
     """Everything that has appeared in the cluster since this object was made.
 
@@ -42,12 +55,14 @@ class Application:
 
     Attributes:
         sources: by row, what samples it if the probe pod does not.
+        release: None unless the old version of `--from` was installed.
     """
 
     def __init__(self, lab: Lab, timeout: float) -> None:
         self._lab = lab
         self.timeout = timeout
         self.rows = Rows()
+        self.release: Versions | None = None
         self.sources: Mapping[str, Source] = {}
         # By row, the Services or the workload whose pods it measures.
         self._selecting: dict[str, list[Object]] = {}

@@ -58,6 +58,7 @@ class Settings:
     values: tuple[str, ...] = ()
     needs: tuple[str, ...] = ()
     slow: tuple[str, ...] = ()
+    from_: tuple[str, ...] = ()
     clients: tuple[Client, ...] = ()
     # Not a key: the directory in which `verify` runs.
     directory: Path = Path()
@@ -75,7 +76,7 @@ class Settings:
         if not self.workers.isdecimal() or not 2 <= int(self.workers) <= MAX_WORKERS:
             wanted = f"a number from 2 to {MAX_WORKERS}"
             raise InvalidSpec(f"workers must be {wanted}, not '{self.workers}'")
-        if [*self.filename, *self.needs].count("-") > 1:
+        if [*self.filename, *self.needs, *self.from_].count("-") > 1:
             raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
         duration(self.timeout)
         if not 0.1 <= duration(self.interval) <= 1:
@@ -84,6 +85,7 @@ class Settings:
 
 _DEFAULTS = {field.name: field.default for field in fields(Settings) if field.name != "directory"}
 KEYS = tuple(_DEFAULTS)
+_FIELDS_BY_KEY = {"withFixes": "with_fixes", "from": "from_"}
 
 
 def load(config: str, flags: Mapping[str, Any]) -> Settings:
@@ -116,9 +118,9 @@ def _read(path: Path) -> dict[str, Any]:
     values: dict[str, Any] = {}
     for written, value in file.content.items():
         where = f"{file.name}, line {file.line([written])}"
-        key = written.replace("withFixes", "with_fixes").replace("-", "_")
+        key = _FIELDS_BY_KEY.get(written, written.replace("-", "_"))
         if key not in _DEFAULTS:
-            known = [name.replace("with_fixes", "withFixes") for name in _DEFAULTS]
+            known = [*(name for name in _DEFAULTS if "_" not in name), *_FIELDS_BY_KEY]
             raise InvalidSpec(f"{where}: there is no key '{written}'{nearest(written, known)}")
         if key == "clients":
             values[key] = _read_clients(value or [], where)
@@ -181,7 +183,11 @@ def _resolve_paths(values: Mapping[str, Any], directory: Path) -> dict[str, Any]
     for image in values.get("image", ()):
         is_archive = Path(resolve(image)).is_file()
         images.append(resolve(image) if is_archive else image)
+    old = []
+    for name in values.get("from_", ()):  # what is no path is a git revision
+        old.append(resolve(name) if Path(resolve(name)).exists() else name)
     return {
+        "from_": tuple(old),
         "filename": tuple(resolve(name) for name in values.get("filename", ())),
         "values": tuple(resolve(name) for name in values.get("values", ())),
         "needs": tuple(resolve(name) for name in values.get("needs", ())),

@@ -47,9 +47,19 @@ class Start:
 
     Args:
         excuse: why the objects are not to blame if they fail; '' if nothing excuses them.
+        witness: gets the application's objects at each look, if they replace another version. That
+            version has run here, so the objects are to blame if they do not get ready in time.
     """
 
-    def __init__(self, lab: Lab, application: Application, applied: _Items, excuse: str) -> None:
+    def __init__(
+        self,
+        lab: Lab,
+        application: Application,
+        applied: _Items,
+        excuse: str,
+        witness: Callable[[_Items], object] | None = None,
+    ) -> None:
+        self._witness = witness
         self._lab = lab
         self._application = application
         self._excuse = excuse
@@ -80,6 +90,12 @@ class Start:
             return False, "it is not created"
 
         self._await(f"{title} ends", has_ended)
+
+    def await_task(self, what: str, has_ended: Callable[[], bool]) -> None:
+        """Wait for a program that creates the objects. Raise if one of them cannot start."""
+        self._await(what, lambda _: (has_ended(), "it is running"))
+        with self.blaming():  # a Job that has failed just now has the better words
+            self._lab.read(self._look)
 
     def await_workloads(self, *, needs_pods: bool) -> None:
         """Wait until all workloads are ready, also those of operators, and until Jobs have ended.
@@ -126,6 +142,8 @@ class Start:
         with self.blaming():
             try:
                 self._lab.expect(what, self._look, check, within=self._application.timeout, every=1)
+            except BrokenSource:
+                raise
             except (Inconclusive, Unmet) as error:
                 if isinstance(error, Inconclusive) and error.cause == "busy":
                     raise
@@ -133,11 +151,13 @@ class Start:
                 crashes = list(hindrances.find_crashes(items))
                 pods = [crash.pod for crash in crashes] or self._list_suspects()
                 text = f"{self._with_logs(str(error), pods)}; to wait longer: --timeout"
-                raise _GivenUp(text, is_own_fault=bool(crashes)) from error
+                raise _GivenUp(text, is_own_fault=bool(crashes or self._witness)) from error
 
     def _look(self) -> _Items:
         """Return the application's objects. Raise if waiting cannot help."""
         items = self._application.list_own()
+        if self._witness:
+            self._witness(items)
         self._give_up_on_hindrances(items)
         self._give_up_on_crashes(items)
         return items

@@ -9,12 +9,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.rehearsal import installing, judging, playing, reading, reporting
+from kubedrill.rehearsal import installing, judging, playing, reading, reporting, upgrade
 from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.record import Played, Record
 from kubedrill.rehearsal.reporting import Result
 from kubedrill.rehearsal.settings import Settings
 from kubedrill.rehearsal.site import Site, prepare_site
+from kubedrill.results import notes
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
 from kubedrill.terminal.console import Console
@@ -43,14 +44,22 @@ def rehearse(
 
 
 def _rehearse_once(plan: Plan, site: Site, *, is_last: bool) -> Result:
-    """Run the events, then each drill. Return the first run, with the cells of all."""
+    """Run the release, the other events, and each drill. Return the first, with all cells."""
     results = []
-    for number, drill in enumerate(plan.runs, 1):
+    remarks = []
+    for number, (part, drill) in enumerate(plan.runs, 1):
         stays = is_last and number == len(plan.runs) and not site.borrowed
-        results.append(_run(plan, site, drill, stays=stays))
-        if drill is None and not results[0].run.cells:
+        result = _run(part, site, drill, stays=stays)
+        reason = notes.bare(result.run)
+        # A pull request that repairs the application must be able to pass.
+        if part.upgrade and upgrade.OLD_FAILED in reason and not plan.settings.event:
+            remarks.append(reason)
+            continue
+        results.append(result)
+        if part is plan and drill is None and not result.run.cells:
             break  # the application does not even start
     first, *later = results
+    first = replace(first, run=notes.add_notes(first.run, remarks))
     record = replace(first.record, later_runs=tuple(judging.outcome_of(item.run) for item in later))
     run = judging.judge(first.run, first.samples, record)
     return reporting.join(replace(first, run=run, record=record), later)
@@ -71,9 +80,8 @@ def _run(plan: Plan, site: Site, drill: Scenario | None, *, stays: bool) -> Resu
     parts = playing.runner_parts(drill, cluster_goes=stays and not site.kept)
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
         measured = playing.add_samples(measured, more_samples)
-        advice = plan.manifests.advice
         record = Record(
-            plan.rows.all, plan.limits, advice, played, measured.ending, measured.doubts
+            plan.rows.all, plan.limits, plan.advice, played, measured.ending, measured.doubts
         )
         run = judging.judge(measured.run, measured.samples, record)  # 4. judge
         return reporting.keep(measured, run, record)  # 5. report

@@ -9,7 +9,7 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.rehearsal import causes, limits, requirements
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.figures import MeasuredRow
-from kubedrill.rehearsal.record import RECOVERY_SECONDS, Part, PlayedEvent, Record, Row, RowKind
+from kubedrill.rehearsal.record import RECOVERY_SECONDS, Part, PlayedEvent, Record, RowKind
 from kubedrill.results.run import Cell, CellState, Requirement
 from kubedrill.scenario.request_rules import FAILURES
 
@@ -121,6 +121,8 @@ class _Judge:
         advice = []
         if is_bad:
             advice = causes.cite(self._record.advice, measured.row, event.kind.disruption)
+        evidence = [part.evidence[row] for part in parts if is_bad and row in part.evidence]
+        notes += evidence
         notes += [item.text for item in advice]
         notes += causes.describe_defaults(measured, parts)
         share, seconds = causes.measure_crash(measured, parts)
@@ -129,7 +131,7 @@ class _Judge:
         if is_bad and not is_dependency:
             needed = self._failed_dependencies(measured, event)
             notes[:0] = [f"it needs {service}, whose requests failed, too" for service in needed]
-            if not advice and not needed:
+            if not (advice or needed or evidence):
                 notes.append(causes.UNKNOWN)
         rules = dict.fromkeys(item.rule for item in advice)
         cell = replace(cell, crash_share=share, crash_seconds=seconds)
@@ -139,7 +141,7 @@ class _Judge:
         self, cell: Cell, measured: MeasuredRow, event: EventKind, parts: Sequence[Part]
     ) -> Cell:
         """Return a cell with its state, its missed limits, and the reasons of undecided ones."""
-        wanted = self._find_limits(measured.row, event, parts)
+        wanted = self._find_limits(measured, event, parts)
         judged = []
         missed = []
         for kind, limit in wanted.items():
@@ -160,13 +162,18 @@ class _Judge:
         allowed = limits.describe(wanted, RECOVERY_SECONDS)
         return replace(cell, state=state, missed=tuple(missed), notes=notes, allowed=allowed)
 
-    def _find_limits(self, row: Row, event: EventKind, parts: Sequence[Part]) -> dict[str, float]:
+    def _find_limits(
+        self, measured: MeasuredRow, event: EventKind, parts: Sequence[Part]
+    ) -> dict[str, float]:
+        row = measured.row
         # Whether anybody notices a workload without a Service, only its user knows.
         wanted = self._record.limits.wanted(row.name, event, defaults=row.kind is not RowKind.PODS)
         by_chance = requirements.fails_by_chance(row.name, event, parts)
-        if row.kind is RowKind.CLIENT and by_chance and limits.RECOVERY in wanted:
+        if by_chance and limits.RECOVERY in wanted:
             # One client that waits for a dead pod is no outage of the Service.
-            del wanted[limits.DOWNTIME]
+            is_client = row.kind is RowKind.CLIENT
+            if is_client or requirements.is_bad_luck(measured, parts, wanted[limits.DOWNTIME]):
+                del wanted[limits.DOWNTIME]
         return wanted
 
     def _hold_against(
@@ -206,8 +213,7 @@ class _Judge:
         """Return a cell for an event that did not end, and one for `--verify`."""
         cells = []
         if event.problem:
-            cell = self._check(COMPLETES, event.kind, COMPLETES, event.problem)
-            cells.append(replace(cell, notes=(*cell.notes, *self._blockers(event.kind))))
+            cells.append(self._check(COMPLETES, event.kind, COMPLETES, event.problem))
         elif is_measured and any(part.hit for part in event.parts or ()):
             self._check(COMPLETES, event.kind, COMPLETES, "")
         if event.verify_problem is not None:
@@ -222,13 +228,16 @@ class _Judge:
         if not problem:
             return Cell(row, event.name, "ok")
         state: CellState = "known" if known else "failed"
-        return Cell(row, event.name, state, missed=(limits.CHECK,), notes=(problem,))
+        notes = (problem, *self._explain_check(row, event))
+        return Cell(row, event.name, state, missed=(limits.CHECK,), notes=notes)
 
-    def _blockers(self, event: EventKind) -> list[str]:
-        """Return the findings that may explain why an event did not end."""
-        if event.disruption is not Disruption.DRAIN:
-            return []
+    def _explain_check(self, row: str, event: EventKind) -> list[str]:
+        """Return the findings that may explain why a check failed."""
         advice = self._record.advice
+        if event.disruption is Disruption.RELEASE:
+            return [item.text for item in causes.cite_release(advice)]
+        if row != COMPLETES or event.disruption is not Disruption.DRAIN:
+            return []
         return [item.text for item in advice if Disruption.BLOCKED_DRAIN in item.explains]
 
     def _add(self, requirement: Requirement, event: EventKind) -> None:

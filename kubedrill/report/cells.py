@@ -72,8 +72,15 @@ def summarize(run: Run) -> str:
     """Return one sentence about the users of a rehearsed application; '' if there is no table."""
     measured = [cell for cell in run.cells if cell.requests]
     failed = [cell for cell in measured if cell.state == "failed"]
+    of_release = [cell for cell in run.cells if cell.event == "release" and cell.state == "failed"]
+    if of_release and not any(cell.requests for cell in of_release):
+        meanwhile = [cell for cell in measured if cell.event == "release"]
+        lost = sum(cell.failed for cell in meanwhile)
+        saw = f"{lost} of {sum(cell.requests for cell in meanwhile)} requests failed meanwhile"
+        return f"The release failed: {of_release[0].notes[0]}; {saw if lost else 'no request failed meanwhile'}."
     if failed:
-        of_first_row = [cell for cell in Table.of(failed).rows[0][1] if cell]
+        first = [cell for cell in of_release if cell.requests] or failed
+        of_first_row = [cell for cell in Table.of(first).rows[0][1] if cell]
         worst = max(of_first_row, key=lambda cell: cell.downtime)
         others = len(failed) - 1
         more = f", and {count(others, 'other cell')} failed, too" if others else ""

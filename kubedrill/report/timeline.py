@@ -15,7 +15,7 @@ from typing import Any
 from kubedrill.report.figures import paired
 from kubedrill.report.formatting import milliseconds, moment, seconds, shortened
 from kubedrill.report.segments import WORST, Segment, segments
-from kubedrill.results.run import FaultSpan, Lane, LaneFigures, Outcome, Run, Sample
+from kubedrill.results.run import OWN, FaultSpan, Lane, LaneFigures, Outcome, Run, Sample
 
 ROW = 46
 MARGIN = {"l": 8, "r": 8, "t": 22, "b": 44}
@@ -55,10 +55,18 @@ def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
 
     labels.append(("Phases", "Phases") if run.phases else ("Phases: none was reached", "Phases: none was reached"))
     traces.append(_phases(run))
-    for number, fault in enumerate(run.faults, 1):
-        traces.append(_fault(fault, number, len(labels), end))
-        labels.append(_fault_label(fault, number))
-    for name, lane, figures in paired(run):
+
+    def add_faults() -> None:
+        for number, fault in enumerate(run.faults, 1):
+            traces.append(_fault(fault, number, len(labels), end))
+            labels.append(_fault_label(fault, number))
+
+    lanes = list(paired(run))
+    if run.cells:  # a rehearsal has so many faults that the user's own rows would be out of sight
+        lanes.sort(key=lambda entry: not entry[0].startswith(OWN))
+    else:
+        add_faults()
+    for name, lane, figures in lanes:
         stretches = segments(samples.get(name, ()), lane.interval if lane else 0.0)
         title = lane.title if lane else name
         traces += [_lane(title, lane, stretches, outcome, len(labels)) for outcome in WORST]
@@ -66,6 +74,8 @@ def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
             merged.append(title)
         said = _said(stretches, figures)
         labels.append((f"{title}: {said}", f"{shortened(title, 44 - len(said))}: {said}"))
+    if run.cells:
+        add_faults()
     traces.append(_events(run, len(labels)))
     events = f"Cluster events: {len(run.events) or 'none recorded'}"
     labels.append((events, events))

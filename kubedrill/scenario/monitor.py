@@ -64,6 +64,7 @@ class Monitor:
         node_port: port of that Service on all nodes.
         address: the address that a load balancer gave to the pods of `hello`; '' for none.
         own: services of the user's to sample, too.
+        comfort: of the pod that samples from inside.
     """
 
     namespace = workload.NAMESPACE
@@ -84,6 +85,7 @@ class Monitor:
         self._interval, self._timeout = INTERVAL * cluster.slow, cluster.limit(1.0)
         self.node_port, self.address = workload.NODE_PORT, ""
         self.own: list[OwnService] = []
+        self.comfort = in_pod.Comfort()
         self._samplers: dict[str, Sampler] = {}
         self._recordings: dict[str, Recording] = {}
         # Lanes that ended before the others: when, and what they recorded.
@@ -132,7 +134,7 @@ class Monitor:
         self._inside = inside
         way = access(self._cluster.admin_conf())
         why = self._fit(way, every)
-        self._create(service_lanes.pod(POD, inside, self._pod_lanes(), self._timeout) if inside else "")
+        self._create(service_lanes.pod(POD, inside, self._pod_lanes(), self._timeout, self.comfort) if inside else "")
         for probe in self._probes(way, self._run):
             self._sampler(probe)
         self._noting = Sampler(Cores(self.cores), RunPace(self._now))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod
 from kubedrill.probes.base import Probe
-from kubedrill.probes.in_pod import PodLane
+from kubedrill.probes.in_pod import Comfort, PodLane
 from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
 from kubedrill.results.run import OWN, Lane, Sample
 
@@ -30,10 +30,11 @@ def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float) -
     ]
 
 
-def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float) -> str:
+def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float, comfort: Comfort | None = None) -> str:
     """Return the manifest of the pod that samples lanes, after that of its Secret if it needs one."""
     secret = in_pod.secret(lanes)
-    return (f"{to_yaml([secret])}---\n" if secret else "") + in_pod.pod_manifest(name, node, lanes, timeout=timeout)
+    manifest = in_pod.pod_manifest(name, node, lanes, timeout=timeout, comfort=comfort)
+    return f"{to_yaml([secret])}---\n{manifest}" if secret else manifest
 
 
 def of_pod(lane: str, found: in_pod.PodSamples) -> Sequence[Sample]:

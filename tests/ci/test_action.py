@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from repositories import commit, git
 
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
@@ -33,6 +34,7 @@ case $2 in
     --save) [ ! -e "$3" ] && echo good >"$3" ;;
 esac
 """
+NAME = "Name the application"
 UNLOAD = "Unload the AppArmor profile of MySQL"
 # The fixture that builds actionlint. Test modules cannot import each other.
 actionlint = runpy.run_path(str(Path(__file__).with_name("test_workflow_files.py")))["actionlint"]
@@ -41,6 +43,8 @@ actionlint = runpy.run_path(str(Path(__file__).with_name("test_workflow_files.py
 def run(step: str, folder: Path, fake: str = FAKE, **env: str) -> Result:
     (folder / "kubedrill").write_text(fake)
     (folder / "kubedrill").chmod(0o755)
+    if "FILENAME" in env and step != NAME:
+        assert run(NAME, folder, fake, **env).status == 0
     env |= {"PATH": f"{folder}:{os.environ['PATH']}", "OUT": ".", "GITHUB_OUTPUT": "out", "GITHUB_STEP_SUMMARY": "md"}
     return shell.run(["bash", "-eo", "pipefail", "-c", STEPS[step]["run"]], cwd=folder, env=env, check=False)
 
@@ -49,7 +53,7 @@ def run(step: str, folder: Path, fake: str = FAKE, **env: str) -> Result:
 def test_findings_do_not_keep_the_rehearsal_from_running(tmp_path: Path, flags: str, status: int) -> None:
     assert run("Check the manifests", tmp_path, FILENAME=WEAK, FLAGS=flags).status == 0
     assert (tmp_path / "out").read_text() == f"status={status}\n"
-    assert "one-replica" in (tmp_path / "md").read_text()
+    assert "one-replica" in (tmp_path / "checkup.md").read_text()
     assert json.loads((tmp_path / "checkup.sarif").read_text())["runs"][0]["results"]
 
 
@@ -62,7 +66,26 @@ def test_inputs_stay_text(tmp_path: Path) -> None:
     assert run("Rehearse", tmp_path, FILENAME="my k8s", FLAGS='--within "all 5s"\n--verify "$(id) *"').status == 0
     words = ["rehearse", "--filename", "my k8s", "--within", "all 5s", "--verify", "$(id) *", "--out", "."]
     assert (tmp_path / "arguments").read_text().splitlines() == words
-    assert [(tmp_path / name).read_text() for name in ("out", "md")] == ["status=3\n", "table\n"]
+    assert [(tmp_path / name).read_text() for name in ("out", "summary.md")] == ["status=3\n", "table\n"]
+
+
+def test_the_summary_begins_with_the_rehearsal(tmp_path: Path) -> None:
+    for name in ("checkup", "summary"):
+        (tmp_path / f"{name}.md").write_text(f"{name}\n")
+    assert run("Write the summary", tmp_path).status == 0
+    assert (tmp_path / "md").read_text().split() == ["summary", "checkup"]
+
+
+@pytest.mark.parametrize(("name", "has_release"), [("k8s", True), ("rendered.yaml", False)])
+def test_a_shallow_checkout_gets_the_base_of_its_pull_request(tmp_path: Path, name: str, has_release: bool) -> None:
+    origin, clone = tmp_path / "origin", tmp_path / "clone"
+    commit(origin, {"k8s/a.yaml": Path(WEAK).read_text()})
+    base = git(origin, "rev-parse", "HEAD").strip()
+    commit(origin, {"README": "new"})
+    git(tmp_path, "clone", "--depth=1", origin.as_uri(), str(clone))
+    assert run("Rehearse", clone, FILENAME=name, FROM=base, BASE=base, FLAGS="").status == 0
+    old = ["--from", base] if has_release else []
+    assert (clone / "arguments").read_text().split() == ["rehearse", "--filename", name, *old, "--out", "."]
 
 
 @pytest.mark.parametrize(("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("0", "3", 1)])

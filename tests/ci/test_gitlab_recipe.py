@@ -34,7 +34,7 @@ esac
 
 def run_job(directory: Path, **variables: str) -> int:
     """Run the job's lines as GitLab does: in one shell that ends at the first failure."""
-    for name in ("apt-get", "pip", "docker", "kubedrill"):
+    for name in ("apt-get", "pip", "docker", "git", "kubedrill"):
         (directory / name).write_text(FAKE)
         (directory / name).chmod(0o755)
     env = {
@@ -101,8 +101,16 @@ def test_the_rehearsal_runs_despite_findings_and_either_fails_the_job(
     assert calls(tmp_path, "kubedrill rehearse")
 
 
+@pytest.mark.parametrize("base", ["", "5eed"])
+def test_a_merge_request_is_released_from_its_base(tmp_path: Path, base: str) -> None:
+    assert run_job(tmp_path, CI_MERGE_REQUEST_DIFF_BASE_SHA=base) == 0
+    for command in ("checkup", "rehearse"):
+        (call,) = calls(tmp_path, f"kubedrill {command}")
+        assert re.findall(r"--from (\S*)", call) == base.split()
+
+
 def test_kubedrill_knows_the_flags(tmp_path: Path) -> None:
-    run_job(tmp_path)
+    run_job(tmp_path, CI_MERGE_REQUEST_DIFF_BASE_SHA="5eed")
     for call in calls(tmp_path, "kubedrill"):
         _, command, *words = shlex.split(call)
         known = shell.run([KUBEDRILL, command, "--help"]).stdout

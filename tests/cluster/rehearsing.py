@@ -31,6 +31,13 @@ def row(cells: tuple[Cell, ...], service: str) -> dict[str, Cell]:
     return {cell.event: cell for cell in cells if cell.service == service}
 
 
+def list_traces(lab: Cluster) -> list[str]:
+    """Return what a rehearsal might leave in a cluster."""
+    kinds = "storageclasses,priorityclasses,clusterroles,ingresses,secrets,pvc,networkpolicies"
+    labels = kubectl(lab, "get", "nodes", "--output=jsonpath={.items[*].metadata.labels}").stdout
+    return [labels, *kubectl(lab, "get", kinds, "--output=name").stdout.split()]
+
+
 def with_etcd_of(cluster: Cluster, sample: Path, directory: Path) -> Path:
     """Copy a sample with the etcd image that nodes have. Its tag depends on the build."""
     query = "--output=jsonpath={.items[0].spec.containers[0].image}"

@@ -5,9 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from rehearsing import SAMPLES, rehearse, row
+from rehearsing import SAMPLES, list_traces, rehearse, row
 from verdicts import demand
-from workload import kubectl
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.rehearsal import again
@@ -17,12 +16,6 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 3, "zones": 3}
 PRODUCTION = SAMPLES / "production"
 CONFIG = f"--config={PRODUCTION / 'rehearse.yaml'}"
-
-
-def list_traces(lab: Cluster) -> list[str]:
-    kinds = "storageclasses,priorityclasses,clusterroles,ingresses,secrets,pvc,networkpolicies"
-    labels = kubectl(lab, "get", "nodes", "--output=jsonpath={.items[*].metadata.labels}").stdout
-    return [labels, *kubectl(lab, "get", kinds, "--output=name").stdout.split()]
 
 
 def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_path: Path) -> None:

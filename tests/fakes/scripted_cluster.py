@@ -18,7 +18,7 @@ from kubedrill.api import Drain, KillNode, NodeSnapshot, Partition
 from kubedrill.errors import TimedOut
 from kubedrill.faults.changes import Script
 from kubedrill.host.cpu import CpuLog
-from kubedrill.rehearsal import adjustments, events, front_door, installing, node_loss, steps
+from kubedrill.rehearsal import adjustments, events, front_door, installer, installing, node_loss, steps
 from kubedrill.rehearsal.fitting import CONTROL_PLANE
 from kubedrill.rehearsal.reporting import Result
 from kubedrill.rehearsal.settings import Settings
@@ -53,6 +53,10 @@ def application(name: str, replicas: int, kind: str = "Deployment", **pod: Any) 
     ]
 
 
+def _title(item: Item) -> str:
+    return f"{item['kind']} {item['metadata']['name']}"
+
+
 class ScriptedCluster:
     """Stands for the cluster, its runner, and the `Lab` of each run.
 
@@ -72,6 +76,7 @@ class ScriptedCluster:
         did: faults, changes and kubectl commands, in order.
         applied: the objects of each installation.
         removed: the names of objects that were deleted afterwards.
+        pruned: the names of objects that a release has deleted.
     """
 
     namespace = "drill"
@@ -92,6 +97,7 @@ class ScriptedCluster:
         self.did: list[str] = []
         self.applied: list[list[Item]] = []
         self.removed: list[str] = []
+        self.pruned: list[str] = []
         self.runner_parts: list[runner.Parts | None] = []
         self._numbers = itertools.count()
         self._nodes = [SimpleNamespace(name=name, run=self._tail) for name in ("plane", *WORKERS)]
@@ -130,12 +136,13 @@ class ScriptedCluster:
             return self.data_at_risk.get(node, [])
 
         monkeypatch.setenv("XDG_STATE_HOME", str(self.directory))
+        monkeypatch.setenv("XDG_CACHE_HOME", str(self.directory))
         monkeypatch.setattr(report, "render", lambda run, _: f"page of {run.drill}")
         monkeypatch.setattr(report, "index", lambda _: None)
         monkeypatch.setattr(steps, "prepare_site", prepare_site)
         monkeypatch.setattr(runner, "measure", self._measure)
         monkeypatch.setattr(adjustments, "journalled", self._journalled)
-        monkeypatch.setattr(installing, "UserManifests", self._apply)
+        monkeypatch.setattr(installer, "UserManifests", self._apply)
         monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
         monkeypatch.setattr(installing.user_data, "evicted", at_risk)
         monkeypatch.setattr(events, "require_drainable", lambda *_: None)
@@ -207,6 +214,7 @@ class ScriptedCluster:
             elif item["kind"] == "Pod" and item["metadata"]["name"] in self.statuses:
                 item["status"] = self.statuses[item["metadata"]["name"]]
             item["metadata"]["uid"] = str(next(self._numbers))
+            self._objects = [other for other in self._objects if _title(other) != _title(item)]
             self._objects.append(item)
             if item["kind"] in ("Deployment", "StatefulSet"):
                 item["status"] = {"updatedReplicas": item["spec"]["replicas"]}
@@ -354,6 +362,11 @@ class ScriptedCluster:
             output = json.dumps({"items": [item for item in self._objects if "." in item.get("apiVersion", "")]})
         elif verb == "exec":  # each request to a route succeeds
             output = "200\n" * stdin.count("url = ")
+        elif verb == "delete" and stdin:
+            titles = [_title(item) for item in yaml.safe_load_all(stdin)]
+            self.pruned += titles
+            self._objects = [item for item in self._objects if _title(item) not in titles]
+            return shell.Result(0, "", "")
         elif verb == "logs":
             assert arguments[1:] == ("--all-containers", "--namespace", "shop", "--tail=3", "--ignore-errors")
             assert check is False

@@ -77,6 +77,7 @@ TESTS: dict[str, float] = {
     "test_rehearse.py*planted": 420,
     "test_rehearse.py": 170,
     "test_rehearse_install.py": 70,
+    "test_rehearse_release.py": 80,
     "test_rehearse_verdicts.py": 180,
     **{f"test_repairs.py::test_a_lab[{lab.name}: ": _guess_lab(lab) for lab in catalogue.repairs()},
     "test_repairs.py*an_exam": 480,

@@ -51,7 +51,12 @@ _LAB = "test_repairs.py*[{}: "
 # The start of a changed path, and the tests that it asks for; the most important first. A changed
 # test file asks for its own tests, after all these.
 CHANGES: dict[str, tuple[str, ...]] = {
-    "kubedrill/rehearsal/": ("test_rehearse_install.py", "test_rehearse.py*a_named_cluster", "test_rehearse.py"),
+    "kubedrill/rehearsal/": (
+        "test_rehearse_release.py",
+        "test_rehearse_install.py",
+        "test_rehearse.py*a_named_cluster",
+        "test_rehearse.py",
+    ),
     "kubedrill/checkup/": ("test_checkup.py*nothing_old", "test_checkup.py"),
     "kubedrill/application/": ("test_refusals.py", "test_rehearse.py", "test_checkup.py", "test_apply_at_creation.py"),
     "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.application import charts, defaults, objects
+from kubedrill.application import defaults, versions
 from kubedrill.application.objects import Located
+from kubedrill.application.versions import Sources
 from kubedrill.checkup import component, formats, rules
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.formats import Checked
@@ -25,11 +27,13 @@ def checkup(
     gate: Gate,
     chart: str = "",
     values: Sequence[str] = (),
+    old: Sequence[str] = (),
 ) -> int:
     """Examine the objects in files, and return the exit status.
 
     Args:
         patch: a directory for the kustomize component; '' for none.
+        old: the values of `--from`.
 
     Raises:
         KubedrillError: a file cannot be read or is no manifest, has nothing to examine, or the
@@ -41,14 +45,20 @@ def checkup(
             "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
             todo=["for example: --patch fixes"],
         )
-    installation = objects.read(paths, namespace, charts.of_flags(chart, values))
-    inventory = defaults.inventory(installation.objects, namespace, installation.omissions)
+    read = versions.read(Sources(paths, chart, values, namespace, old))
+    namespace = read.namespace
+    inventory = defaults.inventory(read.new.objects, namespace, read.new.omissions)
+    if read.old:
+        inventory = replace(inventory, previous=defaults.inventory(read.old.objects, namespace))
     unknown = gate.annotate(inventory)
     everything = rules.findings_of(inventory)
     findings = [one for one in everything if not one.accepted]
     if patch and (texts := component.files(findings, inventory)):
         component.write(Path(patch), texts)
-    show(console, Checked(inventory, everything, [*_advice(findings, patch), *unknown]), form)
+    advice = [*_advice(findings, patch), *unknown, *read.notes]
+    if not gate.only_new and any(finding.known for finding in findings):
+        advice.append("to fail only on findings that the old version does not have: --only-new")
+    show(console, Checked(inventory, everything, advice), form)
     status = gate.status(findings)
     if status == 0 and not inventory.serving and gate.fail_on != NEVER:
         where = f" in the namespace {namespace}" if namespace else ""

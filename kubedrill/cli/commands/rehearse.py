@@ -14,6 +14,7 @@ from kubedrill.rehearsal import reading, reporting, steps
 from kubedrill.rehearsal.events import EVENTS
 from kubedrill.rehearsal.preview import describe
 from kubedrill.rehearsal.settings import KEYS, Settings, find_file, load
+from kubedrill.rehearsal.upgrade import NothingToRelease
 from kubedrill.report import cells
 from kubedrill.results import notes
 from kubedrill.results.run import Cell
@@ -33,7 +34,11 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
         raise InvalidSpec(what, todo=["leave one out"])
     further = _drills(settings.event)
     directory = Path(out) if out else None
-    result = steps.rehearse(settings, further, console, name=name, keep=keep, out=directory)
+    try:
+        result = steps.rehearse(settings, further, console, name=name, keep=keep, out=directory)
+    except NothingToRelease as error:
+        console.line(printable(f"rehearse: INCONCLUSIVE: {error.what}"))
+        return STATUS["inconclusive"]
     run = result.run
     if run.cells:
         console.line()

@@ -212,7 +212,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
     ),
     klass=Gating,
     plan=_print_plan,
-    iterable=["filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow"],
+    iterable=["filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow", "from_"],
     help={
         "filename": "file, directory or kustomization with your manifests; - for standard input; repeatable",
         "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
@@ -237,6 +237,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "chart": "Helm chart with your application: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
         "needs": "manifests or chart to install first and not to judge, such as an operator; repeatable",
+        "from_": "also rehearse the release from this old version: files, a chart, or a git revision; repeatable",
         "slow": "request that takes up to 60 s, and must survive rollouts and drains: shop/web:80/export; repeatable",
     },
     values={
@@ -253,6 +254,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "values": "FILE",
         "needs": "PATH",
         "slow": "REQUEST",
+        "from_": "OLD",
     },
 )
 def rehearse(
@@ -281,6 +283,7 @@ def rehearse(
     values: _Texts = None,
     needs: _Texts = None,
     slow: _Texts = None,
+    from_: _Texts = None,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -291,6 +294,7 @@ def rehearse(
         invoke rehearse --filename k8s/ --image shop:dev
         invoke rehearse --chart ./chart --values production.yaml --with-fixes --out rehearsal
         invoke rehearse --filename k8s/ --needs operator.yaml
+        invoke rehearse --chart ./chart --from origin/main --event release --event rollback
     """
     from kubedrill.cli.commands import rehearse as command
     from kubedrill.rehearsal import settings
@@ -298,7 +302,8 @@ def rehearse(
     lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
-    flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs, "slow": slow}
+    flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
+    flags |= {"slow": slow, "from_": from_}
     return command.rehearse(console(), settings.load(config, flags), name=name, keep=keep, out=out)
 
 

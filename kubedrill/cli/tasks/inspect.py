@@ -178,6 +178,7 @@ def course(
         filename=Cluster.NONE,
         chart=Cluster.NONE,
         values=Cluster.NONE,
+        from_=Cluster.NONE,
     ),
     effect=ByFlag(
         READS_ONLY,
@@ -185,7 +186,7 @@ def course(
         patch="examine {cluster}, and write {patch}",
     ),
     klass=Gating,
-    iterable=["filename", "accept", "allow", "values"],
+    iterable=["filename", "accept", "allow", "values", "from_"],
     help={
         **ANY_CLUSTER,
         "namespace": "examine only this namespace; with --filename, objects without one are in it",
@@ -199,6 +200,8 @@ def course(
         "allow": "patch what is safe only for some programs, for one workload: one-replica:shop/web; repeatable",
         "chart": "examine this Helm chart instead of a cluster: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
+        "from_": "also check the release from this old version: files, a chart, or a git revision; repeatable",
+        "only_new": "with --from: do not fail on findings that the old version has, too",
     },
     values={
         **ANY_CLUSTER_VALUES,
@@ -211,6 +214,7 @@ def course(
         "fail_on": "SEVERITY",
         "chart": "PATH",
         "values": "FILE",
+        "from_": "OLD",
     },
 )
 def checkup(
@@ -231,6 +235,8 @@ def checkup(
     allow: Sequence[str] | None = None,
     chart: str = "",
     values: Sequence[str] | None = None,
+    from_: Sequence[str] | None = None,
+    only_new: bool = False,
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
@@ -239,13 +245,18 @@ def checkup(
     Examples:
         invoke checkup --filename k8s/ --patch fixes
         invoke checkup --chart ./chart --values production.yaml --format sarif
+        invoke checkup --chart ./chart --from origin/main --only-new
         invoke checkup --namespace shop --patch fixes.yaml
         invoke checkup --context prod
     """
     from kubedrill.checkup.gate import Gate
     from kubedrill.errors import InvalidSpec
 
-    gate = Gate(accept or (), fail_on, allow or ())
+    gate = Gate(accept or (), fail_on, allow or (), only_new)
+    if only_new and not from_:
+        raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])
+    if from_ and not filename and not chart:
+        raise InvalidSpec("--from needs a new version", todo=["add --filename PATH, or --chart PATH"])
     if filename or chart or values:
         from kubedrill.cli.commands import checkup_files
 
@@ -263,6 +274,7 @@ def checkup(
             gate=gate,
             chart=chart,
             values=values or (),
+            old=from_ or (),
         )
     from kubedrill.cli.commands import checkup as command
 

@@ -71,7 +71,9 @@ def test_the_samples_trigger_every_rule(checkup: Checkup) -> None:
     for flags in SOURCES.values():
         findings = json.loads(checkup(*flags, "--format", "json"))["findings"]
         triggered.update(finding["rule"] for finding in findings)
-    missing = sorted(set(rules.RULES) - triggered)
+    # test_releases.py has the cases of the rules that need two versions.
+    of_one_version = [name for name, rule in rules.RULES.items() if "releases" not in rule.check.__module__]
+    missing = sorted(set(of_one_version) - triggered)
     assert not missing, (
         f"add objects that trigger {missing} to files.yaml or cluster.yaml in {SAMPLES}, "
         f"then run: pytest {__file__} --update-golden"

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 from kubedrill.errors import InvalidSpec
+from kubedrill.probes.in_pod import Comfort
 from kubedrill.rehearsal import causes, judging
-from kubedrill.rehearsal.record import Conditions, Part, RowKind
+from kubedrill.rehearsal.record import Conditions, Eviction, Part, RowKind
 from kubedrill.results.run import Cell, Run, Sample
 from rehearsed import CART, DB, PROBES, by_lane, cell, event, measured, record_of, requests
 from scripted_cluster import ScriptedCluster, application
@@ -94,3 +95,19 @@ def test_a_slow_request_has_a_row_beside_that_of_its_service(cluster: ScriptedCl
 def test_mistakes(cluster: ScriptedCluster, settings: dict[str, object], reason: str) -> None:
     with pytest.raises(InvalidSpec, match=reason):
         cluster.rehearse(*application("web", 2), **settings)
+
+
+@pytest.mark.parametrize(("evicted", "state"), [(20, "ok"), (16, "undecided")])
+def test_a_few_unlucky_requests_before_the_eviction_are_no_outage(evicted: int, state: str) -> None:
+    """Two requests a second, of which those from 11 s to 18 s fail."""
+    samples = requests(range(110, 180))[::5]
+    crash = Part("it dies", 10, (CART,), end=50, eviction=Eviction(evicted, 40, {CART: 0}, (), 15))
+    assert cell(samples, event("node-failure", crash)).state == state
+
+
+def test_the_probe_pod_gets_the_addresses_of_services(cluster: ScriptedCluster) -> None:
+    items = [*application("web", 2), *application("peers", 2)]
+    items[1]["spec"]["clusterIP"] = "10.0.0.7"
+    items[3]["spec"]["clusterIP"] = "None"
+    cluster.rehearse(*items, event=("rollout",))
+    assert cluster.monitor.comfort == Comfort(500, {"web.shop": "10.0.0.7"})

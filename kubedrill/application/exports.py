@@ -1,0 +1,137 @@
+"""Turn what `kubectl get -o yaml` printed into the manifests that would create it again. Pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any
+
+from kubedrill.application import autoscalers
+from kubedrill.application.metadata import annotations_of, labels_of
+from kubedrill.application.objects import Installation, Located
+from kubedrill.application.omissions import Omission
+from kubedrill.kube.objects import Object
+
+_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_OF_THE_API = ("uid", "resourceVersion", "creationTimestamp")
+_KEPT_METADATA = ("name", "namespace", "labels", "annotations")
+# Beginnings of the annotations and labels that controllers and tools write.
+_WRITTEN_BY_OTHERS = (
+    _APPLIED,
+    "deployment.kubernetes.io/",
+    "pv.kubernetes.io/",
+    "volume.kubernetes.io/",
+    "volume.beta.kubernetes.io/storage-provisioner",
+    "batch.kubernetes.io/",
+    "controller-uid",
+    "job-name",
+    "meta.helm.sh/",
+)
+# Fields of a spec that belong to the cluster from which an object was exported.
+_ALLOCATED = {
+    "Service": ("clusterIPs", "ipFamilies", "healthCheckNodePort"),
+    "PersistentVolumeClaim": ("volumeName",),
+    "Job": ("selector",),
+    "Namespace": ("finalizers",),
+}
+_IN_EVERY_CLUSTER = (
+    ("ConfigMap", "kube-root-ca.crt"),
+    ("Service", "kubernetes"),
+    ("ServiceAccount", "default"),
+)
+_RECORDS = ("Endpoints", "Event", "Lease", "Node")
+_SECRET_TYPES = ("helm.sh/release.v1", "kubernetes.io/service-account-token")
+
+
+def is_exported(item: Located) -> bool:
+    """Return whether an object was printed by the API, so that it has all defaults."""
+    metadata = item.written.get("metadata") or {}
+    return any(metadata.get(key) for key in _OF_THE_API)
+
+
+def restore(installation: Installation) -> Installation:
+    """Return the objects without what a cluster has added, and without those that it created."""
+    objects = []
+    omissions = list(installation.omissions)
+    for item in installation.objects:
+        if not is_exported(item):
+            objects.append(item)
+        elif _is_created_by_others(item, installation.objects):
+            omissions.append(Omission("the cluster creates them", item["kind"]))
+        else:
+            objects.append(_as_manifest(item, installation.objects))
+    return installation._replace(objects=objects, omissions=omissions)
+
+
+def _is_created_by_others(item: Located, everything: Sequence[Located]) -> bool:
+    if item["metadata"].get("ownerReferences") or item["kind"] in _RECORDS:
+        return True
+    if (item["kind"], item.name) in _IN_EVERY_CLUSTER or item.get("type") in _SECRET_TYPES:
+        return True
+    if item["kind"] == "PersistentVolume":
+        return "pv.kubernetes.io/provisioned-by" in annotations_of(item)
+    stem = item.name.rpartition("-")[0]
+    is_claim = item["kind"] == "PersistentVolumeClaim"
+    return is_claim and any(stem in _list_claim_stems(other) for other in everything)
+
+
+def _list_claim_stems(item: Located) -> list[str]:
+    match item:
+        case {"kind": "StatefulSet", "spec": {"volumeClaimTemplates": [*templates]}}:
+            names = [_part(template, "metadata").get("name") for template in templates]
+            return [f"{name}-{item.name}" for name in names]
+    return []
+
+
+def _as_manifest(item: Located, everything: Sequence[Located]) -> Located:
+    manifest = item.like(json.loads(json.dumps(item)))
+    manifest.pop("status", None)
+    metadata = manifest["metadata"]
+    manifest["metadata"] = {key: metadata[key] for key in _KEPT_METADATA if key in metadata}
+    spec = _part(manifest, "spec")
+    holders: list[object] = [manifest]
+    if item["kind"] == "Job":
+        holders.append(spec.get("template"))
+    for holder in holders:
+        for key in ("annotations", "labels"):
+            entries = _part(holder, "metadata", key)
+            for name in [name for name in entries if name.startswith(_WRITTEN_BY_OTHERS)]:
+                del entries[name]
+    for field in _ALLOCATED.get(item["kind"], ()):
+        spec.pop(field, None)
+    if item["kind"] == "Service" and spec.get("clusterIP") != "None":
+        spec.pop("clusterIP", None)
+    if not _has_own_replicas(item, everything):
+        spec.pop("replicas", None)
+    return manifest
+
+
+def _has_own_replicas(item: Located, everything: Sequence[Located]) -> bool:
+    """Return whether the number of pods is from a manifest, and not from an autoscaler."""
+    try:
+        return "replicas" in _part(json.loads(annotations_of(item)[_APPLIED]), "spec")
+    except (KeyError, TypeError, ValueError):
+        scalers = [other for other in everything if other["kind"] in autoscalers.FIELDS]
+        targets = [_part(scaler, "spec", "scaleTargetRef").get("name") for scaler in scalers]
+        return item.name not in targets
+
+
+def _part(value: object, *keys: str) -> dict[str, Any]:
+    """Return the fields at a path; none if the files have something else there."""
+    for key in keys:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value if isinstance(value, dict) else {}
+
+
+def find_release_name(objects: Sequence[Object]) -> str:
+    """Return the name of the one Helm release that objects belong to; '' if that is unknown."""
+    names = set()
+    for item in objects:
+        labels = _part(item, "metadata", "labels") and labels_of(item)
+        names.add(_part(item, "metadata", "annotations").get("meta.helm.sh/release-name"))
+        if "Helm" in (labels.get("app.kubernetes.io/managed-by"), labels.get("heritage")):
+            names.add(labels.get("release") or labels.get("app.kubernetes.io/instance"))
+    known = [name for name in names if isinstance(name, str)]
+    # Some charts append the namespace to the label.
+    shortest = min(known, key=len, default="")
+    return shortest if all(name.startswith(shortest) for name in known) else ""

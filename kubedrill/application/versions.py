@@ -1,0 +1,159 @@
+"""Read an application, and with `--from` the version of it that runs today."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from kubedrill.application import charts, exports, objects, rendering
+from kubedrill.application.objects import Installation
+from kubedrill.application.rendering import Chart
+from kubedrill.application.revisions import Revision
+from kubedrill.errors import InvalidSpec
+from kubedrill.kube.objects import Object
+
+
+@dataclass(frozen=True)
+class Sources:
+    """Where an application's objects come from: the flags of that name.
+
+    Args:
+        old: the paths of `--from`, or one git revision.
+        installed: objects that the cluster gets first. Charts see the kinds of their CRDs.
+    """
+
+    filename: Sequence[str] = ()
+    chart: str = ""
+    values: Sequence[str] = ()
+    namespace: str = ""
+    old: Sequence[str] = ()
+    installed: Sequence[Object] = ()
+
+
+@dataclass(frozen=True)
+class Versions:
+    """The two sides of a release.
+
+    Args:
+        chart: that of the new version, if it has one.
+        namespace: that of objects without one.
+        notes: what was assumed.
+    """
+
+    new: Installation
+    old: Installation | None = None
+    chart: Chart | None = None
+    namespace: str = ""
+    notes: Sequence[str] = ()
+
+
+def read(sources: Sources) -> Versions:
+    """Return the new version, and the old one if `--from` names it.
+
+    Raises:
+        InvalidSpec: one of them cannot be read.
+    """
+    if [*sources.filename, *sources.old].count("-") > 1:
+        raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
+    if not sources.old:
+        return _read_new(sources)
+    missing = [path for path in sources.old if path != "-" and not Path(path).expanduser().exists()]
+    if "" in missing or (missing and len(sources.old) > 1):
+        todo = ["name files and at most one chart, or a single git revision"]
+        raise InvalidSpec(f"--from: there is no file or directory '{missing[0]}'", todo=todo)
+    if missing:
+        return _read_with_revision(sources, missing[0])
+    old_charts = [path for path in sources.old if rendering.is_chart(path)]
+    if len(old_charts) > 1:
+        raise InvalidSpec("--from takes one chart", evidence=old_charts)
+    files = [path for path in sources.old if path not in old_charts]
+    if old_charts:
+        versions = _read_new(sources)
+        old = replace(sources, filename=files, chart=old_charts[0])
+        return replace(versions, old=_read_old(old, versions.chart))
+    return _read_with_files(sources, files)
+
+
+def _read_new(sources: Sources, release: str = "") -> Versions:
+    found = charts.of_flags(sources.chart, sources.values, sources.installed)
+    named = [replace(chart, release=release or rendering.name_release(chart)) for chart in found]
+    installation = objects.read(sources.filename, sources.namespace, named)
+    return Versions(installation, None, next(iter(named), None), sources.namespace)
+
+
+def _read_old(
+    sources: Sources, new_chart: Chart | None, shown: Mapping[str, str] | None = None
+) -> Installation:
+    """Return the old version. `shown` has the names of temporary paths, for errors."""
+    try:
+        return _read_new(sources, new_chart.release if new_chart else "").new
+    except InvalidSpec as error:
+        what = f"the old version: {_rename(error.what, shown or {})}"
+        evidence = [_rename(line, shown or {}) for line in error.evidence]
+        todo = list(error.todo)
+        if any("missing in charts/" in line for line in evidence):
+            todo = ["copy the old chart, run `helm dependency build` there, and give it to --from"]
+        raise InvalidSpec(what, evidence=evidence, todo=todo) from error
+
+
+def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
+    """Files from production have the names of its release and namespace. The new ones get those."""
+    printed = _read_old(Sources(files, namespace=sources.namespace), None)
+    release = exports.find_release_name(printed.objects) if sources.chart else ""
+    old = exports.restore(printed)
+    notes = []
+    if release:
+        notes.append(f"the chart's release is called {release}, as in the old version")
+    placed = [item for item in old.objects if item.names_namespace]
+    namespaces = {str(item["metadata"]["namespace"]) for item in placed}
+    is_from_production = release or any(map(exports.is_exported, old.objects))
+    if is_from_production and not sources.namespace and len(namespaces) == 1:
+        sources = replace(sources, namespace=namespaces.pop())
+        where = sources.namespace
+        notes.append(f"objects without a namespace are in {where}, as in the old version")
+    return replace(_read_new(sources, release), old=old, notes=notes)
+
+
+def _read_with_revision(sources: Sources, name: str) -> Versions:
+    versions = _read_new(sources)
+    paths = [path for path in (sources.chart, *sources.filename) if path not in ("", "-")]
+    if not paths or "-" in sources.filename:
+        raise InvalidSpec(
+            f"--from: there is no file '{name}', and git has no revisions of standard input",
+            todo=["name your files or your chart, or give the old version as a file"],
+        )
+    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+        revision = Revision(name, [*paths, *sources.values], Path(directory))
+        if not any(map(revision.find, paths)):
+            raise InvalidSpec(
+                f"--from: {name} does not have {', '.join(paths)}",
+                todo=["for a first release, leave out --from", "for rendered files, use --chart"],
+            )
+        copies = {path: revision.find(path) for path in (*paths, *sources.values)}
+        untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
+        shown = {copy: path for path, copy in copies.items() if copy}
+        copies.update({path: path for path in untracked})
+        chart = copies.get(sources.chart, "")
+        if chart in shown:
+            revision.add_dependencies(sources.chart)
+        old_sources = replace(
+            sources,
+            filename=[copies[path] for path in sources.filename if copies[path]],
+            chart=chart,
+            values=[copies[path] for path in sources.values if copies[path] and chart],
+        )
+        old = _read_old(old_sources, versions.chart, shown)
+    for item in (*old.objects, *old.later_hooks):
+        item.file = _rename(item.file, shown)
+        item.source = _rename(item.source, shown)
+        item.revision = name
+    notes = [f"git does not have {path}, so it stands for both versions" for path in untracked]
+    return replace(versions, old=old._replace(omissions=[]), notes=notes)
+
+
+def _rename(text: str, shown: Mapping[str, str]) -> str:
+    for copy in sorted(shown, key=len, reverse=True):
+        text = text.replace(copy, shown[copy].rstrip("/"))
+    return text

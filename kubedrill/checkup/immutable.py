@@ -1,0 +1,148 @@
+"""The fields that the API does not let change, and whether two versions differ in them. Pure.
+
+They are from the functions Validate*Update in Kubernetes' pkg/apis.
+"""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Iterator
+from typing import Any
+
+from kubedrill.application import exports, shapes
+from kubedrill.application.objects import FieldPath, Located
+from kubedrill.config.quantities import is_quantity, parse_quantity
+
+# By kind, each field with its default.
+_FIELDS: dict[str, dict[str, object]] = {
+    "Deployment": {"spec.selector": None},
+    "DaemonSet": {"spec.selector": None},
+    "ReplicaSet": {"spec.selector": None},
+    "StatefulSet": {
+        "spec.selector": None,
+        "spec.serviceName": None,
+        "spec.podManagementPolicy": "OrderedReady",
+    },
+    "Job": {"spec.completionMode": "NonIndexed"},
+    "PersistentVolumeClaim": {
+        "spec.accessModes": None,
+        "spec.selector": None,
+        "spec.volumeMode": "Filesystem",
+    },
+    "Secret": {"type": "Opaque"},
+    "RoleBinding": {"roleRef.kind": None, "roleRef.name": None},
+    "ClusterRoleBinding": {"roleRef.kind": None, "roleRef.name": None},
+    "StorageClass": {
+        "provisioner": None,
+        "parameters": None,
+        "reclaimPolicy": "Delete",
+        "volumeBindingMode": "Immediate",
+    },
+    "PriorityClass": {"value": None, "preemptionPolicy": "PreemptLowerPriority"},
+    "IngressClass": {"spec.controller": None},
+    "CustomResourceDefinition": {"spec.scope": None, "spec.names.kind": None},
+}
+# The same for fields that a cluster fills in, so that only two values can be compared.
+_IF_BOTH_ARE_SET = {
+    "Service": ("spec.clusterIP", "spec.loadBalancerClass"),
+    "PersistentVolumeClaim": ("spec.storageClassName", "spec.volumeName"),
+}
+_SIZE = ("spec", "resources", "requests", "storage")
+
+
+def find_refused_changes(old: Located, new: Located) -> Iterator[FieldPath]:
+    """Yield the fields for which the API would refuse to change an old object into a new one."""
+    for name, default in _FIELDS.get(new["kind"], {}).items():
+        path = tuple(name.split("."))
+        if (read(old, path) or default) != (read(new, path) or default):
+            yield path
+    for name in _IF_BOTH_ARE_SET.get(new["kind"], ()):
+        path = tuple(name.split("."))
+        if read(old, path) and read(new, path) and read(old, path) != read(new, path):
+            yield path
+    yield from _find_special_cases(old, new)
+
+
+def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
+    match new["kind"]:
+        case "StatefulSet":
+            if _read_claim_templates(old) != _read_claim_templates(new):
+                yield "spec", "volumeClaimTemplates"
+        case "Job" if read(old, ("spec", "ttlSecondsAfterFinished")) is None:
+            if differs(old, new, ("spec", "template")):
+                yield "spec", "template"
+        case "Service":
+            had_address = read(old, ("spec", "type")) != "ExternalName"
+            was_ordinary = had_address and not read(old, ("spec", "clusterIP"))
+            if was_ordinary and read(new, ("spec", "clusterIP")) == "None":
+                yield "spec", "clusterIP"
+        case "PersistentVolumeClaim":
+            if _as_number(read(new, _SIZE)) < _as_number(read(old, _SIZE)):
+                yield _SIZE
+        case "ConfigMap" | "Secret" if old.get("immutable"):
+            if read_data(old) != read_data(new):
+                yield ("data",)
+        case "CustomResourceDefinition":
+            versions = [read(entry, ("name",)) for entry in read(new, ("spec", "versions")) or ()]
+            for entry in read(old, ("spec", "versions")) or ():
+                if read(entry, ("storage",)) and read(entry, ("name",)) not in versions:
+                    yield "spec", "versions"
+
+
+def read(item: object, path: FieldPath) -> Any:
+    """Return a field without its null and empty parts, as the API compares it."""
+    for key in path:
+        item = item.get(key) if isinstance(item, dict) else None
+    return _drop_empty(shapes.drop_nulls(item))
+
+
+def _drop_empty(value: Any) -> Any:
+    if isinstance(value, list):
+        return [_drop_empty(entry) for entry in value]
+    if not isinstance(value, dict):
+        return value
+    fields = {key: _drop_empty(field) for key, field in value.items()}
+    return {key: field for key, field in fields.items() if field not in ({}, [])}
+
+
+def differs(old: Located, new: Located, path: FieldPath) -> bool:
+    """Return whether a field changes. What only an exported object has may be a default."""
+    if exports.is_exported(old):
+        return not _is_within(read(new, path), read(old, path))
+    return bool(read(old, path) != read(new, path))
+
+
+def _is_within(part: Any, whole: Any) -> bool:
+    if isinstance(part, dict) and isinstance(whole, dict):
+        return all(_is_within(field, whole.get(key)) for key, field in part.items())
+    if isinstance(part, list) and isinstance(whole, list):
+        return len(part) == len(whole) and all(map(_is_within, part, whole))
+    if is_quantity(part) and is_quantity(whole):
+        return parse_quantity(part) == parse_quantity(whole)
+    return bool(part == whole or not (part or whole))
+
+
+def read_data(item: Located) -> dict[str, str]:
+    """Return the content of a ConfigMap or a Secret, by key."""
+
+    data: dict[str, str] = {}
+    for field in ("data", "binaryData", "stringData"):
+        entries = item.get(field)
+        for key, value in entries.items() if isinstance(entries, dict) else ():
+            data[key] = str(value or "")
+            if field == "stringData":
+                data[key] = base64.b64encode(data[key].encode(errors="replace")).decode()
+    return data
+
+
+def _read_claim_templates(item: Located) -> list[object]:
+    templates = []
+    for template in read(item, ("spec", "volumeClaimTemplates")) or ():
+        spec = {"volumeMode": "Filesystem", **(read(template, ("spec",)) or {})}
+        spec["resources"] = _as_number(read(template, _SIZE))
+        templates.append((read(template, ("metadata",)), spec))
+    return list(templates)
+
+
+def _as_number(quantity: Any) -> float:
+    return parse_quantity(quantity) if is_quantity(quantity) else 0.0

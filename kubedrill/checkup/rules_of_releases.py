@@ -1,0 +1,375 @@
+"""Rules about the step from an old version to a new one: `checkup --from`. Pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+
+from kubedrill.application import pods, ports, routes
+from kubedrill.application.metadata import annotations_of, key_of, named
+from kubedrill.application.objects import FieldPath, Located, dotted
+from kubedrill.application.ports import Port
+from kubedrill.application.workloads import Inventory, Workload, sends_to
+from kubedrill.checkup import immutable
+from kubedrill.checkup.declaration import Problem, rule
+from kubedrill.checkup.findings import Disruption
+from kubedrill.kube.objects import Object
+
+_LONGEST_VALUE = 80
+_REPLICAS = ("spec", "replicas")
+
+
+def _by_key(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
+    """Return the objects that last. Hooks are created anew for each release."""
+    lasting = {}
+    for item in inventory.everything if inventory else ():
+        if not isinstance(item, Located) or item.is_derived:
+            continue
+        is_hook = any(key.endswith("/hook") for key in annotations_of(item))
+        if not is_hook and not item.has_generated_name:
+            lasting[key_of(item)] = item
+    return lasting
+
+
+def _pairs(inventory: Inventory) -> Iterator[tuple[Located, Located]]:
+    old = _by_key(inventory.previous)
+    for key, new in _by_key(inventory if old else None).items():
+        if key in old:
+            yield old[key], new
+
+
+def _removed(inventory: Inventory) -> list[Located]:
+    new = _by_key(inventory)
+    return [old for key, old in _by_key(inventory.previous).items() if key not in new]
+
+
+def _workload_pairs(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]:
+    previous = inventory.previous.workloads if inventory.previous else ()
+    old = {key_of(workload.item): workload for workload in previous}
+    for new in inventory.workloads:
+        if key_of(new.item) in old:
+            yield old[key_of(new.item)], new
+
+
+@rule(
+    "immutable-field",
+    rank=3,
+    severity="error",
+    about="A release changes a field that the API does not let change",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def immutable_field(inventory: Inventory) -> Iterator[Problem]:
+    """Find changes of selectors, volume templates and other fields that must stay as they are."""
+    for old, new in _pairs(inventory):
+        if new.is_never_upgraded:
+            continue
+        for field in immutable.find_refused_changes(old, new):
+            advice = "keep the old value, or create the object anew in a planned step"
+            if new["kind"] == "Job":
+                advice = "make the Job a hook, or give it a new name in each release"
+            yield Problem(
+                new,
+                what=f"{dotted(field)} of this {new['kind']} changes{_quote(old, new, field)}",
+                hurts="the API refuses that, so the release stops halfway",
+                hazard=advice,
+                field=field,
+                before=(old, field),
+            )
+
+
+def _quote(old: Located, new: Located, field: FieldPath) -> str:
+    """Return both values if they are short, and no data."""
+    values = [json.dumps(immutable.read(item, field)) for item in (old, new)]
+    if field == ("data",) or max(map(len, values)) > _LONGEST_VALUE:
+        return ""
+    return f" from {values[0]} to {values[1]}".replace("null", "nothing")
+
+
+@rule(
+    "lost-data",
+    rank=4,
+    severity="error",
+    about="A release deletes data, or leaves it behind",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def lost_data(inventory: Inventory) -> Iterator[Problem]:
+    """Find claims, StatefulSets, CRDs and namespaces that the new version removes or renames."""
+    old_keys = _by_key(inventory.previous).keys()
+    added = [item for key, item in _by_key(inventory).items() if key not in old_keys]
+    for old in _removed(inventory):
+        fate = _describe_fate(old)
+        if not fate:
+            continue
+        heirs = [item for item in added if key_of(item)[:2] == key_of(old)[:2]]
+        if len(heirs) == 1 and old["kind"] != "CustomResourceDefinition":
+            yield Problem(
+                heirs[0],
+                what=f"this {old['kind']} replaces {old.name}, and starts without its data",
+                hurts=fate,
+                hazard="keep the old name, or move the data first",
+                field=("metadata", "name"),
+                before=(old, ("metadata", "name")),
+            )
+        else:
+            yield Problem(
+                old,
+                what=f"the new version lacks this {old['kind']}",
+                hurts=fate,
+                hazard="keep it, or accept this finding if its data is no longer needed",
+            )
+
+
+def _describe_fate(old: Located) -> str:
+    """Return what happens to the data of an object that a release removes; '' if it has none."""
+    is_kept = annotations_of(old).get("helm.sh/resource-policy") == "keep"
+    retention = ("spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
+    match old["kind"]:
+        case "PersistentVolumeClaim" if is_kept:
+            return "the old claim stays behind with the data, and no pod uses it"
+        case "PersistentVolumeClaim":
+            return "the old claim is deleted, and usually its volume with it"
+        case "StatefulSet" if old["spec"].get("volumeClaimTemplates"):
+            if immutable.read(old, retention) == "Delete":
+                return "the old claims are deleted with their StatefulSet"
+            return "the old claims stay behind with the data, and no pod uses them"
+        case "CustomResourceDefinition" if not is_kept and not old.is_never_upgraded:
+            return "all objects of its kind are deleted with it, in the whole cluster"
+        case "Namespace" if not is_kept:
+            return "everything in the old namespace is deleted with it"
+    return ""
+
+
+@rule(
+    "early-switch",
+    rank=5,
+    severity="error",
+    about="A release leaves a Service without endpoints",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def early_switch(inventory: Inventory) -> Iterator[Problem]:
+    """Find Services, ports, selectors and routes that change before the new pods serve."""
+    previous = inventory.previous
+    if previous is None:
+        return
+    staying = {key_of(old.item) for old, _ in _workload_pairs(inventory)}
+    for old, new in _pairs(inventory):
+        if new["kind"] == "Service" and _has_clients(old, previous):
+            serving = previous.behind(old)
+            remaining = [workload for workload in serving if key_of(workload.item) in staying]
+            yield from _find_service_changes(old, new, serving, remaining)
+        elif new["kind"] in routes.KINDS:
+            yield from _find_route_changes(old, new, inventory, previous)
+    for old in _removed(inventory):
+        if old["kind"] != "Service" or not _has_clients(old, previous):
+            continue
+        if any(key_of(workload.item) in staying for workload in previous.behind(old)):
+            yield Problem(
+                old,
+                what="the new version lacks this Service, but still has its pods",
+                hurts="its name is gone at once, while old pods and other clients still call it",
+                hazard="keep it beside the new Service for one release",
+            )
+
+
+def _has_clients(service: Object, inventory: Inventory) -> bool:
+    port = inventory.best_port(service)
+    return bool(inventory.behind(service) and port and port.for_clients)
+
+
+def _find_service_changes(
+    old: Located, new: Located, serving: list[Workload], remaining: list[Workload]
+) -> Iterator[Problem]:
+    """`serving` are the old workloads behind a Service, and `remaining` those that stay."""
+    until_ready = "requests fail until the first new pod is ready"
+    selector = ("spec", "selector")
+    if not new["spec"].get("selector"):
+        return
+    if not remaining:
+        yield Problem(
+            new,
+            what=f"its {serving[0].kind} {serving[0].name} is removed or renamed",
+            hurts=until_ready,
+            hazard="keep the old workload beside the new one for one release",
+            field=selector,
+            before=(serving[0].item, ("metadata", "name")),
+        )
+        return
+    if not any(sends_to(new, workload.serving_pod) for workload in remaining):
+        yield Problem(
+            new,
+            what="its new selector misses the old pods",
+            hurts=until_ready,
+            hazard="take two releases: first give the pods the new labels, then select them",
+            field=selector,
+            before=(old, selector),
+        )
+        return
+    pod = remaining[0].template
+    entries = {entry["port"]: entry for entry in ports.tcp(new["spec"])}
+    for number, entry in enumerate(old["spec"]["ports"]):
+        port = Port(old, entry, pod)
+        if entry not in ports.tcp(old["spec"]) or port.for_operations:
+            continue
+        before = (old, ("spec", "ports", number))
+        if entry["port"] not in entries:
+            what = f"its port {entry['port']} is removed or renumbered"
+            hurts = "old pods and other clients still call that port"
+            hazard = "keep it beside the new port for one release"
+            yield Problem(new, what, hurts, hazard=hazard, field=("spec", "ports"), before=before)
+            continue
+        changed = Port(new, entries[entry["port"]], pod)
+        if changed.target not in port.names and not changed.container:
+            yield Problem(
+                new,
+                what=f"its port {entry['port']} leads to {changed.target}, which the old pods lack",
+                hurts="requests to old pods fail until the last one has ended",
+                hazard="name the port alike in both versions, and use that name as targetPort",
+                field=("spec", "ports", new["spec"]["ports"].index(changed.port)),
+                before=before,
+            )
+
+
+def _find_route_changes(
+    old: Located, new: Located, inventory: Inventory, previous: Inventory
+) -> Iterator[Problem]:
+    old_backends = {(found.host, found.path): found.backend for found in routes.find_rules(old)}
+    told = set()
+    for found in routes.find_rules(new):
+        before = old_backends.get((found.host, found.path))
+        backend = found.backend
+        service = inventory.by_key.get(("Service", backend.namespace, backend.name))
+        if before is None or service is None or before[:2] == backend[:2] or backend in told:
+            continue
+        has_old_pods = any(sends_to(service, workload.serving_pod) for workload in previous.serving)
+        if inventory.behind(service) and not has_old_pods:
+            told.add(backend)
+            yield Problem(
+                new,
+                what=f"{found.host}{found.path} moves to {named(service)}, which has only new pods",
+                hurts="requests fail until the first new pod is ready",
+                hazard="take two releases: first the new pods and their Service, then the route",
+                field=backend.field,
+                before=(old, before.field),
+            )
+
+
+@rule(
+    "fewer-pods",
+    rank=6,
+    severity="warning",
+    about="A release lowers the number of pods by accident",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def fewer_pods(inventory: Inventory) -> Iterator[Problem]:
+    """Find `replicas` that a release removes, or sets beside an autoscaler."""
+    for old, new in _workload_pairs(inventory):
+        had = old.item["spec"].get("replicas")
+        has = new.item["spec"].get("replicas")
+        if has is None and had and had > 1:
+            what = f"replicas: {had} is removed, so the API sets it to 1"
+            advice = "keep the field"
+            if new.autoscaler:
+                advice = "first take it out of the last release: kubectl apply edit-last-applied"
+        elif has is not None and old.autoscaler and (had is None or has < min(had, old.fewest)):
+            what = f"replicas: {has} replaces the number that its autoscaler has chosen"
+            advice = "leave the field out"
+        else:
+            continue
+        hurts = "pods end at once, and the others take all requests"
+        yield Problem(
+            new, what, hurts, hazard=advice, field=_REPLICAS, before=(old.item, _REPLICAS)
+        )
+
+
+@rule(
+    "stale-config",
+    rank=7,
+    severity="warning",
+    about="A release changes a ConfigMap or Secret, and restarts no pod",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def stale_config(inventory: Inventory) -> Iterator[Problem]:
+    """Find changed settings that running pods do not get, since their template stays the same."""
+    changed = {}
+    for old, new in _pairs(inventory):
+        is_config = new["kind"] in ("ConfigMap", "Secret")
+        if is_config and immutable.read_data(old) != immutable.read_data(new):
+            changed[key_of(new)] = old, new
+    for before, workload in _workload_pairs(inventory) if changed else ():
+        assert isinstance(before.item, Located), "both versions are from files"
+        assert isinstance(workload.item, Located), "both versions are from files"
+        restarts = immutable.differs(before.item, workload.item, ("spec", "template"))
+        if restarts or _has_reloader(workload):
+            continue
+        for (kind, name), keys in _list_uses(workload).items():
+            if (kind, workload.namespace, name) in changed:
+                yield from _find_stale(workload, *changed[kind, workload.namespace, name], keys)
+
+
+def _find_stale(
+    workload: Workload, old: Located, new: Located, uses: Mapping[str, bool]
+) -> Iterator[Problem]:
+    before = immutable.read_data(old)
+    after = immutable.read_data(new)
+    keys = {key for key in (*before, *after) if before.get(key) != after.get(key)}
+    are_fixed = [is_fixed for key, is_fixed in uses.items() if key in ("", *keys)]
+    if not are_fixed:
+        return
+    hurts = "running pods keep the old values, and get the new ones at some later restart"
+    if not any(are_fixed):
+        hurts = "the files in running pods change, but the program has to read them again"
+    yield Problem(
+        workload,
+        what=f"its {new['kind']} {new.name} changes, but its pods do not restart",
+        hurts=hurts,
+        hazard="put a checksum of the content into an annotation of the pod template",
+        # A chart may make up a password each time, or look it up in the cluster.
+        note=not any(are_fixed) or (new["kind"] == "Secret" and bool(new.template)),
+        field=("spec", "template"),
+        culprit=(new, ("data",)),
+        before=(old, ("data",)),
+    )
+
+
+def _has_reloader(workload: Workload) -> bool:
+    return any("reloader.stakater.com" in key for key in annotations_of(workload.item))
+
+
+def _list_uses(workload: Workload) -> dict[tuple[str, str], dict[str, bool]]:
+    """Return for each ConfigMap and Secret its used keys, '' for all, and whether they are fixed.
+
+    Variables, and files that are mounted with subPath, are fixed when a container starts.
+    """
+    uses: dict[tuple[str, str], dict[str, bool]] = {}
+    with_sub_path = set()
+    for container in pods.all_containers(workload.template):
+        mounts = container.get("volumeMounts", ())
+        with_sub_path |= {mount.get("name") for mount in mounts if mount.get("subPath")}
+        variables = [variable.get("valueFrom") for variable in container.get("env", ())]
+        for source in (*container.get("envFrom", ()), *variables):
+            for kind, name, key in _find_references(source):
+                uses.setdefault((kind, name), {})[key] = True
+    for volume in workload.template.get("volumes", ()):
+        for source in (volume, *(immutable.read(volume, ("projected", "sources")) or ())):
+            for kind, name, _ in _find_references(source):
+                of_object = uses.setdefault((kind, name), {})
+                of_object[""] = of_object.get("", False) or volume.get("name") in with_sub_path
+    return uses
+
+
+def _find_references(source: object) -> Iterator[tuple[str, str, str]]:
+    for field, reference in source.items() if isinstance(source, dict) else ():
+        if field.startswith(("configMap", "secret")) and isinstance(reference, dict):
+            kind = "Secret" if field.startswith("secret") else "ConfigMap"
+            name = reference.get("name") or reference.get("secretName")
+            yield kind, str(name), str(reference.get("key", ""))
