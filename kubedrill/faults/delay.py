@@ -173,4 +173,5 @@ def _plan(nodes: Sequence[str], rules: Sequence[str], milliseconds: float, jitte
             Command.shell(node, f"{gone}; ! systemctl --quiet is-active {unit}", until_boot=True) for node in nodes
         ),
         needs=tuple((node, "delay") for node in nodes),
+        at_once=True,
     )

@@ -17,9 +17,11 @@ import contextlib
 import secrets
 import signal
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from types import FrameType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
@@ -34,6 +36,7 @@ if TYPE_CHECKING:  # callers pass the journal: this module needs only its types
     from kubedrill.faults.journal import Entry, Journal
 
 Tell = Callable[[str], None]
+_Step = TypeVar("_Step")
 
 
 @contextlib.contextmanager
@@ -62,9 +65,9 @@ def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lamb
     with endings.heeded():
         try:
             journal.write(entry)
-            for action in plan.inject:
+            for actions in [plan.inject] if plan.at_once else [(action,) for action in plan.inject]:
                 with contextlib.nullcontext() if plan.interruptible else _signals_held(always=True):
-                    perform(cluster, action)
+                    _each(partial(perform, cluster), actions, at_once=plan.at_once)
             tell(f"injected: {entry.fault}{f' (by {entry.means})' if entry.means else ''}")
             left_out = plan.left_out
             yield entry
@@ -75,7 +78,7 @@ def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lamb
             if left_out:
                 tell(f"left as it is: {entry.fault}")
             else:
-                _heal_own(entry, cluster, journal, tell, ended_by)
+                _heal_own(entry, cluster, journal, tell, ended_by, at_once=plan.at_once)
 
 
 @contextlib.contextmanager
@@ -201,11 +204,13 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
     )
 
 
-def _heal_own(entry: Entry, cluster: Computers, journal: Journal, tell: Tell, ended_by: BaseException | None) -> None:
+def _heal_own(
+    entry: Entry, cluster: Computers, journal: Journal, tell: Tell, ended_by: BaseException | None, *, at_once: bool
+) -> None:
     with _signals_held():
         if not journal.has(entry):  # nothing was written, so nothing was injected; or `down` removed the cluster
             return
-        why = _undo(entry, cluster, journal)
+        why = _undo(entry, cluster, journal, at_once=at_once)
         if why:
             raise _not_healed(entry, why, ended_by) from ended_by
         tell(f"healed: {entry.fault}")
@@ -217,7 +222,12 @@ def _not_healed(entry: Entry, why: Exception, ended_by: BaseException | None) ->
 
 
 def _undo(
-    entry: Entry, cluster: Computers, journal: Journal, whole: Callable[[ClusterUndo], None] | None = None
+    entry: Entry,
+    cluster: Computers,
+    journal: Journal,
+    whole: Callable[[ClusterUndo], None] | None = None,
+    *,
+    at_once: bool = False,
 ) -> Exception | None:
     """Run an undo, check the result, and only then remove the entry. Return the error if one of these steps fails."""
     try:
@@ -225,14 +235,23 @@ def _undo(
             if whole is None:
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
-        for action in renewed(cluster, entry.undo):  # an older version may have written the entry
-            mend(cluster, action)
-        for check in entry.healed:
-            verify(cluster, check)
+        # An older version may have written the entry.
+        _each(partial(mend, cluster), renewed(cluster, entry.undo), at_once=at_once)
+        _each(partial(verify, cluster), entry.healed, at_once=at_once)
         journal.remove(entry)
     except (KubedrillError, OSError) as error:
         return error
     return None
+
+
+def _each(do: Callable[[_Step], None], steps: Iterable[_Step], *, at_once: bool) -> None:
+    if not at_once:
+        for step in steps:
+            do(step)
+        return
+    with ThreadPoolExecutor(max_workers=16) as pool:
+        for done in [pool.submit(do, step) for step in steps]:
+            done.result()
 
 
 @contextlib.contextmanager

@@ -131,6 +131,7 @@ class Plan:
         left_out: the undo does not run at the end of the block, but stays in the journal: for a negative control.
         interruptible: Ctrl-C need not wait for a command of `inject`, because nothing of it runs on beside the undo.
         evicts: the node whose pods are all evicted. The fault is refused if users would lose data by that.
+        at_once: the steps of `inject`, of `undo` and of `healed` are each on another node, and need no order.
     """
 
     inject: tuple[Action | Together, ...]
@@ -142,6 +143,7 @@ class Plan:
     left_out: bool = False
     interruptible: bool = False
     evicts: str = ""
+    at_once: bool = False
 
 
 @dataclass(frozen=True)

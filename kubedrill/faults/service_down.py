@@ -70,5 +70,6 @@ class ServiceDown(Described):
                 inject=tuple(Command.shell(node, "\n".join(inject)) for node in nodes),
                 undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
                 healed=tuple(Command.shell(node, gone, until_boot=True) for node in nodes),
+                at_once=True,
             ),
         )

@@ -144,7 +144,8 @@ def _group_by_pods(workloads: Sequence[Workload]) -> list[list[Workload]]:
 @event("drain", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[Part]:
     """Drain each worker in turn, as an upgrade does."""
-    for node in names(lab.workers()):
+    # Pods that can move leave the last worker for good, which spares the crashes a node.
+    for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
         evicted = [pod for pod in app.pods_on([node]) if not _is_of_daemon_set(pod)]
         if not evicted:
             continue
@@ -215,12 +216,15 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
     """Return for each Service the rows that might depend on it, if there are any.
 
     Another Service of the same pods, such as that for the peers of a database, is not one of them.
+    A row that only connects would notice nothing, and only routes depend on their controller.
     """
     calling = [row for row in app.rows.all if row.kind not in (RowKind.PODS, RowKind.SLOW)]
     pods_by_row = app.pods_by_row()
+    controllers = {row.controller for row in calling}
+    asking = {row.name for row in calling if row.kind is not RowKind.CONNECTION}
     dependents = {}
     for row in calling:
-        if row.kind is RowKind.ROUTE:
+        if row.kind is RowKind.ROUTE or row.service in controllers:
             continue
         service = row.service
         same_pods = app.rows_with(pods_by_row[row.name])
@@ -228,7 +232,7 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
         for other in calling:
             if other.service != service and other.name not in same_pods:
                 others.append(other.name)
-        if others:
+        if asking.intersection(others):
             dependents[service] = tuple(others)
     return dependents
 

@@ -44,9 +44,12 @@ def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterat
             for place, pods in counts.items():
                 if pods and pods == max(counts.values()):
                     worst_for[place].append(name)
-        best = max(worst_for, key=lambda place: len(worst_for[place]))
-        if not worst_for[best]:
+        wanted = [place for place in places if worst_for[place]]
+        if not wanted:
             return
+        # Other pods leave the last place for good, which spares the next event a place.
+        bound = [place for place in wanted if app.has_bound_pods(places[place])]
+        best = max(bound or wanted, key=lambda place: len(worst_for[place]))
         done.update(worst_for[best])
         yield best
 

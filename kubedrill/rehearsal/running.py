@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Protocol
 
 from kubedrill.application import workloads
@@ -118,6 +119,11 @@ class Application:
         """Return the application's pods on some nodes."""
         pods = self._lab.read(self.inventory).pods
         return [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
+
+    def has_bound_pods(self, nodes: Sequence[str]) -> bool:
+        """Return whether a pod on some nodes has a volume, so that it comes back to its node."""
+        volumes = [pod["spec"].get("volumes") or () for pod in self.pods_on(nodes)]
+        return any("persistentVolumeClaim" in volume for volume in chain.from_iterable(volumes))
 
     def pods_by_row(self) -> dict[str, list[Object]]:
         """Return the pods behind each row, except those that are ending."""

@@ -103,12 +103,17 @@ class _Judge:
         row = measured.row.name
         parts = _parts_for(row, event)
         cell = measured.cell(event.kind.name, [part.window for part in parts])
+        is_shallow = measured.row.kind in (RowKind.HEALTH, RowKind.CONNECTION)
+        is_dependency = event.kind.nature is Nature.DEPENDENCY
         if not cell.failed and not any(row in part.hit for part in parts):
+            services = {
+                item.row.service for item in self._rows if item.row.kind is not RowKind.PODS
+            }
+            if is_shallow and is_dependency and len(services) > 1:
+                return replace(cell, state="not measured", notes=(causes.SHALLOW,))
             return replace(cell, state="not hit")
 
         sufferings = causes.find_sufferings(measured, parts)
-        is_shallow = measured.row.kind in (RowKind.HEALTH, RowKind.CONNECTION)
-        is_dependency = event.kind.nature is Nature.DEPENDENCY
         before = len(self.requirements)
         cell = self._hold_against_limits(cell, measured, event.kind, parts)
         if cell.state == "ok" and is_shallow and is_dependency and not sufferings:

@@ -111,3 +111,11 @@ def test_the_probe_pod_gets_the_addresses_of_services(cluster: ScriptedCluster) 
     items[3]["spec"]["clusterIP"] = "None"
     cluster.rehearse(*items, event=("rollout",))
     assert cluster.monitor.comfort == Comfort(500, {"web.shop": "10.0.0.7"})
+
+
+def test_no_service_fails_for_rows_that_only_connect(cluster: ScriptedCluster) -> None:
+    services = ("shop/db:80", "shop/cache:80")
+    items = [*application("db", 1), *application("cache", 1)]
+    run = cluster.rehearse(*items, service=services, event=("dependency",)).run
+    assert [found.state for found in run.cells] == ["not measured"] * 2
+    assert cluster.did == []

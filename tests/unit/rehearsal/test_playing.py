@@ -307,3 +307,12 @@ class TestDeclaration:
         with pytest.raises(ValueError, match="needs a docstring"):
             events.event("new", **about)(lambda lab, app: iter(()))
         assert "new" not in events.EVENTS
+
+
+@pytest.mark.parametrize(("name", "fault"), [("drain", "Drain"), ("node-failure", "KillNode")])
+def test_the_node_of_a_volume_is_hit_first(cluster: ScriptedCluster, name: str, fault: str) -> None:
+    claim = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+    cluster.places["db"] = ["worker-3"]
+    items = [*application("web", 1), *application("db", 1, volumes=[claim])]
+    cluster.rehearse(*items, event=(name,))
+    assert cluster.did[0] == f"{fault} worker-3"
