@@ -73,6 +73,12 @@ def _describe_waiting(workload: Workload) -> str:
             reasons.append(condition.get("message"))
     reasons += [objects.find_obstacle(pod).why for pod in workload.pods if not is_deleting(pod)]
     text = f"{workload}: {len(workload.ready())} of {_wanted_pods(workload)} ready"
+    living = [pod for pod in workload.pods if not is_deleting(pod)]
+    if len(workload.ready()) >= _wanted_pods(workload):  # these are the old pods
+        unready = [pod["metadata"]["name"] for pod in living if not objects.is_ready(pod)]
+        text = f"{workload}: its pods are being replaced"
+        if unready:
+            text = f"{workload}: its new pod {unready[0]} is not ready"
     for reason in reasons:
         if reason:
             return f"{text} ({reason})"

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from kubedrill.application import charts, objects, omissions, rendering, versions
-from kubedrill.application.metadata import key_of
+from kubedrill.application.metadata import key_of, named
 from kubedrill.application.objects import Installation
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
@@ -42,6 +42,7 @@ class Plan:
         rows: lacks those of the doors until `with_routes` adds them.
         release: the plan of the events that need `--from`. They have a run of their own, first.
         upgrade: the new version, in such a plan. Its `manifests` are the old version.
+        old_services: those of the old version, which `--within` may name, too.
     """
 
     settings: Settings
@@ -55,6 +56,7 @@ class Plan:
     doors: Doors = Doors()  # noqa: RUF009
     release: Plan | None = None
     upgrade: Upgrade | None = None
+    old_services: Sequence[str] = ()
 
     @property
     def advice(self) -> tuple[Advice, ...]:
@@ -114,6 +116,7 @@ class Plan:
             doors = self.upgrade.narrow_doors(doors)
             more_rows = True  # a limit may be for a row that only the new version has
         names = routing.rows_of(doors.all, self.settings).followed_by(found).by_name()
+        names = {name: [] for name in self.old_services} | names
         event_names = [*EVENTS, *(drill.name for drill in self.drills)]
         given = limits.parse_within(self.settings.within, names, event_names, more_rows=more_rows)
         slow_rows = [row.name for row in found.of_kind(RowKind.SLOW)]
@@ -158,6 +161,10 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> Plan:
     events = [event for event in chosen if not event.needs_old_version]
     left_out = omissions.describe([*needed.omissions, *installation.omissions])
     plan = Plan(settings, manifests, needs, left_out, events, drills, Limits(baseline=baseline))
+    if found.old:
+        services = [item for item in found.old.objects if item["kind"] == "Service"]
+        placed = Manifests(services, settings.namespace).placed
+        plan = replace(plan, old_services=list(map(named, placed)))
     plan = plan.aimed_at(manifests.inventory, more_rows=plan.may_get_services)
     wanted = [event.kind.name for event in chosen if event.needs_old_version]
     if wanted and found.old:

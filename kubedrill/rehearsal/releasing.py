@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -25,7 +26,6 @@ from kubedrill.rehearsal.witness import Witness
 from kubedrill.scenario.diagnosis import PROBES
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Unmet
-from kubedrill.system.wait import CheckResult
 
 # Seconds in which requests must succeed once all pods are ready.
 _RESPONDS = 10
@@ -107,14 +107,15 @@ class Release:
             raise
         self._application.await_old_pods()
 
-        def respond(failing: Sequence[str]) -> CheckResult:
-            awaited = [row for row in failing if row not in retired]
-            return not awaited, ", ".join(awaited)
+        def list_awaited() -> list[str]:
+            return [row for row in witness.look() if row not in retired]
 
-        try:
-            lab.expect_quietly(witness.look, respond, within=_RESPONDS)
-        except TimedOut as error:
-            part.blocked = f"all pods are ready, but requests still fail: {error.evidence[0]}"
+        with contextlib.suppress(TimedOut):
+            lab.expect_quietly(list_awaited, lambda rows: (not rows, ""), within=_RESPONDS)
+            return
+        failing = list_awaited()
+        if failing:
+            part.blocked = f"all pods are ready, but requests still fail: {', '.join(failing)}"
             lab.say(part.blocked)
 
     def _change(self, start: Start, *, is_back: bool) -> None:
@@ -195,7 +196,7 @@ class Release:
         command = command or f"helm {arguments[0]}"
         self._lab.change(f"$ {command}")
         with self._helm.running(arguments) as running:
-            start.await_task(f"{command} ends", running.done)
+            start.await_task(command, running.done)
         result = running.result()
         if result.status:
             raise Unmet(f"{command} failed: {refusals.describe(result.stderr.splitlines())}")

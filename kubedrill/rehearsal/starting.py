@@ -91,9 +91,9 @@ class Start:
 
         self._await(f"{title} ends", has_ended)
 
-    def await_task(self, what: str, has_ended: Callable[[], bool]) -> None:
+    def await_task(self, command: str, has_ended: Callable[[], bool]) -> None:
         """Wait for a program that creates the objects. Raise if one of them cannot start."""
-        self._await(what, lambda _: (has_ended(), "it is running"))
+        self._await(f"{command} ends", lambda _: (has_ended(), f"{command} is still running"))
         with self.blaming():  # a Job that has failed just now has the better words
             self._lab.read(self._look)
 
@@ -139,9 +139,16 @@ class Start:
                 raise Unmet(self._with_logs(str(error), self._list_suspects())) from error
 
     def _await(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
+        seen = [what]
+
+        def check_and_note(items: _Items) -> CheckResult:
+            holds, seen[0] = check(items)
+            return holds, seen[0]
+
+        timeout = self._application.timeout
         with self.blaming():
             try:
-                self._lab.expect(what, self._look, check, within=self._application.timeout, every=1)
+                self._lab.expect(what, self._look, check_and_note, within=timeout, every=1)
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:
@@ -150,7 +157,9 @@ class Start:
                 items = self._lab.read(self._application.list_own)
                 crashes = list(hindrances.find_crashes(items))
                 pods = [crash.pod for crash in crashes] or self._list_suspects()
-                text = f"{self._with_logs(str(error), pods)}; to wait longer: --timeout"
+                text = f"after {timeout:g} s, {seen[0]}" if self._witness else str(error)
+                text = "; ".join([text, *self._list_failed_probes(pods)])
+                text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
                 raise _GivenUp(text, is_own_fault=bool(crashes or self._witness)) from error
 
     def _look(self) -> _Items:
@@ -256,6 +265,15 @@ class Start:
     def _list_suspects(self) -> list[Object]:
         pods = self._lab.read(self._application.inventory).pods
         return [pod for pod in pods if not objects.is_ready(pod) or objects.restarts(pod)]
+
+    def _list_failed_probes(self, pods: _Items) -> list[str]:
+        """Return what the kubelet last said of the probes of one of these pods, if anything."""
+        path = "/api/v1/events"
+        events = self._lab.read(lambda: self._lab.api.items(path, fieldSelector="reason=Unhealthy"))
+        uids = {pod["metadata"]["uid"] for pod in pods}
+        own = [event for event in events if event["involvedObject"].get("uid") in uids]
+        newest = sorted(own, key=objects.last_seen)[-1:]
+        return [one_line(str(event.get("message")).splitlines()) for event in newest]
 
     def _with_logs(self, text: str, pods: _Items) -> str:
         """Return a text with the last lines of some pods."""

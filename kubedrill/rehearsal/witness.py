@@ -55,8 +55,9 @@ class Witness:
             lines = self._lab.kubectl(*arguments, check=False).stdout.splitlines()
             errors = [line for line in lines if _ERROR.search(line) and not line[:1].isspace()]
             if errors:
-                which = "a pod from before" if metadata["uid"] in self._before else "a new pod"
-                return f"{which}, {metadata['name']}, logged: {one_line(errors[-1:])}"
+                is_earlier = metadata["uid"] in self._before
+                which = "which ran before" if is_earlier else "which had just started"
+                return f"the pod {metadata['name']}, {which}, logged: {one_line(errors[-1:])}"
         return ""
 
     def _with_jobs(self, text: str) -> str:

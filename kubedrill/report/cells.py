@@ -77,7 +77,8 @@ def summarize(run: Run) -> str:
         meanwhile = [cell for cell in measured if cell.event == "release"]
         lost = sum(cell.failed for cell in meanwhile)
         saw = f"{lost} of {sum(cell.requests for cell in meanwhile)} requests failed meanwhile"
-        return f"The release failed: {of_release[0].notes[0]}; {saw if lost else 'no request failed meanwhile'}."
+        reason = of_release[0].notes[0].partition("; ")[0]
+        return f"The release failed: {reason}; {saw if lost else 'no request failed meanwhile'}."
     if failed:
         first = [cell for cell in of_release if cell.requests] or failed
         of_first_row = [cell for cell in Table.of(first).rows[0][1] if cell]

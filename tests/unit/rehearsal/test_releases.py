@@ -10,8 +10,9 @@ from typing import Any
 
 import pytest
 import yaml
+from kubedrill.application import workloads
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal import reading, refusals, upgrade
+from kubedrill.rehearsal import readiness, reading, refusals, upgrade
 from kubedrill.rehearsal.helm import Helm
 from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.reporting import Result
@@ -129,7 +130,9 @@ def test_one_tag_for_both_versions_is_told(tmp_path: Path, new: list[Item], is_t
 
 def test_a_renamed_service_keeps_its_row_but_is_not_awaited(tmp_path: Path) -> None:
     renamed = [WEB[0], *edited(WEB[1:], '"name": "web"', '"name": "www"')]
-    plan = plan_of(tmp_path, WEB, renamed, service=("shop/www:80/cart",)).release
+    flags = {"service": ("shop/www:80/cart",), "within": ("shop/web 100%",)}
+    plan = plan_of(tmp_path, WEB, renamed, **flags).release
+    assert [limit.row for limit in plan.limits.given] == ["shop/web"]
     assert [row.name for row in plan.rows.all] == ["shop/web"]
     assert plan.upgrade.list_retired(plan.rows, plan.manifests.inventory) == ["shop/web"]
     assert "early-switch" in [item.rule for item in plan.advice]
@@ -149,6 +152,15 @@ def test_the_file_of_settings_takes_a_revision_or_a_path(tmp_path: Path) -> None
     (tmp_path / "old").mkdir()
     (tmp_path / "a.yaml").write_text("{filename: new, from: [old, origin/main]}")
     assert load(str(tmp_path / "a.yaml"), {}).from_ == (str(tmp_path / "old"), "origin/main")
+
+
+def test_an_old_pod_that_is_ready_does_not_hide_the_new_one(cluster: ScriptedCluster) -> None:
+    cluster.rehearse(*WEB, event=("rollout",))
+    old, *others = cluster.api.items("/pods")
+    new = {**old, "metadata": {**old["metadata"], "name": "web-new"}, "status": NEVER_READY}
+    items = [*cluster.api.items("/deployments"), old, *others, new]
+    waiting = readiness.all_ready(workloads.inventory(items))
+    assert waiting == (False, "shop/web: its new pod web-new is not ready")
 
 
 def test_a_refusal_has_the_reason_and_not_the_patch() -> None:
