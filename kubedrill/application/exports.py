@@ -57,7 +57,7 @@ def restore(installation: Installation) -> Installation:
         if not is_exported(item):
             objects.append(item)
         elif _is_created_by_others(item, installation.objects):
-            omissions.append(Omission("the cluster creates them", item["kind"]))
+            omissions.append(Omission("the cluster creates them", f"{item['kind']} {item.name}"))
         else:
             objects.append(_as_manifest(item, installation.objects))
     return installation._replace(objects=objects, omissions=omissions)

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from kubedrill.application import charts, exports, objects, rendering
+from kubedrill.application import charts, defaults, exports, objects, rendering
 from kubedrill.application.objects import Installation
 from kubedrill.application.rendering import Chart
 from kubedrill.application.revisions import Revision
@@ -40,6 +40,7 @@ class Versions:
         chart: that of the new version, if it has one.
         namespace: that of objects without one.
         notes: what was assumed.
+        problem: why the old version of a git revision cannot be read. Nobody can correct a commit.
     """
 
     new: Installation
@@ -47,6 +48,7 @@ class Versions:
     chart: Chart | None = None
     namespace: str = ""
     notes: Sequence[str] = ()
+    problem: str = ""
 
 
 def read(sources: Sources) -> Versions:
@@ -88,14 +90,16 @@ def _read_old(
 ) -> Installation:
     """Return the old version. `shown` has the names of temporary paths, for errors."""
     try:
-        return _read_new(sources, new_chart.release if new_chart else "").new
+        old = _read_new(sources, new_chart.release if new_chart else "").new
+        defaults.inventory(old.objects, sources.namespace)  # raises if a field has a wrong type
     except InvalidSpec as error:
         what = f"the old version: {_rename(error.what, shown or {})}"
         evidence = [_rename(line, shown or {}) for line in error.evidence]
-        todo = list(error.todo)
+        todo = [] if shown else list(error.todo)
         if any("missing in charts/" in line for line in evidence):
             todo = ["copy the old chart, run `helm dependency build` there, and give it to --from"]
         raise InvalidSpec(what, evidence=evidence, todo=todo) from error
+    return old
 
 
 def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
@@ -144,7 +148,11 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
             chart=chart,
             values=[copies[path] for path in sources.values if copies[path] and chart],
         )
-        old = _read_old(old_sources, versions.chart, shown)
+        try:
+            old = _read_old(old_sources, versions.chart, shown)
+        except InvalidSpec as error:
+            why = "; ".join([error.what, *error.evidence[-1:], *error.todo])
+            return replace(versions, problem=f"the release from {name} is left out: {why}")
     for item in (*old.objects, *old.later_hooks):
         item.file = _rename(item.file, shown)
         item.source = _rename(item.source, shown)

@@ -191,6 +191,9 @@ def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
     match finding.before:
         case (Located() as old, path):
             data["before"] = {**_place_as_data(old), "line": old.line_of(path)}
+            new, new_path = finding.culprit or (finding.subject, finding.path)
+            if isinstance(new, Located):
+                data |= {**_place_as_data(new), "line": new.line_of(new_path)}
     return data
 
 

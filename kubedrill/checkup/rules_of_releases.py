@@ -157,18 +157,16 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
     previous = inventory.previous
     if previous is None:
         return
-    staying = {key_of(old.item) for old, _ in _workload_pairs(inventory)}
+    staying = [old for old, _ in _workload_pairs(inventory) if old.replicas]
     for old, new in _pairs(inventory):
         if new["kind"] == "Service" and _has_clients(old, previous):
-            serving = previous.behind(old)
-            remaining = [workload for workload in serving if key_of(workload.item) in staying]
-            yield from _find_service_changes(old, new, serving, remaining)
+            yield from _find_service_changes(old, new, previous.behind(old), staying)
         elif new["kind"] in routes.KINDS:
             yield from _find_route_changes(old, new, inventory, previous)
     for old in _removed(inventory):
         if old["kind"] != "Service" or not _has_clients(old, previous):
             continue
-        if any(key_of(workload.item) in staying for workload in previous.behind(old)):
+        if any(sends_to(old, workload.serving_pod) for workload in staying):
             yield Problem(
                 old,
                 what="the new version lacks this Service, but still has its pods",
@@ -183,14 +181,15 @@ def _has_clients(service: Object, inventory: Inventory) -> bool:
 
 
 def _find_service_changes(
-    old: Located, new: Located, serving: list[Workload], remaining: list[Workload]
+    old: Located, new: Located, serving: list[Workload], staying: list[Workload]
 ) -> Iterator[Problem]:
-    """`serving` are the old workloads behind a Service, and `remaining` those that stay."""
+    """`serving` are the old workloads behind a Service, and `staying` all old ones that stay."""
     until_ready = "requests fail until the first new pod is ready"
     selector = ("spec", "selector")
     if not new["spec"].get("selector"):
         return
-    if not remaining:
+    remaining = [workload for workload in staying if sends_to(new, workload.serving_pod)]
+    if not remaining and not any(sends_to(old, workload.serving_pod) for workload in staying):
         yield Problem(
             new,
             what=f"its {serving[0].kind} {serving[0].name} is removed or renamed",
@@ -200,10 +199,10 @@ def _find_service_changes(
             before=(serving[0].item, ("metadata", "name")),
         )
         return
-    if not any(sends_to(new, workload.serving_pod) for workload in remaining):
+    if not remaining:
         yield Problem(
             new,
-            what="its new selector misses the old pods",
+            what="this Service's new selector misses the old pods",
             hurts=until_ready,
             hazard="take two releases: first give the pods the new labels, then select them",
             field=selector,

@@ -35,6 +35,12 @@ _OVERRIDES = (
 )
 # An installation, an upgrade and a rollback.
 _REVISIONS = 3
+# After `kill -9` of this process, Helm would go on creating what `invoke heal` removes.
+_START = """\
+echo $$ >"$0"
+while kill -0 $$; do kill -0 $PPID || kill -9 $$; sleep 1; done </dev/null >/dev/null 2>&1 &
+exec "$@"
+"""
 
 
 class Helm:
@@ -84,7 +90,7 @@ class Helm:
         flags = [f"--namespace={self._namespace}", f"--timeout={self._timeout:g}s"]
         flags.append(f"--kubeconfig={self._directory / 'kubeconfig'}")
         helm = [rendering.find_helm(), verb, *flags, *rest]
-        command = ["sh", "-c", 'echo $$ >"$0"; exec "$@"', str(pid_file), *helm]
+        command = ["sh", "-c", _START, str(pid_file), *helm]
         with ThreadPoolExecutor(1) as pool:
             result = pool.submit(shell.run, command, env=dict.fromkeys(_OVERRIDES, ""), check=False)
             try:

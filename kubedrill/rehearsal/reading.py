@@ -169,6 +169,8 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> Plan:
     wanted = [event.kind.name for event in chosen if event.needs_old_version]
     if wanted and found.old:
         return _with_release(plan, found, rolls_back="rollback" in wanted)
+    if wanted and found.problem:
+        return _without_release(plan, found.problem)
     if wanted and settings.event:
         todo = ["add --from origin/main, or --from with its files or its chart"]
         raise InvalidSpec(f"the event {wanted[0]} needs the old version", todo=todo)
@@ -200,10 +202,15 @@ def _with_release(plan: Plan, found: versions.Versions, *, rolls_back: bool) -> 
     if not upgrade.are_alike(old, new):
         try:
             release = release.aimed_at(old.inventory, more_rows=release.may_get_services)
-            return replace(plan, release=release)
+            others = [line for line in plan.omissions if objects.NEVER_INSTALLED not in line]
+            return replace(plan, release=release, omissions=others)
         except InvalidSpec as error:
             problem = f"the release was not measured: in the old version, {error.what}"
-    if settings.event:
+    return _without_release(plan, problem)
+
+
+def _without_release(plan: Plan, problem: str) -> Plan:
+    if plan.settings.event:
         raise upgrade.NothingToRelease(problem)
     return replace(plan, omissions=[*plan.omissions, problem])
 

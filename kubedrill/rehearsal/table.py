@@ -68,7 +68,7 @@ class _Judge:
         worse = new
         if _harm(kept) > _harm(new):
             notes = [note for note in kept.notes if note != causes.UNKNOWN]
-            if kept.failed and not new.failed:
+            if kept.failed and not new.failed and kept.state in ("failed", "known"):
                 notes.insert(0, causes.ONLY_KEPT)
             worse = replace(kept, notes=tuple(notes))
         return replace(worse, kept_requests=kept.requests, kept_failed=kept.failed)

@@ -21,11 +21,11 @@ from kubedrill.rehearsal.settings import Settings
 
 OLD_FAILED = "the old version does not run here, so the release was not measured"
 UNCHANGED = (
-    "the release was not measured: both versions have the same manifests and image tags; "
+    "the release is not measured: both versions have the same manifests and image tags; "
     "if you build the images, give each version a tag of its own"
 )
 SAME_IMAGES = (
-    "one image tag stands for both versions, so only the change of the manifests was measured; "
+    "one image tag stands for both versions, so only the change of the manifests is measured; "
     "if you build the images, give each version a tag of its own"
 )
 

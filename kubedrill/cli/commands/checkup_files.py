@@ -55,12 +55,13 @@ def checkup(
     findings = [one for one in everything if not one.accepted]
     if patch and (texts := component.files(findings, inventory)):
         component.write(Path(patch), texts)
-    advice = [*_advice(findings, patch), *unknown, *read.notes]
+    advice = [*_advice(findings, patch), *unknown, *read.notes, *filter(None, [read.problem])]
     if not gate.only_new and any(finding.known for finding in findings):
         advice.append("to fail only on findings that the old version does not have: --only-new")
     show(console, Checked(inventory, everything, advice), form)
     status = gate.status(findings)
-    if status == 0 and not inventory.serving and gate.fail_on != NEVER:
+    has_examined = inventory.serving or (inventory.previous and inventory.workloads)
+    if status == 0 and not has_examined and gate.fail_on != NEVER:
         where = f" in the namespace {namespace}" if namespace else ""
         raise InvalidSpec(
             f"nothing could be examined: these files have no workload behind a Service{where}",
@@ -84,7 +85,8 @@ def warnings(findings: Sequence[Finding]) -> Iterator[str]:
     if replaced := dict.fromkeys(one.workload for one in findings for p in one.patches if "template" in p["spec"]):
         yield f"the patches replace the pods of {', '.join(replaced)}: data in their memory, /tmp and emptyDir is lost"
     if counted := [one for one in findings if not one.note]:
-        rule, workload = counted[-1].rule, counted[-1].workload
+        example = [one for one in counted if not one.known] or counted
+        rule, workload = example[-1].rule, example[-1].workload
         yield f"to accept a finding: --accept {rule}:{workload}, or annotate its object: {ACCEPT}={rule}"
 
 

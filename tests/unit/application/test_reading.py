@@ -135,7 +135,7 @@ def test_only_hooks_of_an_installation_run(hooks: str, runs: bool) -> None:
 def test_an_object_that_is_defined_twice_is_named() -> None:
     text = f"{POD}---\n{POD.replace('name: a', 'name: a, namespace: shop')}"
     assert read(text).omissions == []
-    (last,), (omission,) = read(text, "shop")
+    (last,), (omission,), _ = read(text, "shop")
     assert (last.line, last.replaces[0].line, omission.name) == (5, 1, "Pod a at a.yaml:1")
     assert not read(f"{POD}---\n{POD}").objects[0].replaces
     assert len(read(f"{POD}---\n{POD}".replace("name:", "generateName:")).objects) == 2

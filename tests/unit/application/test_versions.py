@@ -86,7 +86,7 @@ def test_a_chart_gets_the_release_and_the_namespace_of_production() -> None:
 
 def test_an_export_loses_what_its_cluster_has_added() -> None:
     of_api = {"uid": "1", "resourceVersion": "7", "finalizers": ["a"]}
-    owned = config_map("owned", ownerReferences=[{"kind": "Db"}], **of_api)
+    owned = config_map("owned", ownerReferences=[{"kind": "Db", "name": "a"}], **of_api)
     Path("live.yaml").write_text(config_map("a", **of_api) + owned + config_map("kube-root-ca.crt", **of_api))
     old = versions.read(Sources(["k8s"], old=["live.yaml"])).old
     assert old
@@ -110,8 +110,11 @@ def test_mistakes(paths: list[str], old: list[str], words: str) -> None:
         versions.read(Sources(paths, old=old))
 
 
-def test_an_error_in_the_old_version_names_the_users_path(repository: Path) -> None:
-    commit(repository, {"k8s/a.yaml": "a: b"})
-    write(repository, {"k8s/a.yaml": config_map("new")})
-    with pytest.raises(InvalidSpec, match=r"^the old version: k8s/a\.yaml, line 1"):
-        versions.read(Sources(["k8s"], old=["HEAD"]))
+@pytest.mark.parametrize("text", ["a: b", "{apiVersion: v1, kind: Service, metadata: {name: a}, spec: 1}"])
+def test_a_broken_commit_is_named_and_blocks_no_repair(repository: Path, text: str) -> None:
+    commit(repository, {"k8s/a.yaml": text})
+    write(repository, {"k8s/a.yaml": config_map("new"), "old.yaml": text})
+    problem = versions.read(Sources(["k8s"], old=["HEAD"])).problem
+    assert problem.startswith("the release from HEAD is left out: the old version: k8s/a.yaml, line 1")
+    with pytest.raises(InvalidSpec, match=r"^the old version: old\.yaml, line 1"):
+        versions.read(Sources(["k8s"], old=["old.yaml"]))

@@ -137,7 +137,7 @@ class TestGroups:
 
     def test_what_takes_long_is_named_or_left_out(self) -> None:
         assert set(measure.LONG).isdisjoint(measure.groups(""))
-        assert [measure.groups(group) for group in measure.LONG] == [("many",), ("hollow",), ("idle",)]
+        assert [measure.groups(group) for group in measure.LONG] == [("many",), ("hollow",), ("idle",), ("images",)]
         told = tasks.bench.help["only"]
         usual, _, long = told.partition("; or a long one, which only runs if you name it: ")
         assert usual == f"one group: {', '.join(measure.USUAL)}"

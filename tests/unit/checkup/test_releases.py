@@ -126,7 +126,7 @@ HARMFUL = {
     "lacks this PersistentVolumeClaim": ([CLAIM], []),
     "lacks this CustomResourceDefinition": ([CRD], []),
     "lacks this Service, but still has its pods": ([], [changed(SERVICE, metadata__name="www")]),
-    "its new selector misses the old pods": (
+    "new selector misses the old pods": (
         [],
         [changed(WEB, spec__template__metadata__labels__v="2"), changed(SERVICE, spec__selector__v="2")],
     ),
@@ -166,6 +166,10 @@ HARMLESS = {
             changed(WEB, **{POD_PORT: [{"containerPort": 81, "name": "h"}]}),
             changed(SERVICE, **{f"{PORT}targetPort": "h"}),
         ],
+    ),
+    "a switch to pods that run already": (
+        [WEB, SERVICE, *application("next", 2)],
+        [WEB, changed(SERVICE, spec__selector={"app": "next"}), *application("next", 2)],
     ),
     "fewer replicas on purpose": ([], [changed(WEB, spec__replicas=2)]),
     "settings with a restart": (
@@ -210,6 +214,16 @@ def test_known_findings_can_be_left_out_of_the_gate(capsys: pytest.CaptureFixtur
     assert "(abrupt-end, known)" in capsys.readouterr().out
     assert check([], [], "--only-new") == 0
     assert check([], [changed(WEB, spec__replicas=1)], "--only-new") == 1
+
+
+def test_a_release_of_workers_alone_can_pass() -> None:
+    outside = [changed(SERVICE, spec={"type": "ExternalName", "externalName": "a.example"})]
+    assert check(outside, [*outside, using(image="web:2")], "--only-new") == 0
+
+
+def test_json_has_the_line_of_the_field(capsys: pytest.CaptureFixture[str]) -> None:
+    finding = find(capsys, [WEB], [relabelled(WEB)])[0]
+    assert finding["line"] == finding["before"]["line"] > 10
 
 
 def test_a_removed_object_can_be_accepted() -> None:

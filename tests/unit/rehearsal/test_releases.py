@@ -18,6 +18,7 @@ from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.reporting import Result
 from kubedrill.rehearsal.settings import Settings, load
 from kubedrill.report import cells
+from rehearsed import CART, cell, requests
 from scripted_cluster import Item, ScriptedCluster, application
 
 BOTH = ("release", "rollback")
@@ -130,7 +131,7 @@ def test_one_tag_for_both_versions_is_told(tmp_path: Path, new: list[Item], is_t
 
 def test_a_renamed_service_keeps_its_row_but_is_not_awaited(tmp_path: Path) -> None:
     renamed = [WEB[0], *edited(WEB[1:], '"name": "web"', '"name": "www"')]
-    flags = {"service": ("shop/www:80/cart",), "within": ("shop/web 100%",)}
+    flags = {"service": ("shop/www:80/cart",), "within": ("shop/web 10m",)}
     plan = plan_of(tmp_path, WEB, renamed, **flags).release
     assert [limit.row for limit in plan.limits.given] == ["shop/web"]
     assert [row.name for row in plan.rows.all] == ["shop/web"]
@@ -198,3 +199,9 @@ def test_helm_reaches_no_other_cluster_and_ends_with_its_block(
         pass
     assert running.result().status != 0
     assert time.monotonic() - began < 50, "it was killed"
+
+
+def test_a_long_limit_accepts_a_service_that_is_gone_for_good() -> None:
+    gone = requests(range(200, 600), detail="no such host")
+    assert cell(gone, "release").state == "failed"
+    assert cell(gone, "release", within=[f"{CART} 10m"]).state == "ok"
