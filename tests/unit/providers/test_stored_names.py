@@ -18,6 +18,7 @@ def test_labels_of_containers_networks_and_volumes() -> None:
         "CHECKPOINT": "kubedrill.checkpoint",
         "LOST": "kubedrill.lost",
         "HELPS": "kubedrill.helps",
+        "IMAGES": "kubedrill.images",
     }
 
 
