@@ -165,7 +165,8 @@ class Monitor:
                 why = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
                 raise Inconclusive(why, busy(self.cores.taken([(began, self._now())]))) from error
             # A lane with kept connections or slow requests sends fewer of them, and costs little.
-            lanes = len(trial.probes) + sum(one.lane.interval <= self._interval for one in self._pod_lanes())
+            intervals = [pod_lane.lane.interval for pod_lane in self._pod_lanes()]
+            lanes = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
         self._interval = max(interval(self._work(cost), lanes, free.cores), every * slow)
         return (
             f"every {self._interval:g} s: a request takes {1000 * cost:.0f} ms, there are {lanes} probes, and "

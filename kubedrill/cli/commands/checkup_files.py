@@ -85,8 +85,9 @@ def warnings(findings: Sequence[Finding]) -> Iterator[str]:
     if replaced := dict.fromkeys(one.workload for one in findings for p in one.patches if "template" in p["spec"]):
         yield f"the patches replace the pods of {', '.join(replaced)}: data in their memory, /tmp and emptyDir is lost"
     if counted := [one for one in findings if not one.note]:
-        example = [one for one in counted if not one.known] or counted
-        rule, workload = example[-1].rule, example[-1].workload
+        new = [finding for finding in counted if not finding.known]
+        example = (new or counted)[-1]
+        rule, workload = example.rule, example.workload
         yield f"to accept a finding: --accept {rule}:{workload}, or annotate its object: {ACCEPT}={rule}"
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import json
 from pathlib import Path
 from typing import Any
@@ -10,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 from scripted_cluster import application
+from sound_files import edit
 
 from kubedrill.cli.main import program
 
@@ -21,16 +21,7 @@ CLAIM_SPEC = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"stor
 
 def changed(item: Item, **fields: object) -> Item:
     """Return a copy with other fields, whose paths have __ between the keys. None removes one."""
-    other = json.loads(json.dumps(item))
-    for path, value in fields.items():
-        *parents, last = [int(key) if key.isdecimal() else key for key in path.split("__")]
-        holder = other
-        for key in parents:
-            holder = holder[key]
-        holder[last] = copy.deepcopy(value)
-        if value is None:
-            del holder[last]
-    return other
+    return edit(item, {path.replace("__", "."): value for path, value in fields.items()})
 
 
 def of_kind(kind: str, name: str, version: str = "v1", **fields: object) -> Item:

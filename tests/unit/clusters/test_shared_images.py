@@ -47,7 +47,9 @@ def unpack(archive: Path) -> list[Path]:
     return [archive.parent / "layers" / chain for chain in chains]
 
 
-needs_gnu_tar = pytest.mark.skipif(os.uname().sysname != "Linux", reason="the script is for nodes")
+needs_gnu_tar = pytest.mark.skipif(
+    os.uname().sysname != "Linux", reason="the script needs Linux and GNU tar, as nodes have"
+)
 
 
 @needs_gnu_tar
