@@ -98,6 +98,7 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
             for piece in engine.export_image(image):
                 sink.write(piece)
         with _converted(saved, name or (typed if typed in names else names[0])) as archive:
+            saved.unlink()  # before the kernel writes it to the disk, on which etcd waits
             yield archive
 
 

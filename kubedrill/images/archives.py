@@ -84,7 +84,7 @@ def convert(source: Path, target: Path, platform: str, name: str = "") -> tuple[
         with _opened(source, target.parent) as read:
             images = _images(source, read, platform)
             named = _named(source, images, wanted)
-            with tarfile.open(target, "w") as tar:
+            with tarfile.TarFile(target, "w", copybufsize=1 << 20) as tar:
                 oci.begin(tar, [(full, oci.descriptor(image.kind, image.manifest)) for full, image in named.items()])
                 _copy(tar, read, images)
     except _BROKEN as error:

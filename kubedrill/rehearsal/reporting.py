@@ -87,7 +87,8 @@ def join(first: Result, later: Sequence[Result]) -> Result:
             remarks.append(f"the timeline of the other events is beside this page: {page}")
         else:
             remarks.append(f"{result.run.drill}: {result.run.verdict}; {where}")
-    return write(replace(first, run=notes.add_notes(first.run, remarks)))
+    joined = replace(first, run=notes.add_notes(first.run, remarks))
+    return write(joined) if later else joined
 
 
 def finish(plan: Plan, result: Result, fixed: Result | None, out: Path | None) -> Result:
@@ -99,6 +100,7 @@ def finish(plan: Plan, result: Result, fixed: Result | None, out: Path | None) -
     run = result.run
     manifests = plan.manifests
     if fixed is not None:
+        write(fixed)
         run = replace(run, with_fixes=fixed.run.cells)
         if fixed.run.verdict != "passed":
             run = notes.add_notes(run, [f"with the fixes: {notes.bare(fixed.run)}"])

@@ -11,7 +11,6 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import ipv6
 from kubedrill.errors import KubedrillError, TimedOut
@@ -147,7 +146,8 @@ class Monitor:
     def _create(self, pod: str = "") -> None:
         """Create the objects that the probes need, and the pod that samples from inside if its manifest is given."""
         objects = manifest.manifest() + (pod and f"---\n{pod}")
-        self._kubectl(*slow_nodes.apply(self._cluster.slow), "-f", "-", stdin=objects)
+        # kubectl would spend a second on the API's schema, which our own objects do not need.
+        self._kubectl("apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects)
 
     def _fit(self, way: Access, every: float) -> str:
         """Choose the interval of the lanes, and return it with the reason, in words.
