@@ -47,6 +47,7 @@ def up(
     bare: bool = False,
     delete_data: bool = False,
     manifests: Sequence[Manifest] = (),
+    once_serving: Callable[[Node], None] | None = None,
 ) -> Cluster:
     """Create or repair a cluster, and wait until all nodes are Ready and flannel and CoreDNS work.
 
@@ -56,6 +57,7 @@ def up(
         bare: only create the nodes, and leave kubeadm to the user. The cluster must be new.
         delete_data: create nodes that have not joined again, even if volumes are on their disks.
         manifests: the user's, to apply as soon as the API serves.
+        once_serving: gets the only control plane of a new cluster then, in place of the manifests.
 
     Raises:
         DataInTheWay: users have data on such a node, and nothing was deleted.
@@ -80,6 +82,7 @@ def up(
             bare=bare,
             delete_data=delete_data,
             manifests=manifests,
+            once_serving=once_serving,
         )
 
 
@@ -105,6 +108,7 @@ def finish(
     bare: bool = False,
     delete_data: bool = False,
     manifests: Sequence[Manifest] = (),
+    once_serving: Callable[[Node], None] | None = None,
 ) -> Cluster:
     """Do the work of `up`. The caller must hold the cluster's lock (`only_one`)."""
     if merge:
@@ -125,7 +129,7 @@ def finish(
         then_restore = _wake(place, cluster, existing, console) if existing else None
         steps = bring_up(place, cluster, images, console, existing)
         if spec.control_planes == 1:  # further ones join without their taint
-            steps.once_serving = theirs.apply_early
+            steps.once_serving = once_serving or theirs.apply_early
         if bare:
             steps.bare()
             surroundings.tell_open_ports(place.provider, place.engine, spec, console)

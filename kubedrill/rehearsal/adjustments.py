@@ -13,6 +13,7 @@ from typing import Any
 from kubedrill.application import ports
 from kubedrill.application.metadata import labels_of, named
 from kubedrill.application.pods import all_containers
+from kubedrill.bootstrap import kubeadm_config
 from kubedrill.config.quantities import parse_quantity
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.injection import inject
@@ -24,7 +25,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
 from kubedrill.kube.storage import CLASSES
 from kubedrill.probes.in_pod import Comfort
-from kubedrill.providers.base import names
+from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.fitting import CONTROL_PLANE, Offer
 from kubedrill.rehearsal.guards import Key
 from kubedrill.rehearsal.manifests import stub
@@ -176,6 +177,12 @@ def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
         yield
 
 
+def place_dns_early(control_plane: Node) -> None:
+    """Let kubeadm put CoreDNS on the control plane, if it has yet to install CoreDNS."""
+    path = f"{kubeadm_config.PATCHES}/corednsdeployment-rehearsal+strategic.json"
+    control_plane.write([File(path, _dns_patch(""))])
+
+
 def await_system_pods(lab: Lab) -> None:
     """Wait until CoreDNS has moved, and kube-proxy runs with its CPU request."""
 
@@ -194,9 +201,13 @@ def await_system_pods(lab: Lab) -> None:
 
 def _patch_dns(label_value: str | None) -> str:
     """Return the command that ties CoreDNS to the control plane; with None, that frees it."""
-    pod = {"spec": {"nodeSelector": {CONTROL_PLANE: label_value}}}
-    patch = json.dumps({"spec": {"template": pod}})
+    patch = _dns_patch(label_value)
     return f"kubectl --namespace kube-system patch deployment coredns --patch '{patch}'"
+
+
+def _dns_patch(label_value: str | None) -> str:
+    pod = {"spec": {"nodeSelector": {CONTROL_PLANE: label_value}}}
+    return json.dumps({"spec": {"template": pod}})
 
 
 def shorten_conntrack(lab: Lab) -> AbstractContextManager[object]:

@@ -7,14 +7,16 @@ import json
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application.metadata import named
+from kubedrill.bootstrap import init_phases
 from kubedrill.faults.changes import Script
 from kubedrill.kube.objects import Object
-from kubedrill.providers.base import names
+from kubedrill.providers.base import Node, names
 from kubedrill.rehearsal import adjustments
 from kubedrill.scenario.lab import Lab
 
 # What the clouds' clusters request for kube-proxy. kubeadm requests nothing.
 _MILLICORES = 100
+_REQUESTS = {"cpu": f"{_MILLICORES}m"}
 _KUBECTL = "kubectl --namespace kube-system"
 _RECONNECT = """\
 crictl ps --quiet --name '^kube-proxy$' | xargs --no-run-if-empty crictl stop
@@ -32,7 +34,7 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
     with contextlib.ExitStack() as undo:
         if _lacks_request(lab) and _has_room(lab):
             node = lab.control_planes()[0]
-            add = _set_requests({"cpu": f"{_MILLICORES}m"})
+            add = _set_requests(_REQUESTS)
             if stays:
                 node.run(["sh", "-ec", add])
             else:
@@ -40,6 +42,16 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
                 remove = f"{_set_requests({'cpu': None})}\n{wait}"
                 undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
         yield
+
+
+def request_cpu_early(control_plane: Node) -> None:
+    """Give kube-proxy its CPU request as soon as kubeadm has created its DaemonSet."""
+    script = [
+        f"export KUBECONFIG={init_phases.SUPER_ADMIN_CONF}",
+        f"{_KUBECTL} wait --for=create daemonset kube-proxy --timeout=10s",
+        _set_requests(_REQUESTS),
+    ]
+    control_plane.run(["sh", "-ec", "\n".join(script)])
 
 
 def _lacks_request(lab: Lab) -> bool:

@@ -11,8 +11,10 @@ from typing import TypeVar
 
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster, lab
-from kubedrill.errors import InvalidSpec
+from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images import archives
+from kubedrill.providers.base import Node
+from kubedrill.rehearsal import adjustments, proxies
 from kubedrill.rehearsal.reading import NAME, Plan
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.pool import Pool
@@ -23,15 +25,15 @@ MAX_ZONES = 3
 _AT_ONCE = 3
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
-# A kubelet renews its lease after a quarter of its duration, so three renewals in a row must fail
-# before a node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
+# A kubelet renews its lease after a quarter of its duration, so it may stall for 6 s before its
+# node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
 TUNED = {
     "controllerManager": {
-        "node-monitor-grace-period": "8s",
+        "node-monitor-grace-period": "7s",
         "node-monitor-period": "500ms",
         "horizontal-pod-autoscaler-sync-period": "2s",
     },
-    "kubeletConfig": {"nodeLeaseDurationSeconds": "8", "nodeStatusUpdateFrequency": "3s"},
+    "kubeletConfig": {"nodeLeaseDurationSeconds": "4", "nodeStatusUpdateFrequency": "3s"},
 }
 
 
@@ -64,14 +66,22 @@ def prepare_site(plan: Plan, console: Console, *, name: str, keep: bool) -> Iter
     for drill in plan.drills:
         runner.build(drill, console)
     instead = "to rehearse on a new cluster, leave out --name"
-    pool = Pool(name=name, fresh=not borrowed, keep=keep, merge=False, instead=instead)
-    with contextlib.closing(pool):
+    pool = Pool(
+        name=name,
+        fresh=not borrowed,
+        keep=keep,
+        merge=False,
+        instead=instead,
+        once_serving=_adjust_early,
+    )
+    with contextlib.closing(pool), contextlib.ExitStack() as connections:
         with contextlib.ExitStack() as open_files, ThreadPoolExecutor(1) as background:
             read = partial(_read_image, console, open_files)
             # These come first, so that a missing one costs no cluster.
             images = _each(read, list(dict.fromkeys(plan.settings.image)))
             reading = background.submit(_each, read, _find_in_docker(plan, console, images))
             cluster = pool.cluster(needs)
+            connections.enter_context(pool.kept_open())
             images += reading.result()
             with only_one(cluster.spec.name):
                 _each(partial(_load, cluster, console), images)
@@ -79,6 +89,16 @@ def prepare_site(plan: Plan, console: Console, *, name: str, keep: bool) -> Iter
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
             console.say(f"the cluster stays; to use it: {command}")
+
+
+def _adjust_early(control_plane: Node) -> None:
+    """Adjust CoreDNS and kube-proxy before their pods start, which spares these a second start.
+
+    If that fails or comes too late, the installation makes the same changes.
+    """
+    with contextlib.suppress(KubedrillError):
+        adjustments.place_dns_early(control_plane)
+        proxies.request_cpu_early(control_plane)
 
 
 def cluster_needs(plan: Plan, *, borrowed: bool) -> Scenario:

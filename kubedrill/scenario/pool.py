@@ -5,11 +5,14 @@ from __future__ import annotations
 import itertools
 import os
 import re
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 
 from kubedrill.clusters import checkpoints, cluster, down, fault_journals, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
 from kubedrill.faults.journal import Journal
+from kubedrill.providers.base import Node
 from kubedrill.scenario import Scenario
 from kubedrill.system import locks
 from kubedrill.system.locks import only_one
@@ -29,6 +32,7 @@ class Pool:
         checkpoint: restore the named cluster to this checkpoint before each drill; '' for no restore.
         merge: make a kept cluster the current context of the user's kubeconfig.
         instead: how to get a new cluster if the named one cannot be used, if not with `scenario --fresh`.
+        once_serving: gets the control plane of a new cluster while its workers join.
     """
 
     def __init__(
@@ -42,9 +46,11 @@ class Pool:
         merge: bool = True,
         verbose: bool = False,
         instead: str = "",
+        once_serving: Callable[[Node], None] | None = None,
     ) -> None:
         self.console = Console(show_commands=show_commands, verbose=verbose)
         self._instead = instead
+        self._once_serving = once_serving
         self._name, self._fresh, self._keep, self._checkpoint = name, fresh, keep, checkpoint
         self._merge = merge and keep
         self._place: Platform | None = None
@@ -80,7 +86,13 @@ class Pool:
         name = self._new_name(self._place)
         self._made.append(name)
         program_name.about(name)
-        return up.up(self._place, drill.spec(name), self.console, merge=self._merge)
+        spec = drill.spec(name)
+        return up.up(self._place, spec, self.console, merge=self._merge, once_serving=self._once_serving)
+
+    def kept_open(self) -> AbstractContextManager[None]:
+        """Make commands in the nodes of `cluster` cheaper for the time of a block."""
+        assert self._place, "call `cluster` first"
+        return self._place.provider.kept_open()
 
     def close(self) -> None:
         """Remove the created clusters, unless they are to be kept."""

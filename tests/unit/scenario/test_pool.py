@@ -61,7 +61,7 @@ class Machine:
             raise NotFound(f"there is no cluster '{name}'")
         return Cluster(self.specs[name], (), 6443, installing=self.installing)
 
-    def up(self, place: Any, spec: ClusterSpec, console: object, *, merge: bool) -> Cluster:
+    def up(self, place: Any, spec: ClusterSpec, console: object, *, merge: bool, **_: object) -> Cluster:
         assert place.provider is self
         self.ups.append((spec.name, merge))
         if self.cannot:
