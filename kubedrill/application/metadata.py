@@ -40,6 +40,11 @@ def is_deleting(item: Object) -> bool:
     return bool(item["metadata"].get("deletionTimestamp"))
 
 
+def is_owned_by(kind: str, item: Object) -> bool:
+    """Return whether an object has an owner of a kind."""
+    return any(owner["kind"] == kind for owner in item["metadata"].get("ownerReferences") or ())
+
+
 def selects_pod(namespace: str, selector: Object, pod: Object) -> bool:
     """Return whether the label selector of an object in a namespace selects a pod."""
     if pod["metadata"]["namespace"] != namespace:

@@ -10,6 +10,7 @@ import inspect
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from kubedrill.api import (
     CommandFailed,
@@ -23,10 +24,10 @@ from kubedrill.api import (
     SlowService,
     names,
 )
+from kubedrill.application.metadata import is_owned_by
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.drain import require_drainable
-from kubedrill.kube.objects import Object
 from kubedrill.rehearsal import node_loss, readiness
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.record import Dependency, Part, RowKind
@@ -115,30 +116,24 @@ def rollout(lab: Lab, app: Application) -> Iterator[Part]:
     for pod in readiness.list_operated_pods(lab.read(app.inventory)):
         owner = pod["metadata"]["ownerReferences"][0]
         lab.note(f"the {owner['kind']} {owner['name']} is not restarted: only its operator can")
-    for group in _group_by_pods(rolling):
-        for workload in group:
-            yield Part(f"{workload} restarts", lab.now(), hit=app.rows_of(workload))
-            target = f"{workload.kind.lower()}/{workload.name}"
-            arguments = ("rollout", "restart", f"--namespace={workload.namespace}", target)
-            lab.change(f"$ kubectl {' '.join(arguments)}")
-            lab.kubectl_retrying(*arguments)
-        app.await_normal("the new pods serve")
+    for workload in rolling:
+        app.await_turn(partial(_has_room_for, workload))
+        yield Part(f"{workload} restarts", lab.now(), hit=app.rows_of(workload))
+        target = f"{workload.kind.lower()}/{workload.name}"
+        arguments = ("rollout", "restart", f"--namespace={workload.namespace}", target)
+        lab.change(f"$ kubectl {' '.join(arguments)}")
+        lab.kubectl_retrying(*arguments)
+    app.await_normal("the new pods serve")
     app.await_old_pods()
     app.await_normal("all Services respond")
 
 
-def _group_by_pods(workloads: Sequence[Workload]) -> list[list[Workload]]:
-    groups: list[list[Workload]] = []
-    pods = 0
-    for workload in workloads:
+def _has_room_for(workload: Workload, unready: Sequence[Workload]) -> bool:
+    starting = 0
+    for each in (workload, *unready):
         # The other kinds replace one pod at a time.
-        starting = workload.replicas if workload.kind == "Deployment" else 1
-        if not groups or pods + starting > _PODS_AT_ONCE:
-            groups.append([])
-            pods = 0
-        groups[-1].append(workload)
-        pods += starting
-    return groups
+        starting += each.replicas if each.kind == "Deployment" else 1
+    return not unready or starting <= _PODS_AT_ONCE
 
 
 @event("drain", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
@@ -146,7 +141,7 @@ def drain(lab: Lab, app: Application) -> Iterator[Part]:
     """Drain each worker in turn, as an upgrade does."""
     # Pods that can move leave the last worker for good, which spares the crashes a node.
     for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
-        evicted = [pod for pod in app.pods_on([node]) if not _is_of_daemon_set(pod)]
+        evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
         if not evicted:
             continue
         part = Part(f"{node} is drained", lab.now(), hit=app.rows_with(evicted))
@@ -160,17 +155,12 @@ def drain(lab: Lab, app: Application) -> Iterator[Part]:
             continue
         try:
             with lab.fault(Drain(node, app.timeout, delete_data=True), role="runs pods of yours"):
-                lab.hold(1)
+                pass  # the injection is the drain, and ends once the last pod has left
         except CommandFailed as error:
             last_line = error.output.strip().rpartition("\n")[2]
             part.blocked = f"the drain of {node} did not end: {last_line}"
             lab.say(part.blocked)
         app.await_normal("all pods are ready again")
-
-
-def _is_of_daemon_set(pod: Object) -> bool:
-    owners = pod["metadata"].get("ownerReferences") or ()
-    return any(owner["kind"] == "DaemonSet" for owner in owners)
 
 
 @event("node-failure", nature=Nature.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from kubedrill.api import NODE_GRACE, CheckResult, Fault, Lab, NodeSnapshot, Partition, recovery
-from kubedrill.application.metadata import is_deleting
+from kubedrill.application.metadata import is_deleting, is_owned_by
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.errors import TimedOut
 from kubedrill.kube import objects
@@ -108,18 +108,24 @@ def lose(
 
 
 def _evict(lab: Lab, pods: Sequence[Object]) -> dict[Key, float]:
-    """Delete pods now, as Kubernetes does when their toleration ends. Return these tolerations."""
+    """Delete pods now, as Kubernetes does when their toleration ends. Return these tolerations.
+
+    The pods of StatefulSets stay: nothing would replace them before their node returns.
+    """
     tolerations = {}
     names_by_namespace: dict[str, list[str]] = {}
     for pod in pods:
         seconds = bystanders.unreachable_for(pod)
-        if seconds < math.inf:
-            key = Key.of(pod)
-            tolerations[key] = seconds
+        if seconds == math.inf:
+            continue
+        key = Key.of(pod)
+        tolerations[key] = seconds
+        if not is_owned_by("StatefulSet", pod):
             names_by_namespace.setdefault(key.namespace, []).append(key.name)
-    number = count(len(tolerations), "pod")
-    longest = max(tolerations.values(), default=0)
-    lab.change(f"evicting {number} now; Kubernetes would wait up to {longest:g} s")
+    if names_by_namespace:
+        number = count(sum(map(len, names_by_namespace.values())), "pod")
+        longest = max(tolerations.values())
+        lab.change(f"evicting {number} now; Kubernetes would wait up to {longest:g} s")
     for namespace, names in names_by_namespace.items():
         flags = (f"--namespace={namespace}", "--ignore-not-found", "--wait=false")
         lab.kubectl_retrying("delete", "pods", *flags, *names)
@@ -188,9 +194,8 @@ def _unschedulable(workload: Workload) -> int:
 
 def _are_not_ready(lost: Sequence[str], nodes: Sequence[NodeSnapshot]) -> CheckResult:
     ready = [node.name for node in nodes if node.name in lost and node.ready]
-    return not ready, "still Ready" if len(ready) == len(
-        lost
-    ) else f"{', '.join(ready)} still Ready"
+    why = "still Ready" if len(ready) == len(lost) else f"{', '.join(ready)} still Ready"
+    return not ready, why
 
 
 def _take_pods(nodes: Sequence[NodeSnapshot]) -> CheckResult:

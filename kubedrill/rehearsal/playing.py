@@ -31,6 +31,10 @@ from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
 _BASELINE_SECONDS = 3
+# Seconds of an event before its first fault: an outage begins with the requests that are open then.
+_LEAD = 1
+# No event is about the API, and each read costs the host a TLS handshake.
+_API_INTERVAL = 1.0
 _OLD_PROBE = "the nodes of this cluster come from an older release of kubedrill"
 # The samples of the user's own clients, and of ready pods.
 MoreSamples = Mapping[Lane, Sequence[Sample]]
@@ -102,13 +106,15 @@ def _play_events(
     lab: Lab, application: Application, events: Sequence[Event], settings: Settings
 ) -> list[PlayedEvent]:
     played: list[PlayedEvent] = []
+    calm_since = lab.now() - _LEAD * lab.cluster.slow  # the baseline
     for event in events:
         is_planned = event.kind.nature is Nature.PLANNED
         if is_planned and played and played[-1].kind.nature is not Nature.PLANNED:
             application.await_slow_requests()  # the last event may have left some hanging
         lab.say(f"{event.kind.name}: {event.play.__doc__}")
         problem_before = _verify_before(lab, settings, event.kind, is_first=not played)
-        parts, error = _play_parts(lab, application, event)
+        parts, error = _play_parts(lab, application, event, calm_since)
+        calm_since = lab.now()
         if error:
             played.append(PlayedEvent(event.kind, parts, error, problem_before))
             break  # the application is not as it was, so no other event can follow
@@ -121,7 +127,9 @@ def _play_events(
     return played + not_played
 
 
-def _play_parts(lab: Lab, application: Application, event: Event) -> tuple[tuple[Part, ...], str]:
+def _play_parts(
+    lab: Lab, application: Application, event: Event, calm_since: float
+) -> tuple[tuple[Part, ...], str]:
     """Return the parts of an event, and why it broke off; '' if it ran to its end."""
     parts: list[Part] = []
     problem = ""
@@ -130,13 +138,20 @@ def _play_parts(lab: Lab, application: Application, event: Event) -> tuple[tuple
             if parts:
                 parts[-1].end = part.start
             else:
-                lab.hold(1)  # an outage begins with the requests that are open at the fault
+                _lead_in(lab, part, calm_since)
             parts.append(part)
     except Unmet as error:
         problem = str(error)
     if parts:
         parts[-1].end = lab.now()
     return tuple(parts), problem
+
+
+def _lead_in(lab: Lab, part: Part, calm_since: float) -> None:
+    """Let an event begin a moment before its first fault, but not before the last event's end."""
+    slowdown = lab.cluster.slow
+    part.start = min(part.start, max(calm_since, lab.now() - _LEAD * slowdown))
+    lab.hold(max(0, _LEAD - (lab.now() - part.start) / slowdown))
 
 
 def _play_drill(
@@ -215,7 +230,8 @@ class _ServiceMonitor(Monitor):
     """Samples the user's Services and reads of the API. Other probes would only take CPU."""
 
     def _probes(self, way: Access, run: str) -> list[Probe]:
-        lane = Lane("api-read", "API read, new connection each time", self._interval, "read", "new")
+        interval = max(self._interval, _API_INTERVAL)
+        lane = Lane("api-read", "API read, new connection each time", interval, "read", "new")
         return [ApiRead(lane, way.endpoint())]
 
     def doubts(self) -> list[str]:

@@ -21,16 +21,18 @@ def rolls(workload: Workload) -> bool:
 
 def all_ready(inventory: Inventory) -> CheckResult:
     """Return whether all workloads are ready, and all pods that operators run without one."""
-    waiting = []
-    for workload in inventory.workloads:
-        if not _is_ready(workload):
-            waiting.append(_describe_waiting(workload))
+    waiting = [_describe_waiting(workload) for workload in list_unready(inventory)]
     for pod in list_operated_pods(inventory):
         if not objects.is_ready(pod):
             waiting.append(f"the pod {named(pod)} is not ready")
     if not waiting:
         return True, f"{len(inventory.workloads)} ready"
     return False, "; ".join(waiting[:3])
+
+
+def list_unready(inventory: Inventory) -> list[Workload]:
+    """Return the workloads that lack a pod, or have one that is old or not ready."""
+    return [workload for workload in inventory.workloads if not _is_ready(workload)]
 
 
 def list_operated_pods(inventory: Inventory) -> list[Object]:

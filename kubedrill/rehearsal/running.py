@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Protocol
 
@@ -177,6 +177,16 @@ class Application:
         """Wait until all workloads are ready. Raise Unmet if they are not."""
         what = "all workloads are ready"
         self._lab.expect(what, self.inventory, self._is_whole, within=self.timeout, every=1)
+
+    def await_turn(self, may_go_on: Callable[[Sequence[Workload]], bool]) -> None:
+        """Wait until the workloads that are not ready allow a step. Raise Unmet if they do not."""
+
+        def check(inventory: Inventory) -> CheckResult:
+            return may_go_on(readiness.list_unready(inventory)), readiness.all_ready(inventory)[1]
+
+        if not check(self._lab.read(self.inventory))[0]:
+            what = "enough of the new pods are ready"
+            self._lab.expect(what, self.inventory, check, within=self.timeout, every=0.5)
 
     def await_normal(self, what: str) -> None:
         """Wait until all workloads are ready and each probe succeeds. Raise Unmet if not."""

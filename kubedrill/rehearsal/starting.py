@@ -148,7 +148,7 @@ class Start:
         timeout = self._application.timeout
         with self.blaming():
             try:
-                self._lab.expect(what, self._look, check_and_note, within=timeout, every=1)
+                self._lab.expect(what, self._look, check_and_note, within=timeout, every=0.5)
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:

@@ -6,9 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.rehearsal import events
+from kubedrill.rehearsal import events, readiness
 from kubedrill.rehearsal.event_kinds import Nature
 from kubedrill.rehearsal.record import Dependency
 from kubedrill.rehearsal.reporting import Result
@@ -78,6 +79,42 @@ class TestEvents:
         killed = [line for line in cluster.did if line.startswith("Kill")]
         assert killed == ["KillNode worker-1", "KillNode worker-3"]
         assert "it is down until the node is back" in notes_of(result, "shop/db")[-1]
+
+    def test_the_pod_of_a_stateful_set_stays_on_its_lost_node(
+        self, cluster: ScriptedCluster
+    ) -> None:
+        cluster.places = {"web": ["worker-3", "worker-1"]}
+        cluster.rehearse(*LONE, *DATABASE, event=("node-failure",))
+        (eviction,) = [line for line in cluster.did if line.startswith("delete pods")]
+        assert ("web-" in eviction, "db-" in eviction) == (True, False)
+        assert "evicting 1 pod now; Kubernetes would wait up to 300 s" in cluster.said
+
+    @pytest.mark.parametrize(("replicas", "restarted"), [(3, 2), (4, 1)])
+    def test_a_rollout_starts_at_most_five_pods_at_a_time(
+        self,
+        cluster: ScriptedCluster,
+        monkeypatch: pytest.MonkeyPatch,
+        replicas: int,
+        restarted: int,
+    ) -> None:
+        def list_restarted(inventory: Inventory) -> list[Workload]:
+            names = [line.rpartition("/")[2] for line in cluster.did]
+            return [workload for workload in inventory.workloads if workload.name in names]
+
+        monkeypatch.setattr(readiness, "list_unready", list_restarted)
+        both = [*application("api", replicas), *WEB]
+        result = cluster.rehearse(*both, event=("rollout",), timeout="5s")
+        assert (len(cluster.did), result.run.verdict) == (restarted, "failed")
+
+    def test_each_event_begins_a_second_before_its_fault_and_after_the_last_event(
+        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        faults = []
+        monkeypatch.setattr(cluster, "change", lambda _: faults.append(cluster.now()))
+        monkeypatch.setattr(events, "require_drainable", lambda *_: faults.append(cluster.now()))
+        rollout, drain = cluster.rehearse(*LONE, event=TWO_EVENTS).record.played.events
+        assert faults[:2] == [rollout.parts[0].start + 1, drain.parts[0].start + 1]
+        assert drain.parts[0].start == rollout.parts[-1].end
 
     def test_a_pod_that_is_never_evicted_waits_for_its_node(self, cluster: ScriptedCluster) -> None:
         patient = application("web", 1, tolerations=[TOLERATION])
