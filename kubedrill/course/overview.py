@@ -16,6 +16,7 @@ _WORDS = {
     "en": {
         "head": "Practice for the CKA: {} labs, each on a real cluster. You have solved {}.",
         "open": "The lab {0} is open. To read its task again: invoke course {0}",
+        "unfinished": "The last --break, --exam or --undo has not finished. If you interrupted it, run it again.",
         "begin": "Begin with these:",
         "continue": "Continue with these:",
         "progress": "{:>2} of {:>2} solved, {} % of the exam",
@@ -32,6 +33,7 @@ _WORDS = {
     "zh": {
         "head": "CKA 练习：共 {} 个实验，都在真实的集群上进行。你已解决 {} 个。",
         "open": "实验 {0} 正在进行。再看一遍题目：invoke course {0}",
+        "unfinished": "上一次 --break、--exam 或 --undo 还没有结束。如果它被中断了，请再运行一次。",
         "begin": "从这些开始：",
         "continue": "接下来做这些：",
         "progress": "已解决 {:>2}/{:>2}，占考试的 {} %",
@@ -53,13 +55,21 @@ def first_page(
     solved: Mapping[str, float],
     language: str,
     open_lab: str = "",
+    *,
+    is_unfinished: bool = False,
 ) -> Iterator[str]:
-    """Yield the next labs in the order of study, the progress, and what to type."""
+    """Yield the next labs in the order of study, the progress, and what to type.
+
+    Args:
+        is_unfinished: whether a command is still preparing or undoing a lab, or was interrupted.
+    """
     words = _WORDS[language]
     done = sum(lab.name in solved for lab in labs)
     yield words["head"].format(len(labs), done)
     if open_lab:
         yield words["open"].format(open_lab)
+    if is_unfinished:
+        yield words["unfinished"]
     commands = [
         ("invoke course --list", words["list"]),
         ("invoke course --exam", words["exam"]),

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from kubedrill.course.catalogue import Question, Repair, on_cluster
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
+from kubedrill.terminal.console import several
 from kubedrill.terminal.program_name import DEFAULT_CLUSTER, hinted
 from kubedrill.terminal.terminal_text import width_of
 
@@ -20,7 +21,8 @@ _WORDS = {
         "solved": "solved in {}",
         "report": "A colleague reports: {}",
         "task": "Your task: {}",
-        "needs": "The lab needs a cluster with {}. If the cluster is missing, --break creates it.",
+        "needs": "The lab needs a cluster with {} and {}{}. If you have none, --break creates it.",
+        "previous": ", on the previous version of Kubernetes",
         "where": "The lab's objects are in the namespace shop.",
         "saved": "Undoing this lab restores a checkpoint, so all your other changes to the cluster are lost, too.",
         "begin": "begin this lab",
@@ -59,7 +61,8 @@ _WORDS = {
         "solved": "已解决，用时 {}",
         "report": "同事反映：{}",
         "task": "你的任务：{}",
-        "needs": "这个实验需要这样的集群：{}。如果集群不存在，--break 会创建它。",
+        "needs": "这个实验需要一个有 {} 个控制平面节点和 {} 个工作节点的集群{}。如果集群不存在，--break 会创建它。",
+        "previous": "，并且运行 Kubernetes 的上一个版本",
         "where": "实验的各个对象都在命名空间 shop 里。",
         "saved": "还原这个实验时会恢复检查点，你在集群里做的其他修改也会一并消失。",
         "begin": "开始这个实验",
@@ -142,10 +145,18 @@ def report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
             ("invoke course --undo", words["give up"]),
         ]
     else:
-        needs = [f"{key}: {value}" for key, value in repair.needs.items()]
-        yield words["needs"].format(", ".join(needs))
+        yield _describe_needs(repair, language)
         commands = [(f"invoke course --break {repair.name}", words["begin"])]
     yield from next_commands(commands, language)
+
+
+def _describe_needs(repair: Repair, language: str) -> str:
+    words = _WORDS[language]
+    planes, workers = repair.needs["controlPlanes"], repair.needs["workers"]
+    if language == "en":
+        planes, workers = several(planes, "control-plane node"), several(workers, "worker")
+    version = words["previous"] if repair.needs.get("kubernetes") == "previous" else ""
+    return words["needs"].format(planes, workers, version)
 
 
 def hint(repair: Repair, number: int, cluster: str, language: str) -> str:

@@ -219,7 +219,7 @@ def preparing(
     try:
         if saved:
             _save(cluster, lab, console)
-        with console.step("start of the shop"):
+        with console.step("started the web shop whose downtime the lab measures"):
             # These are undone after the shop, whose claims keep volumes alive.
             setting.inject(*(Reserved(tuple(one.creates)) for one in labs if one.creates), shop.application())
             setting.run(_FORGET.format("kube-system"), check=False)

@@ -128,13 +128,14 @@ def fault_name(fault: FaultSpan) -> str:
 
 def _phases(run: Run) -> _Row:
     events = rehearsed_events(run)
+    title = "Rehearsed events" if events else "Phases"
     phases = events or run.phases
     phases = [replace(phase, name=stored_words.current(phase.name)) for phase in phases]
     lines = [[phase.name, f"{moment(phase.start)} to {moment(phase.end)}"] for phase in phases]
     bars = _bars("phases", [(phase.start, phase.end) for phase in phases], lines, 0, _NAMED, "$phase")
     bars["marker"]["color"] = ["$phase" if number % 2 else "$phase-other" for number in range(len(phases))]
     named = _with_texts(bars, [phase.name for phase in phases])
-    return _Row("Rehearsed events" if events else "Phases", "" if phases else "none", [named])
+    return _Row(title, "" if phases else "none", [named])
 
 
 def _on_purpose(outages: Sequence[Intended], row: int) -> _Row:

@@ -38,7 +38,8 @@ def course(console: Console, name: str | None, language: str, cluster_name: str 
     now = practice.current(cluster_name)
     open_lab = now.lab if now and now.since and now.lab in labs else ""
     if not name:
-        lines = overview.first_page([*labs.values()], practice.solved(), spoken, open_lab)
+        is_unfinished = now is not None and not now.since
+        lines = overview.first_page([*labs.values()], practice.solved(), spoken, open_lab, is_unfinished=is_unfinished)
     elif name not in known:
         todo = habits.advice_for_course(name, []) or ["see all labs: invoke course --list"]
         meant = "" if name in habits.COURSE_WORDS else _nearest(name, known)
@@ -187,6 +188,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         wait: repeat the checks of a lab for as long as a right fix may take to show.
     """
     spoken = syllabus.language(language)
+    _require_cluster_or_lab(console, name)
     with alone(console, name) as (place, there):
         if there.installing:
             return _check_installation(console, place, there, spoken)
@@ -210,6 +212,14 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         practice.record(done)
     show(console, pages.end(repair, done.solved - done.since, done.hints, gaps, spoken, peeked=done.peeked))
     return 0
+
+
+def _require_cluster_or_lab(console: Console, name: str) -> None:
+    """Advise --break if there is no cluster. The usual advice, `up`, would open no lab."""
+    provider = cluster.lab(console).provider
+    provider.check()
+    if name not in provider.clusters():
+        _open(name)
 
 
 def _check_installation(console: Console, place: Platform, there: Cluster, spoken: str) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,7 +11,7 @@ import tasks
 from kubedrill.cli.commands import course as commands
 from kubedrill.course import syllabus as course
 from kubedrill.course import syllabus as page
-from kubedrill.errors import InvalidSpec
+from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -115,3 +116,21 @@ def test_on_another_cluster(command: str, moved: str) -> None:
 def test_a_topic_points_to_its_labs() -> None:
     with pytest.raises(InvalidSpec, match="this topic has the labs: robot-forbidden"):
         commands.course(Console(), "rbac", "en")
+
+
+def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch) -> None:
+    provider = SimpleNamespace(check=lambda: None, clusters=list)
+    monkeypatch.setattr(commands.cluster, "lab", lambda _: SimpleNamespace(provider=provider))
+    monkeypatch.setattr(commands.practice, "current", lambda _: None)
+    with pytest.raises(KubedrillError, match="no lab is open") as caught:
+        commands.check(Console(), "cka", "en")
+    assert "course --break" in caught.value.todo[0]
+
+
+@pytest.mark.parametrize(("since", "is_told"), [(0.0, True), (1.0, False)])
+def test_the_first_page_tells_of_an_interrupted_lab(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], since: float, is_told: bool
+) -> None:
+    monkeypatch.setattr(commands.practice, "current", lambda _: commands.Practice("no-room", since))
+    commands.course(Console(), None, "en")
+    assert ("has not finished" in capsys.readouterr().out) == is_told

@@ -40,6 +40,17 @@ def test_the_first_page_when_all_is_solved() -> None:
     assert f"You have solved {len(LABS)}." in page
 
 
+@pytest.mark.parametrize(
+    ("lab", "needs"),
+    [
+        ("no-room", "with 1 control-plane node and 2 workers. "),
+        ("upgrade-cluster", "2 workers, on the previous version of Kubernetes. "),
+    ],
+)
+def test_a_lab_names_its_cluster_in_words(lab: str, needs: str) -> None:
+    assert needs in "\n".join(pages.report(catalogue.find(lab), "", "en"))
+
+
 def test_the_order_of_study_goes_by_level_and_names_only_labs() -> None:
     assert [name for name in ORDER if name in study._ORDER.split()] == study._ORDER.split()
     new = LABS[0].model_copy(update={"name": "mine"})
