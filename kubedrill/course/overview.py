@@ -16,7 +16,7 @@ _WORDS = {
     "en": {
         "head": "Practice for the CKA: {} labs, each on a real cluster. You have solved {}.",
         "open": "The lab {0} is open. To read its task again: invoke course {0}",
-        "unfinished": "The last --break, --exam or --undo has not finished. If you interrupted it, run it again.",
+        "unfinished": "The last --break, --exam or --undo has not finished. If it broke off, repeat it.",
         "begin": "Begin with these:",
         "continue": "Continue with these:",
         "progress": "{:>2} of {:>2} solved, {} % of the exam",

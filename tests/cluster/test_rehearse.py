@@ -39,6 +39,7 @@ def test_planted_weaknesses_are_found_and_the_fixes_remove_them(place: Platform,
     run = rehearse(tmp_path, WEAK, "--with-fixes", "--allow=one-replica:web")
     assert place.provider.clusters() == before
     demand(run, "failed")
+    assert not [step for step in run.steps if "CoreDNS moves" in step.text], "it started on a worker"
     web = row(run.cells, "default/web")
     assert [web[event].state for event in MOVES] == 4 * ["failed"]
     assert "no-readiness" in web["rollout"].rules

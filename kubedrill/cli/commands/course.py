@@ -38,8 +38,13 @@ def course(console: Console, name: str | None, language: str, cluster_name: str 
     now = practice.current(cluster_name)
     open_lab = now.lab if now and now.since and now.lab in labs else ""
     if not name:
-        is_unfinished = now is not None and not now.since
-        lines = overview.first_page([*labs.values()], practice.solved(), spoken, open_lab, is_unfinished=is_unfinished)
+        lines = overview.first_page(
+            [*labs.values()],
+            practice.solved(),
+            spoken,
+            open_lab,
+            is_unfinished=now is not None and not now.since,
+        )
     elif name not in known:
         todo = habits.advice_for_course(name, []) or ["see all labs: invoke course --list"]
         meant = "" if name in habits.COURSE_WORDS else _nearest(name, known)
@@ -215,10 +220,10 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
 
 
 def _require_cluster_or_lab(console: Console, name: str) -> None:
-    """Advise --break if there is no cluster. The usual advice, `up`, would open no lab."""
+    """Advise --break if there is no cluster at all. The usual advice, `up`, would open no lab."""
     provider = cluster.lab(console).provider
     provider.check()
-    if name not in provider.clusters():
+    if not provider.clusters():
         _open(name)
 
 
