@@ -112,7 +112,9 @@ class PodLogs:
 
     def _take(self, log: _Log, pod: str) -> None:
         known = len(log.lines)
-        for line in self._read(pod, log.newest).splitlines():
+        # The last line has no end if the pod is still writing it. The next read has it whole.
+        *lines, _ = self._read(pod, log.newest).split("\n")
+        for line in lines:
             written, _, text = line.partition(" ")
             try:
                 at = datetime.fromisoformat(written).timestamp()

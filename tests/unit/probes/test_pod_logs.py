@@ -53,6 +53,17 @@ def test_no_line_is_lost_or_counted_twice_when_pods_come_and_go() -> None:
     assert [since == "" for _, since in cluster.asked] == [True, False, True, False]
 
 
+def test_a_line_that_is_half_written_is_read_the_next_time() -> None:
+    cluster, now = Cluster(), time.time()
+    logs = PodLogs(cluster.pods, cluster.read)
+    cluster.logs["a"] = [line(now - 1), line(now)[:45]]
+    logs.look()
+    cluster.logs["a"][-1] = line(now)
+    logs.look()
+    (found,) = logs.samples(now - 10)
+    assert (len(found.lanes["pod-dns"]), found.noise) == (2, ())
+
+
 @pytest.mark.parametrize("ahead", [-60.0, 0.0, 5.0])
 def test_times_of_a_node_with_another_clock_are_corrected(ahead: float) -> None:
     cluster, now = Cluster(), time.time()
