@@ -138,7 +138,8 @@ def test_the_manual(lab: Cluster, tmp_path: Path) -> None:
     name = lab.spec.name
     *before, listed, opened = commands("Ingress and Gateway")
     own = ["kubectl create namespace manual", "kubectl config set-context --current --namespace=manual"]
-    for command in (*own, *commands("Deploy a web server"), *before):
+    addresses = commands("At the address of a load balancer")[0]
+    for command in (*own, *commands("Deploy a web server"), addresses, *before):
         followed(name, command, tmp_path)
     (ip,) = until(
         lambda: re.findall(r"\b[0-9]+(?:\.[0-9]+){3}\b", followed(name, listed, tmp_path)),
