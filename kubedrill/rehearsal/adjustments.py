@@ -180,7 +180,7 @@ def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
 def place_dns_early(control_plane: Node) -> None:
     """Let kubeadm put CoreDNS on the control plane, if it has yet to install CoreDNS."""
     path = f"{kubeadm_config.PATCHES}/corednsdeployment-rehearsal+strategic.json"
-    control_plane.write([File(path, _dns_patch(""))])
+    control_plane.write([File(path, _select_dns_node(""))])
 
 
 def await_system_pods(lab: Lab) -> None:
@@ -201,11 +201,12 @@ def await_system_pods(lab: Lab) -> None:
 
 def _patch_dns(label_value: str | None) -> str:
     """Return the command that ties CoreDNS to the control plane; with None, that frees it."""
-    patch = _dns_patch(label_value)
+    patch = _select_dns_node(label_value)
     return f"kubectl --namespace kube-system patch deployment coredns --patch '{patch}'"
 
 
-def _dns_patch(label_value: str | None) -> str:
+def _select_dns_node(label_value: str | None) -> str:
+    """Return the patch of CoreDNS's nodeSelector, as JSON."""
     pod = {"spec": {"nodeSelector": {CONTROL_PLANE: label_value}}}
     return json.dumps({"spec": {"template": pod}})
 

@@ -155,7 +155,7 @@ def drain(lab: Lab, app: Application) -> Iterator[Part]:
             continue
         try:
             with lab.fault(Drain(node, app.timeout, delete_data=True), role="runs pods of yours"):
-                pass  # the injection is the drain, and ends once the last pod has left
+                pass  # entering the block drains the node, and leaving it uncordons the node
         except CommandFailed as error:
             last_line = error.output.strip().rpartition("\n")[2]
             part.blocked = f"the drain of {node} did not end: {last_line}"
