@@ -139,6 +139,7 @@ def _has_room_for(workload: Workload, unready: Sequence[Workload]) -> bool:
 @event("drain", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[Part]:
     """Drain each worker in turn, as an upgrade does."""
+    budgets = lab.read(lambda: lab.api.items("/apis/policy/v1/poddisruptionbudgets"))
     # Pods that can move leave the last worker for good, which spares the crashes a node.
     for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
         evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
@@ -147,7 +148,8 @@ def drain(lab: Lab, app: Application) -> Iterator[Part]:
         part = Part(f"{node} is drained", lab.now(), hit=app.rows_with(evicted))
         yield part
         try:
-            require_drainable(lab.control_planes()[0], node, _DRAIN_FLAGS, "")
+            if budgets:  # nothing else can block a forced drain
+                require_drainable(lab.control_planes()[0], node, _DRAIN_FLAGS, "")
         except KubedrillError as error:
             part.hit = ()
             part.blocked = error.what

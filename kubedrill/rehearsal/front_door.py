@@ -157,7 +157,7 @@ def _try_doors(lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings) ->
         return all(_works(door, seen, wanted) for door, seen in zip(doors, found, strict=True)), ""
 
     with contextlib.suppress(TimedOut):  # `judge_doors` tells of each door that does not work
-        lab.expect_quietly(send, all_work, within=_OPENS)
+        lab.expect_quietly(send, all_work, within=_OPENS, every=0.1)
     return statuses
 
 

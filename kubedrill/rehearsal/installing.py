@@ -10,8 +10,10 @@ from kubedrill.application.metadata import named
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
 from kubedrill.host import cache
+from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal import adjustments, clients, front_door, guards, sources
 from kubedrill.rehearsal.installer import Installer
+from kubedrill.rehearsal.probes import service_of
 from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.record import RowKind
 from kubedrill.rehearsal.releasing import Release
@@ -81,13 +83,17 @@ def _aim(
     plan = plan.with_routes(undo.enter_context(opening))
     for note in (*plan.doors.notes, *plan.rows.notes):
         lab.note(note)
-    for probe in plan.rows.in_probe_pod.values():
-        lab.add_service(probe)
-    kept = {row: lab.add_service(probe) for row, probe in plan.rows.list_kept_probes().items()}
-    plan = replace(plan, rows=plan.rows.with_kept_lanes(kept))
-
     inventory = application.with_services()
     services = {named(service): service for service in inventory.services}
+
+    def add(probe: OwnService) -> str:
+        return lab.services.add(probe, services.get(service_of(probe)))
+
+    for probe in plan.rows.in_probe_pod.values():
+        add(probe)
+    kept = {row: add(probe) for row, probe in plan.rows.list_kept_probes().items()}
+    plan = replace(plan, rows=plan.rows.with_kept_lanes(kept))
+
     workloads = {str(workload): workload for workload in inventory.workloads}
     started = {}
     with_rows = zip(plan.settings.clients, plan.rows.of_kind(RowKind.CLIENT), strict=True)

@@ -15,7 +15,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.rehearsal import proxies
 from kubedrill.rehearsal.guards import Key
 from kubedrill.rehearsal.record import RECOVERY_SECONDS, Eviction, Part
-from kubedrill.rehearsal.running import Application
+from kubedrill.rehearsal.running import POLL, Application
 from kubedrill.report.formatting import count
 from kubedrill.scenario import bystanders
 
@@ -157,11 +157,12 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
         return not failing, f"requests fail: {', '.join(failing)}"
 
     try:
-        inventory = lab.expect_quietly(app.inventory, is_replaced, within=app.timeout / 2)
+        patience = app.timeout / 2
+        inventory = lab.expect_quietly(app.inventory, is_replaced, within=patience, every=POLL)
         if _stuck(inventory, lost):
             lab.hold(_PAUSE)
         else:  # without a readiness probe, a pod is ready before it serves
-            lab.expect_quietly(app.failing_rows, all_respond, within=20)
+            lab.expect_quietly(app.failing_rows, all_respond, within=20, every=POLL)
     except TimedOut as error:
         evidence = "; ".join(error.evidence)
         lab.say(f"the application does not recover without the lost nodes: {evidence}")

@@ -30,7 +30,7 @@ from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
-_BASELINE_SECONDS = 3
+_BASELINE_SECONDS = 2
 # Seconds of an event before its first fault: an outage begins with the requests that are open then.
 _LEAD = 1
 # No event is about the API, and each read costs the host a TLS handshake.

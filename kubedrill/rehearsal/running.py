@@ -34,6 +34,8 @@ _MORE_PATHS = {"Job": "/apis/batch/v1/jobs"}
 _SERVICES = {"Service": "/api/v1/services"}
 # Requests in a row that each probe must have passed before the next event begins.
 _GOOD_IN_A_ROW = 5
+# Seconds between two looks at a recovering application. A rehearsal has some twenty such waits.
+POLL = 0.25
 
 
 class Versions(Protocol):
@@ -186,7 +188,7 @@ class Application:
 
         if not check(self._lab.read(self.inventory))[0]:
             what = "enough of the new pods are ready"
-            self._lab.expect(what, self.inventory, check, within=self.timeout, every=0.5)
+            self._lab.expect(what, self.inventory, check, within=self.timeout, every=POLL)
 
     def await_normal(self, what: str) -> None:
         """Wait until all workloads are ready and each probe succeeds. Raise Unmet if not."""
@@ -200,7 +202,7 @@ class Application:
                 return False, f"requests fail: {', '.join(failing)}"
             return True, why
 
-        self._lab.expect(what, self.inventory, check, within=self.timeout, every=0.5)
+        self._lab.expect(what, self.inventory, check, within=self.timeout, every=POLL)
 
     def _is_whole(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))

@@ -438,13 +438,14 @@ class Lab:
         *,
         within: float,
         what: str = "a settled cluster",
+        every: float = 0.5,
     ) -> T:
         """Wait until a check holds, without a line in the event log. Raise TimedOut if it does not."""
         return until(
             read,
             check,
             within=self.cluster.limit(within),
-            every=0.5 * self.patience,
+            every=every * self.patience,
             what=what,
             transient=_TRANSIENT,
         )

@@ -82,11 +82,11 @@ class Services:
             raise Inconclusive(f"--target: no worker {role}; their values of {key}: {', '.join(known) or 'none'}")
         return self.watched.aim(self._lab.api, among) or Target(among[0], role, "--target")
 
-    def add(self, service: OwnService) -> str:
-        """Sample a service, and return the name of its probe."""
+    def add(self, service: OwnService, found: Object | None = None) -> str:
+        """Sample a service, and return the name of its probe. `found` is its object, if known."""
         service = own_service.beside(service, self._lab.monitor.own)
         if service.inside:
-            found = self._service(*own_service.place(service))
+            found = found or self._service(*own_service.place(service))
             service = own_service.located(service, found)
             self.watched.add(service, found)
         else:

@@ -199,7 +199,7 @@ class ScriptedCluster:
         self.requirements: list[Requirement] = []
         self.hit_by_drill = True
         watched = SimpleNamespace(add=self._watch, was_hit=lambda _: self.hit_by_drill, down_times=lambda _: [])
-        self.services = SimpleNamespace(watched=watched)
+        self.services = SimpleNamespace(watched=watched, add=self._add_service)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
             own=[],
@@ -329,7 +329,7 @@ class ScriptedCluster:
     def _watch(self, probe: Any, service: Item) -> None:
         self.watched.append((probe.lane, service["metadata"]["name"]))
 
-    def add_service(self, probe: Any) -> str:
+    def _add_service(self, probe: Any, _: Item | None) -> str:
         self.monitor.own.append(probe)
         if probe.text.startswith("kubedrill/front-door"):
             self._probed[probe.lane] = {"metadata": {"name": "front-door"}}
@@ -402,7 +402,7 @@ class ScriptedCluster:
             return ""
         return json.dumps(matches[0] if len(matches) == 1 else {"items": matches})
 
-    def expect_quietly(self, read: Callable, check: Callable, *, within: float) -> Any:
+    def expect_quietly(self, read: Callable, check: Callable, *, within: float, **_: float) -> Any:
         deadline = self.now() + within
         while True:
             state = read()

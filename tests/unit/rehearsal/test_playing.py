@@ -21,6 +21,12 @@ from scripted_cluster import TOLERATION, ScriptedCluster, application
 WEB = application("web", 2)
 LONE = application("web", 1)
 DATABASE = application("db", 1, "StatefulSet", nodeSelector={"node": "worker-3"})
+BUDGET = {
+    "apiVersion": "policy/v1",
+    "kind": "PodDisruptionBudget",
+    "metadata": WEB[0]["metadata"],
+    "spec": {"maxUnavailable": 1, "selector": WEB[0]["spec"]["selector"]},
+}
 TWO_EVENTS = ("rollout", "drain")
 
 
@@ -112,7 +118,8 @@ class TestEvents:
         faults = []
         monkeypatch.setattr(cluster, "change", lambda _: faults.append(cluster.now()))
         monkeypatch.setattr(events, "require_drainable", lambda *_: faults.append(cluster.now()))
-        rollout, drain = cluster.rehearse(*LONE, event=TWO_EVENTS).record.played.events
+        result = cluster.rehearse(*LONE, BUDGET, event=TWO_EVENTS)
+        rollout, drain = result.record.played.events
         assert faults[:2] == [rollout.parts[0].start + 1, drain.parts[0].start + 1]
         assert drain.parts[0].start == rollout.parts[-1].end
 
@@ -165,7 +172,7 @@ class TestEventsThatDoNotEnd:
             raise KubedrillError(f"a budget blocks {node}")
 
         monkeypatch.setattr(events, "require_drainable", refuse)
-        result = cluster.rehearse(*WEB, event=("drain", "rollout"))
+        result = cluster.rehearse(*WEB, BUDGET, event=("drain", "rollout"))
         assert result.run.verdict == "failed"
         assert states(result) == {"drain": "not hit", "rollout": "ok"}
         assert notes_of(result, "the event ends") == ["a budget blocks worker-1"]
