@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import contextlib
 import io
 import tarfile
 from collections.abc import Sequence
@@ -20,6 +22,13 @@ _TREES = (
     "/etc/cni/net.d",
     "/var/lib/kubelet/config.yaml",
 )
+# Prints one line for each tree: its tar in base64, or nothing if the tree is missing.
+_PACK = r"""
+for tree; do
+    [ ! -e "$tree" ] || tar --create --directory "${tree%/*}" "${tree##*/}" | base64 --wrap=0
+    echo
+done
+"""
 _STATES = (
     ("crictl-ps.txt", ["crictl", "ps", "--all"]),
     ("addresses.txt", ["ip", "address"]),
@@ -55,9 +64,12 @@ def _collect(node: Node, folder: Path) -> list[str]:
             (folder / name).write_text(read())
         except KubedrillError as error:
             problems.append(f"{node.name}: {name}: {error.what}")
+    packed = _pack_trees(node)
     for tree in _TREES:
         try:
-            unpack(node.read_tree(tree), folder)
+            tar = packed[tree] if packed else node.read_tree(tree)
+            if tar:
+                unpack(tar, folder)
         except NotFound:
             # A worker has no manifests, and a load balancer has no pods.
             continue
@@ -70,6 +82,19 @@ def _collect(node: Node, folder: Path) -> list[str]:
     except KubedrillError as error:
         problems.append(f"{node.name}: {error.what}")
     return problems
+
+
+def _pack_trees(node: Node) -> dict[str, bytes]:
+    """Return the tar of each tree, empty for a missing one. Only a running node can pack them.
+
+    One command takes less time than `read_tree` takes for one tree.
+    """
+    with contextlib.suppress(KubedrillError, ValueError):  # `read_tree` tries again, and says why
+        if node.state() == "running":
+            result = node.run(["sh", "-c", _PACK, "sh", *_TREES], show=False, timeout=60)
+            tars = [base64.b64decode(line, validate=True) for line in result.stdout.splitlines()]
+            return dict(zip(_TREES, tars, strict=True))
+    return {}
 
 
 def unpack(tree: bytes, folder: Path) -> None:

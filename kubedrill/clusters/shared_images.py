@@ -7,7 +7,9 @@ and imports only the manifest and the configuration. The image store works the s
 
 from __future__ import annotations
 
+import base64
 import contextlib
+import io
 import json
 import tarfile
 import uuid
@@ -23,11 +25,13 @@ from kubedrill.providers.base import Node
 
 _TIMEOUT = 600
 # Arguments: the archive, the prefix of the image's files, then CHAIN_ID:COMPRESSION:BLOB for each
-# layer. A layer marks deleted files by their names, overlayfs by devices and attributes:
+# layer. The input is the archive without layers, in base64.
+# A layer marks deleted files by their names, overlayfs by devices and attributes:
 # https://github.com/opencontainers/image-spec/blob/main/layer.md#whiteouts
 UNPACK = r"""
 set -euo pipefail
 archive=$1 image=$2; shift 2
+base64 --decode >"$image.tar"
 exec 9>"${archive%/*}/lock"; flock 9
 for layer; do
     IFS=: read -r chain compression blob <<<"$layer"
@@ -120,11 +124,9 @@ def unpack(archive: Path, node: Node) -> dict[str, str]:
         node.send(archive, sent)
         for image in images:
             prefix = _prefix(image.name, image.digest)
-            description = archive.with_name("description.tar")
-            _describe(image, description)
-            node.send(description, f"{prefix}.tar")
+            description = base64.b64encode(_describe(image)).decode()
             command = ["bash", "-c", UNPACK, "bash", sent, prefix, *image.layers]
-            node.run(command, timeout=_TIMEOUT, show=False)
+            node.run(command, stdin=description, timeout=_TIMEOUT, show=False)
     except CommandFailed:
         return {}
     finally:
@@ -184,12 +186,14 @@ def _list_layers(layers: Sequence[dict[str, Any]], diff_ids: Sequence[str]) -> t
     return tuple(arguments)
 
 
-def _describe(image: Image, target: Path) -> None:
-    """Write an image's archive without its layers."""
-    with tarfile.open(target, "w") as tar:
+def _describe(image: Image) -> bytes:
+    """Return an image's archive without its layers."""
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
         oci.begin(tar, [(image.name, image.descriptor)])
         for blob in image.blobs:
             oci.add(tar, oci.blob_path(oci.digest(blob)), blob)
+    return archive.getvalue()
 
 
 def _prefix(name: str, digest: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import sys
 import tarfile
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from tars import tar_bytes, tar_of_texts
 from kubedrill.clusters import logs
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
+from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
 
@@ -149,6 +151,25 @@ class TestCollect:
         assert all(line.startswith("lab-worker-2: ") for line in problems)
         assert "boot 1" in (tmp_path / "lab-control-plane-1" / "journal.txt").read_text()
         assert "boot 1" in (tmp_path / "lab-worker-2" / "console.txt").read_text()
+
+    @pytest.mark.skipif(sys.platform != "linux", reason="the script needs GNU tools, as nodes have")
+    def test_a_running_node_packs_its_own_logs(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        (tmp_path / "pods" / "etcd").mkdir(parents=True)
+        (tmp_path / "pods" / "etcd" / "0.log").write_bytes(b"\xff from etcd")
+        (tmp_path / "config.yaml").write_text("kind: KubeletConfiguration")
+        trees = tuple(str(tmp_path / name) for name in ("pods", "config.yaml", "missing"))
+        monkeypatch.setattr(logs, "_TREES", trees)
+
+        def on_this_machine(_: FakeNode, call: Call) -> Result:
+            return shell.run(call.argv) if call.argv[0] == "sh" else Result(0, "", "")
+
+        provider = FakeProvider(script=on_this_machine)
+        provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
+        node = provider.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image"))
+        assert logs.collect([node], tmp_path / "out") == []
+        kept = tmp_path / "out" / node.name
+        assert (kept / "pods" / "etcd" / "0.log").read_bytes() == b"\xff from etcd"
+        assert (kept / "config.yaml").read_text() == "kind: KubeletConfiguration"
 
     def test_a_node_that_is_gone(self, provider: FakeProvider, tmp_path: Path) -> None:
         gone, other = provider.nodes("lab")

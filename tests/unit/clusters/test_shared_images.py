@@ -42,7 +42,7 @@ def unpack(archive: Path) -> list[Path]:
     """Run the script on this machine, and return the directory of each layer."""
     (image,) = shared_images.read_images(archive)
     prefix = archive.with_name("app")
-    shell.run(["bash", "-c", shared_images.UNPACK, "bash", str(archive), str(prefix), *image.layers])
+    shell.run(["bash", "-c", shared_images.UNPACK, "bash", str(archive), str(prefix), *image.layers], stdin="")
     chains = prefix.with_suffix(".layers").read_text().split()
     return [archive.parent / "layers" / chain for chain in chains]
 
