@@ -16,14 +16,19 @@ def rule(group: str, resources: str, verbs: str) -> dict[str, Any]:
 def identity(name: str, namespace: str, rules: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     """Return a service account, and the cluster role that it is bound to."""
     account = {"name": name, "namespace": namespace}
+    permission = grant(name, rules, {"kind": "ServiceAccount", **account})
+    return [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}, *permission]
+
+
+def grant(name: str, rules: Sequence[dict[str, Any]], subject: dict[str, str]) -> list[dict[str, Any]]:
+    """Return a cluster role, and its binding to a subject."""
     return [
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account},
         {"apiVersion": f"{_GROUP}/v1", "kind": "ClusterRole", "metadata": {"name": name}, "rules": list(rules)},
         {
             "apiVersion": f"{_GROUP}/v1",
             "kind": "ClusterRoleBinding",
             "metadata": {"name": name},
             "roleRef": {"apiGroup": _GROUP, "kind": "ClusterRole", "name": name},
-            "subjects": [{"kind": "ServiceAccount", **account}],
+            "subjects": [subject],
         },
     ]

@@ -13,13 +13,13 @@ from typing import Any
 from kubedrill.application import ports
 from kubedrill.application.metadata import labels_of, named
 from kubedrill.application.pods import all_containers
-from kubedrill.bootstrap import kubeadm_config
+from kubedrill.bootstrap import init_phases, kubeadm_config
 from kubedrill.config.quantities import parse_quantity
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Fault, Map, Plan
-from kubedrill.kube import unreachable
+from kubedrill.kube import rbac, unreachable
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
@@ -181,6 +181,19 @@ def place_dns_early(control_plane: Node) -> None:
     """Let kubeadm put CoreDNS on the control plane, if it has yet to install CoreDNS."""
     path = f"{kubeadm_config.PATCHES}/corednsdeployment-rehearsal+strategic.json"
     control_plane.write([File(path, _select_dns_node(""))])
+
+
+def let_nodes_read_volumes(control_plane: Node) -> None:
+    """Let each kubelet read all PersistentVolumes and their claims.
+
+    A kubelet may read only those of its own pods, and a busy API server learns of a new pod after
+    the kubelet does. The refused kubelet then waits 10 to 15 s, which would count as downtime.
+    """
+    name = "kubedrill-nodes-read-volumes"
+    rules = [rbac.rule("", "persistentvolumeclaims persistentvolumes", "get")]
+    permission = rbac.grant(name, rules, {"kind": "Group", "name": "system:nodes"})
+    command = ["kubectl", f"--kubeconfig={init_phases.SUPER_ADMIN_CONF}", "create"]
+    control_plane.run([*command, "--validate=false", "--filename=-"], stdin=as_yaml(permission))
 
 
 def await_system_pods(lab: Lab) -> None:

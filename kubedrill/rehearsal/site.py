@@ -92,13 +92,16 @@ def prepare_site(plan: Plan, console: Console, *, name: str, keep: bool) -> Iter
 
 
 def _adjust_early(control_plane: Node) -> None:
-    """Adjust CoreDNS and kube-proxy before their pods start, which spares these a second start.
+    """Adjust a new cluster as soon as its API serves.
 
-    If that fails or comes too late, the installation makes the same changes.
+    CoreDNS and kube-proxy are spared a second start. If their changes fail or come too late, the
+    installation makes them.
     """
     with contextlib.suppress(KubedrillError):
         adjustments.place_dns_early(control_plane)
         proxies.request_cpu_early(control_plane)
+    with contextlib.suppress(KubedrillError):  # without it, a pod may start a few seconds later
+        adjustments.let_nodes_read_volumes(control_plane)
 
 
 def cluster_needs(plan: Plan, *, borrowed: bool) -> Scenario:

@@ -13,9 +13,11 @@ from verdicts import demand
 from workload import kubectl
 
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.rehearsal import again
+from kubedrill.rehearsal import again, reading, site
+from kubedrill.rehearsal.settings import Settings
 from kubedrill.results import run as results
 from kubedrill.scenario import runner
+from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
@@ -113,3 +115,13 @@ def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(lab: Cluster,
     assert (tmp_path / "out" / "drill-never.html").exists()
     _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
     assert (judged_again.verdict, judged_again.reason) == ("failed", run.reason)
+
+
+def test_a_new_cluster_is_adjusted_before_the_application_comes() -> None:
+    plan = reading.read(Settings(filename=(str(SAMPLES / "weak.yaml"),), workers="2"), [])
+    with site.prepare_site(plan, Console(), name="", keep=False) as prepared:
+        cluster = prepared.cluster
+        kubelet = [f"--as=system:node:{cluster.node('worker-1').name}", "--as-group=system:nodes"]
+        assert kubectl(cluster, "auth", "can-i", "get", "pvc/any", *kubelet).stdout.strip() == "yes"
+        cpu = "--output=jsonpath={.spec.template.spec.containers[0].resources.requests.cpu}"
+        assert kubectl(cluster, "get", "--namespace=kube-system", "ds/kube-proxy", cpu).stdout == "100m"
