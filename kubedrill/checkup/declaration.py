@@ -123,7 +123,8 @@ class Rule:
         if held_back:
             flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
             no_patch = (
-                f"{self.fix}, but only if {problem.safe_if}. To permit this patch, add {flag}"
+                f"{self.fix}, but only if {problem.safe_if}. "
+                f"kubedrill writes this fix for you only if you confirm that with {flag}"
             )
         elif problem.changes and needs_consent and not problem.hazard:
             no_patch += f", but only if {problem.safe_if}"
