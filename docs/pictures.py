@@ -1,6 +1,6 @@
 """Take the manual's pictures from real runs. Needs Chromium and its driver.
 
-    python docs/pictures.py                  run two drills on a new cluster, and take all pictures
+    python docs/pictures.py                  run two drills and a rehearsal, and take all pictures
     python docs/pictures.py RUN_DIRECTORY    take the picture of a report again, from a stored run
 
 Run it in the root of a checkout.
@@ -31,7 +31,7 @@ from kubedrill.terminal.console import Console
 NAME = "demo"
 WIDTH = 1240
 # The picture of each drill's report.
-PICTURES = {"ha-failover": "timeline", "drain": "report"}
+PICTURES = {"ha-failover": "timeline", "drain": "report", "rehearse": "rehearsal"}
 
 
 def main() -> None:
@@ -44,13 +44,14 @@ def main() -> None:
         sys.exit(f"a cluster '{NAME}' exists, which this script would break and delete")
     with browser() as chrome:
         try:
-            kubedrill("up", "--control-planes", "3")
+            kubedrill("up", "--control-planes", "3", "--name", NAME)
             failover = run_failover(chrome)
             drain = run_drain()
         finally:
-            kubedrill("down")
+            kubedrill("down", "--name", NAME)
         photograph_report(chrome, failover)
         photograph_report(chrome, drain)
+        photograph_report(chrome, run_rehearsal())
 
 
 def run_failover(chrome: Chrome) -> Path:
@@ -100,18 +101,28 @@ def run_drain() -> Path:
     return run_drill("drain", "--service", "default/web:8080/", "--within", "default/web 0s")
 
 
+def run_rehearsal() -> Path:
+    """Run the rehearsal of the README, which creates a cluster of its own."""
+    return keep_run("rehearse", "rehearse", "--chart", "examples/web", "--event", "drain")
+
+
 def run_drill(drill: str, *flags: str) -> Path:
-    """Run a drill, whatever its verdict, and return the directory of the run."""
+    """Run a drill on the cluster of this script."""
+    return keep_run(drill, "scenario", drill, *flags, "--name", NAME)
+
+
+def keep_run(drill: str, *words: str) -> Path:
+    """Run a command, whatever its verdict, and return the directory of the run that it stores."""
     runs = paths.state() / "runs"
     before = set(runs.glob(f"*-{drill}"))
-    kubedrill("scenario", drill, *flags, check=False)
+    kubedrill(*words, check=False)
     (folder,) = set(runs.glob(f"*-{drill}")) - before
     return folder
 
 
 def kubedrill(*words: str, check: bool = True) -> None:
-    """Run a command of kubedrill on the cluster of this script."""
-    command = [sys.executable, "-m", "kubedrill", *words, "--name", NAME]
+    """Run a command of kubedrill, and print its output."""
+    command = [sys.executable, "-m", "kubedrill", *words]
     sys.stdout.write(shell.run(command, timeout=900, check=check).output)
 
 
@@ -119,7 +130,7 @@ def photograph_report(chrome: Chrome, folder: Path) -> None:
     """Photograph the verdict, the figures and the timeline of a stored run."""
     run = history.load(folder)
     if run.drill not in PICTURES:
-        sys.exit(f"the manual has no picture of {run.drill}, only of {' and '.join(PICTURES)}")
+        sys.exit(f"the manual has no picture of {run.drill}, only of {', '.join(PICTURES)}")
     samples = {lane.name: history.read_samples(folder, lane.name) for lane in run.lanes}
     with tempfile.TemporaryDirectory() as scratch:
         resize(chrome, 800)
