@@ -15,7 +15,7 @@ _UPCOMING = 3
 _WORDS = {
     "en": {
         "head": "Practice for the CKA: {} labs, each on a real cluster. You have solved {}.",
-        "open": "The lab {0} is open. To read its task again: invoke course {0}",
+        "open": "The lab {0} is still set up in your cluster. To read its task again: invoke course {0}",
         "unfinished": "The last --break, --exam or --undo has not finished. If it broke off, repeat it.",
         "begin": "Begin with these:",
         "continue": "Continue with these:",
@@ -32,7 +32,7 @@ _WORDS = {
     },
     "zh": {
         "head": "CKA 练习：共 {} 个实验，都在真实的集群上进行。你已解决 {} 个。",
-        "open": "实验 {0} 正在进行。再看一遍题目：invoke course {0}",
+        "open": "实验 {0} 还留在你的集群里。再看一遍题目：invoke course {0}",
         "unfinished": "上一次 --break、--exam 或 --undo 还没有结束。如果它被中断了，请再运行一次。",
         "begin": "从这些开始：",
         "continue": "接下来做这些：",

@@ -101,9 +101,9 @@ class Attempts:
             failed, error = self._last
             if rootfs.key(failed.suite) != rootfs.key(builder.suite):
                 what += f" on {bases.title(builder.suite)}"
-            self._say(f"nodes are made from {what} instead: {failures.logged(error)}")
+            self._say(f"the nodes' software comes from {what} instead: {failures.logged(error)}")
         else:
-            self._say(f"nodes are made from {what}: {self._reason(choice)}")
+            self._say(f"the nodes' software comes from {what}: {self._reason(choice)}")
         for line in sources.losses(builder.parts):
             self._say(line)
         if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual:

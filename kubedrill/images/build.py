@@ -109,7 +109,7 @@ def ensure(
     here = Sources(engine, missing, say, reachable, suspects)
     built = loaded.find(engine, kubernetes, source)
     if built and (prefer in ("", built.source) or not here.built(kubernetes, prefer)):
-        say(f"nodes are made from a loaded build: Kubernetes {built.store.kubernetes}, from {built.source}")
+        say(f"the nodes' software comes from a loaded build: Kubernetes {built.store.kubernetes}, from {built.source}")
     else:
         if loaded.is_outdated(kubernetes):
             say("the loaded build is not used: images/ has changed since. Load a new one, or remove it: invoke prune")

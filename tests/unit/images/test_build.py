@@ -103,7 +103,7 @@ def test_what_is_built_is_found_without_go_or_a_request(machine: Machine, wanted
     assert build.is_built(machine.engine, wanted)
     assert build.is_built(machine.engine, wanted, "modules") == (source == "modules")
     assert machine.ensure(wanted) == before
-    assert (machine.got, machine.said[0]) == ([], f"nodes are made from {source}: built already")
+    assert (machine.got, machine.said[0]) == ([], f"the nodes' software comes from {source}: built already")
     assert before.store.volume in build.wanted(machine.engine, None), "so `invoke prune` keeps it"
 
 
@@ -135,7 +135,9 @@ def test_if_the_only_base_fails_no_source_is_tried(machine: Machine) -> None:
 def test_auto_takes_the_next_source_and_says_why(machine: Machine, failing: str) -> None:
     machine.fails = {failing}
     assert machine.ensure(DEFAULT, sites=True).source == "conda-forge"
-    assert machine.said[1].startswith(f"nodes are made from conda-forge instead: {failing} failed: 404 (log: ")
+    assert machine.said[1].startswith(
+        f"the nodes' software comes from conda-forge instead: {failing} failed: 404 (log: "
+    )
     with pytest.raises(BuildFailed, match=f"{failing} failed"):
         machine.ensure("1.37", "packages")
 
@@ -158,7 +160,7 @@ def test_a_package_that_debian_has_removed_is_compiled(machine: Machine) -> None
     built = machine.ensure(PREVIOUS, "conda-forge")
     origins = {part.name: part.origin for part in built.store.parts}
     assert (origins["containerd"], origins["etcd"]) == ("compiled", "debian")
-    assert machine.said[1].startswith("nodes are made from conda-forge with containerd 2.")
+    assert machine.said[1].startswith("the nodes' software comes from conda-forge with containerd 2.")
     assert "(compiled) instead: debian containerd failed: 404" in machine.said[1]
     assert machine.ensure(PREVIOUS) == built
     assert machine.got == []
@@ -184,7 +186,9 @@ class TestWithoutGo:
     def test_packages_say_why_and_what_is_missing_each_time(self, machine: Machine) -> None:
         machine.go = False
         built = machine.ensure("1.37", sites=True)
-        assert machine.said[1].startswith("nodes are made from packages without the compiled parts instead: no Go: ref")
+        assert machine.said[1].startswith(
+            "the nodes' software comes from packages without the compiled parts instead: no Go: ref"
+        )
         assert "compiled" not in {part.origin for part in built.store.parts}
         assert machine.ensure("1.37") == built
         assert "nodes lack kubedrill: drills and add-ons do not run" in machine.said
@@ -201,7 +205,7 @@ class TestWithoutGo:
         machine.go = False
         with pytest.raises(MissingPrerequisite, match="no Go"):
             machine.ensure(DEFAULT, source, sites=False)
-        assert sum(line.startswith("nodes are made from") for line in machine.said) == 1
+        assert sum(line.startswith("the nodes' software comes from") for line in machine.said) == 1
 
 
 class TestTask:

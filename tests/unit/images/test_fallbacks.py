@@ -73,7 +73,7 @@ def test_one_line_names_the_failure_and_its_log(machine: Machine) -> None:
 
     machine.fails, machine.error = {"base on ubuntu"}, failed
     machine.ensure(DEFAULT, sites=True)
-    start = "nodes are made from packages on debian bookworm by mmdebstrap instead"
+    start = "the nodes' software comes from packages on debian bookworm by mmdebstrap instead"
     (log,) = re.fullmatch(rf"{start}: base failed: line 99 \(log: (.+)\)", machine.said[1]).groups()
     assert output in Path(log).read_text()
     assert len(machine.said) == 2
