@@ -19,6 +19,7 @@ class MeasuredRow:
         title: the name of its probe in requirements.
         figures: those of the whole run.
         kept: the same row with the samples of kept connections, if it has any.
+        behind: for a route, the figures of the rows that call its Service directly.
     """
 
     row: Row
@@ -26,6 +27,7 @@ class MeasuredRow:
     samples: Sequence[Sample]
     figures: LaneFigures
     kept: MeasuredRow | None = None
+    behind: tuple[LaneFigures, ...] = ()
 
     @property
     def usual_latency(self) -> float:
@@ -40,6 +42,14 @@ class MeasuredRow:
     def outages_in(self, window: Window) -> list[Gap]:
         """Return the outages that began in a part of the run."""
         return [gap for gap in requirement_rules.counted(self.figures, window) if gap.bad]
+
+    def was_refused(self, moments: Sequence[Window]) -> bool:
+        """Return whether the row's Service refused a connection at one of some moments.
+
+        The controller of a route turns that into an HTTP error, so only other rows can tell.
+        """
+        witnesses = (self.figures, *self.behind)
+        return any(requirement_rules.refused(figures, moments) for figures in witnesses)
 
     def cell(self, event: str, windows: Sequence[Window]) -> Cell:
         """Return a cell with the figures of some parts of the run. It is not judged yet."""

@@ -81,7 +81,9 @@ def _measured_rows(
     figures = {item.lane: item for item in run.figures}
 
     def measure(row: Row) -> MeasuredRow:
-        return MeasuredRow(row, titles[row.lane], samples[row.lane], figures[row.lane])
+        behind = tuple(figures[other.lane] for other in _list_rows_behind(row, record.rows))
+        lane = row.lane
+        return MeasuredRow(row, titles[lane], samples[lane], figures[lane], behind=behind)
 
     rows = []
     for row in record.rows:
@@ -90,6 +92,14 @@ def _measured_rows(
             measured = replace(measured, kept=measure(replace(row, lane=row.kept_lane)))
         rows.append(measured)
     return rows
+
+
+def _list_rows_behind(row: Row, rows: Sequence[Row]) -> list[Row]:
+    """Return the rows that call the Service of a route directly."""
+    if row.kind is not RowKind.ROUTE:
+        return []
+    direct = [other for other in rows if other.kind is not RowKind.ROUTE]
+    return [other for other in direct if other.service == row.service]
 
 
 def _cells_tell_all(outcome: Outcome, record: Record) -> bool:

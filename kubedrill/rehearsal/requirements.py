@@ -167,7 +167,7 @@ def _excuse(
 
     def had_no_pod() -> bool:
         nodes_down = watched.overlap(bad_times, conditions.nodes_down.get(row, ()))
-        return bool(nodes_down) or rules.refused(measured.figures, bad_times)
+        return bool(nodes_down) or measured.was_refused(bad_times)
 
     slow_nodes = excuses.of_nodes(conditions.slowdown)
     if not excuses.may_apply(requirement, slow_nodes, had_no_pod):

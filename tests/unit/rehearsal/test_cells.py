@@ -6,12 +6,26 @@ from dataclasses import replace
 
 import pytest
 from kubedrill.host.cpu import CpuTime
-from kubedrill.rehearsal import causes
-from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, Part, PlayedEvent
+from kubedrill.rehearsal import causes, judging
+from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, Part, PlayedEvent, RowKind
 from kubedrill.report import cells
 from kubedrill.results.run import Cell
 from kubedrill.scenario.run_verdict import Excuse
-from rehearsed import CART, DB, DRILL, HIT, cell, event, judge, kind_of, manifests, requests
+from rehearsed import (
+    CART,
+    DB,
+    DRILL,
+    HIT,
+    by_lane,
+    cell,
+    event,
+    judge,
+    kind_of,
+    manifests,
+    measured,
+    record_of,
+    requests,
+)
 from shop_objects import BUDGET, SERVICE, deployment
 
 TWO_SECONDS = range(200, 220)
@@ -165,6 +179,20 @@ class TestExcuses:
     def test_a_busy_host_does_not_excuse_dead_nodes(self, down: tuple, state: str) -> None:
         conditions = replace(BUSY, nodes_down={CART: (down,)})
         assert cell(requests(TWO_SECONDS), "drain", conditions=conditions).state == state
+
+    @pytest.mark.parametrize(("service", "state"), [(DB, "failed"), (CART, "undecided")])
+    def test_busy_cores_do_not_excuse_a_route_whose_service_refuses(
+        self, service: str, state: str
+    ) -> None:
+        samples = {
+            CART: requests(TWO_SECONDS, detail="HTTP 503"),
+            DB: requests(TWO_SECONDS, detail="connection refused"),
+        }
+        record = record_of(samples, event("drain"), conditions=BUSY)
+        route = replace(record.rows[0], kind=RowKind.ROUTE, service=service)
+        record = replace(record, rows=(route, record.rows[1]))
+        run = judging.judge(measured(samples), by_lane(samples), record)
+        assert run.cells[0].state == state
 
     def test_slow_nodes_excuse_every_missed_limit_and_later_requests(self) -> None:
         slow = Conditions(slowdown=4)
