@@ -6,15 +6,18 @@ import math
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application import schemas
-from kubedrill.application.metadata import api_group, named
+from kubedrill.application.metadata import api_group, key_of, named
 from kubedrill.application.objects import Located
 from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ZONES
 from kubedrill.host import facts, processor
-from kubedrill.rehearsal import causes, fitting, guards, routing, stages
+from kubedrill.rehearsal import causes, fitting, guards, hindrances, routing, stages
 from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.site import MAX_ZONES
 from kubedrill.scenario.run_verdict import Inconclusive
+
+_WITH_TEMPLATE = ("Deployment", "StatefulSet", "DaemonSet", "Job")
+_IN_EACH_NAMESPACE = "kube-root-ca.crt"
 
 
 def describe(plan: Plan) -> dict[str, list[str]]:
@@ -66,10 +69,28 @@ def _foresee_stops(plan: Plan, left_out: Sequence[Located]) -> Iterator[str]:
         if isinstance(item, Located):
             for _, why in item.refusals:
                 yield f"the API would refuse the {item['kind']} {item.name}: {why}"
+    yield from _foresee_missing_objects([*plan.needs.placed, *plan.manifests.placed])
     try:
         guards.require_no_pods(left_out)
     except Inconclusive as error:
         yield str(error)
+
+
+def _foresee_missing_objects(objects: Sequence[Located]) -> Iterator[str]:
+    """Yield a line for each Secret and ConfigMap that a pod needs, and the files lack."""
+    known = {key_of(item) for item in objects}
+    for item in objects:
+        if item["kind"] not in _WITH_TEMPLATE:
+            continue
+        template = (item.get("spec") or {}).get("template") or {}
+        pod = {"metadata": item["metadata"], "spec": template.get("spec") or {}}
+        for kind, namespace, name in hindrances.list_references(pod):
+            if (kind, namespace, name) not in known and name != _IN_EACH_NAMESPACE:
+                known.add((kind, namespace, name))
+                yield (
+                    f"your files have no {kind} {name}, which the {item['kind']} {named(item)} "
+                    "needs. Unless a Job or an operator creates it, add it with --needs PATH"
+                )
 
 
 def _describe_stages(objects: Sequence[Located]) -> Iterator[str]:

@@ -196,6 +196,21 @@ def test_dry_tells_what_would_stop_the_rehearsal(tmp_path: Path) -> None:
     assert left_out.startswith("these objects have pods, but no CRD: Rollout cart")
 
 
+def test_dry_names_a_secret_that_the_files_lack(tmp_path: Path) -> None:
+    objects = application("web", 2)
+    sources = [{"secretRef": {"name": "db"}}, {"secretRef": {"name": "extra", "optional": True}}]
+    objects[0]["spec"]["template"]["spec"]["containers"][0]["envFrom"] = sources
+    file, needs = tmp_path / "a.yaml", tmp_path / "needs.yaml"
+    file.write_text(yaml.safe_dump_all(objects))
+    (line,) = preview.describe(reading.read(Settings((str(file),)), []))["would stop it"]
+    assert line.startswith("your files have no Secret db, which the Deployment shop/web needs")
+
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}}
+    needs.write_text(yaml.safe_dump(secret))
+    plan = reading.read(Settings((str(file),), needs=(str(needs),)), [])
+    assert "would stop it" not in preview.describe(plan)
+
+
 def test_an_object_is_either_needed_or_judged(tmp_path: Path) -> None:
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all(WEB))
