@@ -145,7 +145,8 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
             continue
         for change in finding.by_hand:
             fields = _in_one_line(change["spec"])
-            yield f"{_INDENT}for you to judge, in the spec of the {change['kind']}: {fields}"
+            place = f"this goes into the spec of the {change['kind']}"
+            yield f"{_INDENT}if you decide to fix it yourself, {place}: {fields}"
 
 
 def _name_rule(finding: Finding) -> str:

@@ -67,7 +67,7 @@ def new_template(workload: Workload, inventory: Inventory, *, strategy_is_fixed:
     """Return why a change of the pod template, which replaces all pods, might hurt."""
     sign = state.volatile(workload) or _find_memory_setting(workload, inventory)
     if sign:
-        return f"a new pod template ends its pods, and their data with them: {sign}"
+        return f"a change would restart its pods and lose their data, since {sign}"
     sign = state.holds(workload)
     if sign:
         return f"a new pod template restarts its pods, and {sign}"

@@ -22,6 +22,7 @@ _CAUSE_LINES = 8
 _COLUMNS = 100
 _WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": ""}
 _MEANINGS = {
+    "undecided": "UNDECIDED: no verdict, as when your machine was too busy",
     "no limit": "without PASS or FAIL: no limit is set",
     "known": "known: as in the baseline",
     "suffers": "suffers: needs a Service that was broken",
@@ -88,6 +89,8 @@ def _name_weak_requests(table: cells.Table) -> Iterator[str]:
 def _explain(found: Sequence[Cell]) -> Iterator[str]:
     states = {cell.state for cell in found}
     meanings = [meaning for state, meaning in _MEANINGS.items() if state in states]
+    if any(_text(cell).endswith(" lost") for cell in found):
+        meanings.insert(0, "lost: failed requests")
     if any(map(_shows_share, found)):
         meanings.insert(0, "%: requests that failed until the dead node was NotReady")
     if meanings:
