@@ -205,8 +205,8 @@ def test_dry_names_a_secret_that_the_files_lack(tmp_path: Path) -> None:
     (line,) = preview.describe(reading.read(Settings((str(file),)), []))["would stop it"]
     assert line.startswith("your files have no Secret db, which the Deployment shop/web needs")
 
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}}
-    needs.write_text(yaml.safe_dump(secret))
+    metadata = {"name": "db", "namespace": "shop"}
+    needs.write_text(yaml.safe_dump({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}))
     plan = reading.read(Settings((str(file),), needs=(str(needs),)), [])
     assert "would stop it" not in preview.describe(plan)
 
