@@ -86,7 +86,9 @@ def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
     known = shares(before, after)
     if known is None or known[0] < SATURATED:
         return ""
-    return f"the host's CPU was {between(before, after)}: {TOO_BUSY}"
+    busy, stolen = known
+    how_busy = between(before, after) if stolen >= 0.01 else f"{busy:.0%} busy"
+    return f"the host's CPU was {how_busy}: {TOO_BUSY}"
 
 
 def rest(busy: Sequence[float]) -> tuple[bool, float]:
@@ -205,11 +207,28 @@ class CpuLog:
         by = "the hypervisor or other processes" if self._notes[-1][1].others else "the hypervisor"
         return f"just then {min(shares):.0%} or more of the host's CPU was taken by {by}: {TOO_BUSY}"
 
+    def full(self, moments: Sequence[float]) -> str:
+        """Return the reason if the cores were full in each of these moments, with whatever work; else ''."""
+        busy = []
+        for moment in moments:
+            known = shares(*self._around(moment, moment))
+            busy.append(known[0] if known else 0.0)
+        if not busy or min(busy) < SATURATED:
+            return ""
+        return f"just then the host's CPU was {min(busy):.0%} busy: {TOO_BUSY}"
+
     def _share(self, start: float, end: float) -> float:
         """Return the share of the cores that others took in a period that covers at least start to end."""
-        before = [seen for at, seen in self._notes if at <= start] or [seen for _, seen in self._notes[:1]]
-        after = [seen for at, seen in self._notes if at >= end] or [seen for _, seen in self._notes[-1:]]
-        known = shares(before[-1], after[0]) if before and after else None
-        if known is None:
+        before, after = self._around(start, end)
+        known = shares(before, after)
+        if known is None or before is None or after is None:
             return 0.0
-        return known[1] + (after[0].others - before[-1].others) / (after[0].total - before[-1].total)
+        return known[1] + (after.others - before.others) / (after.total - before.total)
+
+    def _around(self, start: float, end: float) -> tuple[CpuTime | None, CpuTime | None]:
+        """Return the nearest notes before and after a period."""
+        if not self._notes:
+            return None, None
+        before = [seen for at, seen in self._notes if at <= start] or [self._notes[0][1]]
+        after = [seen for at, seen in self._notes if at >= end] or [self._notes[-1][1]]
+        return before[-1], after[0]

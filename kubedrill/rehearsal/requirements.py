@@ -25,6 +25,8 @@ from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
 
 # Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
 _RECOVERED = 20
+# Seconds of good requests that make a recovery likely. The evicted pods start soon afterwards.
+_LIKELY_RECOVERED = 2
 
 
 @dataclass(frozen=True)
@@ -118,7 +120,8 @@ def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditi
     requests = measured.sent_in(period.window)
     bad_times = [(sample.start, sample.end) for sample in requests if sample.outcome != "ok"]
     not_ready = deadline - RECOVERY_SECONDS * conditions.slowdown
-    recovered = not bad_times or _has_good_series(measured.sent_in((not_ready, end)), deadline)
+    good_series = _list_good_series(measured.sent_in((not_ready, end)), deadline)
+    recovered = not bad_times or any(len(series) >= _RECOVERED for series in good_series)
     text = f"{measured.title}: it has recovered ({period.name})"
     failures = f"{len(bad_times)} of {len(requests)} requests failed from then on"
     limit = RequestLimit(FAILURES, measured.row.lane, 0, period.window, period.name)
@@ -126,6 +129,11 @@ def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditi
     requirement = Requirement(text, failures, recovered, rule)
     if not requests:
         return rules.excused(requirement, "no request was sent then")
+    seconds = max((series[-1].end - series[0].start for series in good_series), default=0)
+    if not recovered and seconds >= _LIKELY_RECOVERED and not measured.was_refused(bad_times):
+        full_cores = CpuLog.replay(conditions.cpu).full([start for start, _ in bad_times])
+        if full_cores:  # the new pods may have starved the one that is left
+            return rules.excused(requirement, full_cores, "busy")
     return _excuse(requirement, measured, bad_times, 0, conditions)
 
 
@@ -140,13 +148,14 @@ def require_survival(measured: MeasuredRow, percent: float, period: Period) -> R
     return requirement if requests else rules.excused(requirement, "no request was sent then")
 
 
-def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
-    """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
+def _list_good_series(requests: Sequence[Sample], deadline: float) -> list[list[Sample]]:
+    """Return each series of successful requests that began up to a deadline."""
+    good_series = []
     for succeeded, group in groupby(requests, key=lambda sample: sample.outcome == "ok"):
         series = list(group)
-        if succeeded and series[0].start <= deadline and len(series) >= _RECOVERED:
-            return True
-    return False
+        if succeeded and series[0].start <= deadline:
+            good_series.append(series)
+    return good_series
 
 
 def _excuse(

@@ -27,6 +27,7 @@ def test_what_passed_between_two_moments() -> None:
 
 
 def test_full_cores_are_told_with_their_figures() -> None:
+    assert "was 92% busy: too busy" in cpu.saturated(CpuTime(100, 50, 0), CpuTime(300, 65, 0))
     assert cpu.saturated(CpuTime(100, 50, 0), CpuTime(300, 65, 8)) == (
         "the host's CPU was 92% busy, 4% taken by the hypervisor: too busy for a verdict on this"
     )
