@@ -10,6 +10,11 @@ from kubedrill.results.availability import percentile
 from kubedrill.results.run import Cell, Gap, LaneFigures, Sample
 from kubedrill.scenario import requirement_rules
 
+# Seconds beyond its usual latency after which a successful request shows that its pod stalled.
+_STALLED = 0.25
+# Seconds between a timeout and a stalled request that explains it.
+_NEARBY = 1
+
 
 @dataclass(frozen=True)
 class MeasuredRow:
@@ -20,6 +25,7 @@ class MeasuredRow:
         figures: those of the whole run.
         kept: the same row with the samples of kept connections, if it has any.
         behind: for a route, the figures of the rows that call its Service directly.
+        beside: the samples of the same request over the other kind of connection.
     """
 
     row: Row
@@ -28,6 +34,7 @@ class MeasuredRow:
     figures: LaneFigures
     kept: MeasuredRow | None = None
     behind: tuple[LaneFigures, ...] = ()
+    beside: Sequence[Sample] = ()
 
     @property
     def usual_latency(self) -> float:
@@ -50,6 +57,26 @@ class MeasuredRow:
         """
         witnesses = (self.figures, *self.behind)
         return any(requirement_rules.refused(figures, moments) for figures in witnesses)
+
+    def find_stalls(self, moments: Sequence[Window]) -> list[float]:
+        """Return when the failed requests of some moments were sent, if stalled pods explain all.
+
+        A dead pod causes timeouts, too, but then the pods that are left respond as fast as usual.
+        """
+        stalled = []
+        for sample in (*self.samples, *self.beside):
+            if sample.outcome == "ok" and sample.end - sample.start > self.usual_latency + _STALLED:
+                stalled.append(sample.start)
+        failed = []
+        for sample in self.samples:
+            is_in_question = any(start <= sample.start <= end for start, end in moments)
+            if sample.outcome == "ok" or not is_in_question:
+                continue
+            is_timeout = sample.outcome == "unknown"
+            if not is_timeout or all(abs(time - sample.start) > _NEARBY for time in stalled):
+                return []
+            failed.append(sample.start)
+        return failed
 
     def cell(self, event: str, windows: Sequence[Window]) -> Cell:
         """Return a cell with the figures of some parts of the run. It is not judged yet."""

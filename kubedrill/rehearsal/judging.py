@@ -89,7 +89,8 @@ def _measured_rows(
     for row in record.rows:
         measured = measure(row)
         if row.kept_lane and record.played.conditions.kept_connections:
-            measured = replace(measured, kept=measure(replace(row, lane=row.kept_lane)))
+            kept = replace(measure(replace(row, lane=row.kept_lane)), beside=measured.samples)
+            measured = replace(measured, kept=kept, beside=kept.samples)
         rows.append(measured)
     return rows
 

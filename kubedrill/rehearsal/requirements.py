@@ -22,11 +22,10 @@ from kubedrill.results.run import Requirement, Sample
 from kubedrill.scenario import excuses, watched
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
+from kubedrill.scenario.run_verdict import busy
 
 # Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
 _RECOVERED = 20
-# Seconds of good requests that make a recovery likely. The evicted pods start soon afterwards.
-_LIKELY_RECOVERED = 2
 
 
 @dataclass(frozen=True)
@@ -120,8 +119,7 @@ def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditi
     requests = measured.sent_in(period.window)
     bad_times = [(sample.start, sample.end) for sample in requests if sample.outcome != "ok"]
     not_ready = deadline - RECOVERY_SECONDS * conditions.slowdown
-    good_series = _list_good_series(measured.sent_in((not_ready, end)), deadline)
-    recovered = not bad_times or any(len(series) >= _RECOVERED for series in good_series)
+    recovered = not bad_times or _has_good_series(measured.sent_in((not_ready, end)), deadline)
     text = f"{measured.title}: it has recovered ({period.name})"
     failures = f"{len(bad_times)} of {len(requests)} requests failed from then on"
     limit = RequestLimit(FAILURES, measured.row.lane, 0, period.window, period.name)
@@ -129,11 +127,6 @@ def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditi
     requirement = Requirement(text, failures, recovered, rule)
     if not requests:
         return rules.excused(requirement, "no request was sent then")
-    seconds = max((series[-1].end - series[0].start for series in good_series), default=0)
-    if not recovered and seconds >= _LIKELY_RECOVERED and not measured.was_refused(bad_times):
-        full_cores = CpuLog.replay(conditions.cpu).full([start for start, _ in bad_times])
-        if full_cores:  # the new pods may have starved the one that is left
-            return rules.excused(requirement, full_cores, "busy")
     return _excuse(requirement, measured, bad_times, 0, conditions)
 
 
@@ -148,14 +141,13 @@ def require_survival(measured: MeasuredRow, percent: float, period: Period) -> R
     return requirement if requests else rules.excused(requirement, "no request was sent then")
 
 
-def _list_good_series(requests: Sequence[Sample], deadline: float) -> list[list[Sample]]:
-    """Return each series of successful requests that began up to a deadline."""
-    good_series = []
+def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
+    """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
     for succeeded, group in groupby(requests, key=lambda sample: sample.outcome == "ok"):
         series = list(group)
-        if succeeded and series[0].start <= deadline:
-            good_series.append(series)
-    return good_series
+        if succeeded and series[0].start <= deadline and len(series) >= _RECOVERED:
+            return True
+    return False
 
 
 def _excuse(
@@ -181,8 +173,10 @@ def _excuse(
     slow_nodes = excuses.of_nodes(conditions.slowdown)
     if not excuses.may_apply(requirement, slow_nodes, had_no_pod):
         return requirement
-    busy_cpu = excuses.of_cpu(CpuLog.replay(conditions.cpu), bad_times, seconds)
-    excuse = slow_nodes or busy_cpu or conditions.heavy_samplers
+    cores = CpuLog.replay(conditions.cpu)
+    busy_cpu = excuses.of_cpu(cores, bad_times, seconds)
+    starved_pods = busy(cores.full(measured.find_stalls(bad_times)))
+    excuse = slow_nodes or busy_cpu or starved_pods or conditions.heavy_samplers
     if excuse is None:
         return requirement
     return rules.excused(requirement, excuse.reason, excuse.cause)

@@ -194,6 +194,24 @@ class TestExcuses:
         run = judging.judge(measured(samples), by_lane(samples), record)
         assert run.cells[0].state == state
 
+    @pytest.mark.parametrize(
+        ("outcome", "slow", "idle", "state"),
+        [
+            pytest.param("unknown", [205], 0, "undecided", id="a starved pod"),
+            pytest.param("unknown", [205], 500, "failed", id="there was CPU to spare"),
+            pytest.param("unknown", [230], 0, "failed", id="the other requests were fast"),
+            pytest.param("failed", [205], 0, "failed", id="an error is no timeout"),
+        ],
+    )
+    def test_a_timeout_beside_slow_responses_on_full_cores(
+        self, outcome: str, slow: list[int], idle: int, state: str
+    ) -> None:
+        samples = requests(slow=slow)
+        samples[200] = replace(samples[200], end=21, outcome=outcome)
+        full = ((15, CpuTime(3000, 3000, 0)), (25, CpuTime(5000, 3000 + idle, 0)))
+        cpu = ((0, CpuTime(0, 0, 0)), *full, (60, CpuTime(12000, 9000, 0)))
+        assert cell(samples, "drain", conditions=Conditions(cpu=cpu)).state == state
+
     def test_slow_nodes_excuse_every_missed_limit_and_later_requests(self) -> None:
         slow = Conditions(slowdown=4)
         refused = requests(TWO_SECONDS, detail="connection refused")

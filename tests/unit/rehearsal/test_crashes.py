@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from kubedrill.host.cpu import CpuTime
 from kubedrill.rehearsal import causes
 from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, RowKind
 from kubedrill.report import cells
@@ -48,26 +47,6 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
 )
 def test_an_application_must_recover_while_the_node_is_dead(failed: range, state: str) -> None:
     assert cell(requests(failed), CRASH).state == state
-
-
-@pytest.mark.parametrize(
-    ("good_until", "idle", "detail", "state"),
-    [
-        pytest.param(215, 0, "", "undecided", id="the new pods take the CPU"),
-        pytest.param(215, 500, "", "failed", id="there was CPU to spare"),
-        pytest.param(215, 0, "connection refused", "failed", id="load refuses no connection"),
-        pytest.param(195, 0, "", "failed", id="it never seemed to recover"),
-    ],
-)
-def test_a_relapse_on_full_cores_is_undecided(
-    good_until: int, idle: int, detail: str, state: str
-) -> None:
-    failed = [*range(100, 185), *range(good_until, 300)]
-    samples = requests([number for number in failed if number % 4 == 0], detail=detail)[::2]
-    before = CpuTime(4000, 3000, 0)
-    after = CpuTime(6000, 3000 + idle, 0)
-    cpu = ((0, CpuTime(0, 0, 0)), (20, before), (31, after), (60, CpuTime(12000, 8000, 0)))
-    assert cell(samples, CRASH, conditions=Conditions(cpu=cpu)).state == state
 
 
 def test_no_recovery_is_named_as_the_reason() -> None:
