@@ -72,8 +72,9 @@ class MeasuredRow:
             is_in_question = any(start <= sample.start <= end for start, end in moments)
             if sample.outcome == "ok" or not is_in_question:
                 continue
+            first, last = sample.start - _NEARBY, sample.end + _NEARBY
             is_timeout = sample.outcome == "unknown"
-            if not is_timeout or all(abs(time - sample.start) > _NEARBY for time in stalled):
+            if not is_timeout or not any(first <= time <= last for time in stalled):
                 return []
             failed.append(sample.start)
         return failed
