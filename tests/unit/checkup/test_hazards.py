@@ -63,7 +63,7 @@ def test_pods_with_data_are_neither_doubled_nor_replaced(sign: str) -> None:
     made = findings(*objects)
     assert sign in made["one-replica"].no_patch
     assert not made["one-replica"].by_hand
-    assert "a new pod template" in made["no-readiness"].no_patch
+    assert "restart" in made["no-readiness"].no_patch
     assert "never-evicted" in made
     assert patches(*objects) == {}
 
