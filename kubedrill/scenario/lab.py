@@ -441,14 +441,8 @@ class Lab:
         every: float = 0.5,
     ) -> T:
         """Wait until a check holds, without a line in the event log. Raise TimedOut if it does not."""
-        return until(
-            read,
-            check,
-            within=self.cluster.limit(within),
-            every=every * self.patience,
-            what=what,
-            transient=_TRANSIENT,
-        )
+        limit, pause = self.cluster.limit(within), every * self.patience
+        return until(read, check, within=limit, every=pause, what=what, transient=_TRANSIENT)
 
     def read(self, read: Callable[[], T], *, within: float = 30) -> T:
         """Read something now. Repeat the read while the API is slow to respond, or raise TimedOut."""
