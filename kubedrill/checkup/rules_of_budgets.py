@@ -19,10 +19,7 @@ from kubedrill.checkup.teams import Team, speaks_for_team, team_of, with_clients
 from kubedrill.kube.objects import Object
 
 _DRAIN_WAITS = "each drain of its nodes waits for ever, and whoever forces it ends all pods at once"
-_ALL_END = (
-    "a drain may end all of its pods at once: "
-    "those on one node, or on several that are drained together"
-)
+_ALL_END = "a drain may evict all of the workload's pods at once"
 # Fewer members of a store have no quorum without one of them.
 _QUORUM = 3
 # A name may have 253 characters. This leaves room for a number.

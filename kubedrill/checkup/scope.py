@@ -43,7 +43,7 @@ def left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str
     lines += _find_unknown_rules(inventory)
     lines += _find_misplaced_consent(inventory)
     never = _NOT_IN_FILES + _NEVER if inventory.of_files else _NEVER
-    return [*lines, f"never examined: {never}"]
+    return [*lines, f"checkup cannot examine: {never}"]
 
 
 def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
