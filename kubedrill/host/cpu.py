@@ -207,11 +207,11 @@ class CpuLog:
         by = "the hypervisor or other processes" if self._notes[-1][1].others else "the hypervisor"
         return f"just then {min(shares):.0%} or more of the host's CPU was taken by {by}: {TOO_BUSY}"
 
-    def full(self, moments: Sequence[float]) -> str:
-        """Return the reason if the cores were full in each of these moments, with whatever work; else ''."""
+    def full_during(self, periods: Sequence[tuple[float, float]]) -> str:
+        """Return the reason if the cores were full in each (start, end), with whatever work; else ''."""
         busy = []
-        for moment in moments:
-            known = shares(*self._around(moment, moment))
+        for start, end in periods:
+            known = shares(*self._around(start, end))
             busy.append(known[0] if known else 0.0)
         if not busy or min(busy) < SATURATED:
             return ""

@@ -176,7 +176,8 @@ def _of_kind(run: Run, item: Requirement) -> str:
         return f"the p99 latency of {who} was {latency[1]}{when(item)} {limit}"
     state, _, limit = item.text.rpartition(" within ")
     if item.kind == "within" and state:
-        return f"it took {measured.partition(', but ')[0]} until {_past(state)} (allowed: {limit})"
+        occasion, colon, what = state.rpartition(": ")
+        return f"{occasion}{colon}it took {measured.partition(', but ')[0]} until {_past(what)} (allowed: {limit})"
     writes = _WRITES.match(measured)
     if item.kind == "writes" and writes and writes[2] != "0":
         return f"etcd lost {writes[2]} of {writes[1]} acknowledged writes (allowed: 0)"

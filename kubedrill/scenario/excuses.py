@@ -37,9 +37,23 @@ def of_nodes(slow: float) -> Excuse | None:
 
 def of_cpu(cores: CpuLog, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
     """Return the excuse of a busy CPU for these delays, each (start, end), beyond a limit in seconds."""
-    if at_most and any(end - start > STRETCHED * at_most for start, end in moments):
+    if _by_far(moments, at_most):
         return busy(cores.taken(moments))
     return busy(cores.excuse(moments))
+
+
+def of_recovery(cores: CpuLog, kind: str, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
+    """Return the excuse of cores that were full while the cluster recovered, however calm the rest of the run was.
+
+    A recovery is work, such as the start of all pods: on full cores, its time tells only how fast they are.
+    """
+    if kind != "within" or _by_far(moments, at_most):
+        return None
+    return busy(cores.full_during(moments))
+
+
+def _by_far(moments: Sequence[tuple[float, float]], at_most: float) -> bool:
+    return bool(at_most) and any(end - start > STRETCHED * at_most for start, end in moments)
 
 
 def of_samplers(monitor: Monitor, figures: Callable[[str], LaneFigures]) -> Excuse | None:

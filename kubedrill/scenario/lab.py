@@ -587,8 +587,11 @@ class Lab:
             one = rules.excused(one, untested)
         if one.state == "undecided" and (why := self.monitor.unasked(lane)):
             one = rules.excused(one, why)
-        excusable = excuses.may_apply(one, self.too_slow(), lambda: self.services.had_no_pod(lane, moments))
-        if excusable and (excuse := self.excuse(moments, at_most) or excuses.of_samplers(self.monitor, self.figures)):
+        if excuses.may_apply(one, self.too_slow(), lambda: self.services.had_no_pod(lane, moments)) and (
+            excuse := self.excuse(moments, at_most)
+            or excuses.of_recovery(self.monitor.cores, one.kind, moments, at_most)
+            or excuses.of_samplers(self.monitor, self.figures)
+        ):
             self.excuses.append(f"{one.text}: {one.measured} ({excuse})")
             one = rules.excused(one, excuse.reason, excuse.cause)
         self.requirements.append(one)

@@ -40,5 +40,6 @@ def test_a_node_that_the_engine_does_not_start_again_is_noticed_and_started(
     finally:
         place.engine.act("update_container", plane, restart_policy={"Name": "unless-stopped"})
     # Both restarts before were well: those do not depend on the engine.
-    assert [one.ok for one in run.requirements if "the API is back within" in one.text] == [True, True]
+    returns = [one for one in run.requirements if "the API is back within" in one.text]
+    assert [one.ok or one.undecided == "busy" for one in returns] == [True, True]
     assert (run.faults[-1].name, run.faults[-1].healed is not None) == ("Docker off", True)

@@ -79,6 +79,11 @@ def run_of(samples: dict[Lane, list[Sample]], *required: Requirement, ending: En
         ),
         (
             DOWN,
+            rules.within("power cut: the API is back", 45, 30),
+            "FAILED: power cut: it took 45.0 s until the API was back (allowed: 30 s)",
+        ),
+        (
+            DOWN,
             Requirement("the disk is full", "9 KiB\nleft", False),
             "FAILED: expected: the disk is full; saw: 9 KiB left",
         ),

@@ -212,6 +212,22 @@ class TestFullCores:
         full.lab.require_downtime("service", 2)
         assert full.lab.requirements[-1].state == "undecided", "without its cores, a computer can be late by any time"
 
+    @pytest.mark.parametrize(
+        ("full_part", "back", "state"),
+        [((9, 200), 35.4, "undecided"), ((9, 200), 111, "not met"), ((9, 20), 35.4, "not met")],
+    )
+    def test_a_late_recovery_is_judged_by_the_cores_of_its_own_time(
+        self, world: World, full_part: tuple[float, float], back: float, state: str
+    ) -> None:
+        world.monitor.cores.full_part = full_part
+        world.lab.require_within("the API is back", 10, back, 25)
+        assert world.lab.requirements[-1].state == state
+
+    def test_an_outage_is_not(self, world: World) -> None:
+        world.monitor.gaps, world.monitor.cores.full_part = ((10.0, 17.0),), (9, 200)
+        world.lab.require_downtime("api-read", 2)
+        assert world.lab.requirements[-1].state == "not met"
+
     def test_a_sampler_that_costs_much_excuses_what_it_may_have_caused(self, world: World) -> None:
         world.monitor.overhead = 0.2
         world.lab.require_downtime("service", 2)
