@@ -97,7 +97,7 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
         with saved.open("wb") as sink:
             for piece in engine.export_image(image):
                 sink.write(piece)
-        with _converted(saved, name or (typed if typed in names else names[0])) as archive:
+        with _converted(saved, name or (typed if typed in names else names[0]), trusted=True) as archive:
             saved.unlink()  # before the kernel writes it to the disk, on which etcd waits
             yield archive
 
@@ -117,10 +117,10 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
 
 
 @contextlib.contextmanager
-def _converted(source: Path, name: str = "") -> Iterator[Archive]:
+def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterator[Archive]:
     with cache.workplace(paths.cache()) as folder:
         target = folder / "image.tar"
-        yield Archive(target, archives.convert(source, target, platform(), name))
+        yield Archive(target, archives.convert(source, target, platform(), name, trusted=trusted))
 
 
 def distribute(

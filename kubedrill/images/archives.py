@@ -64,13 +64,14 @@ class _Image:
     files: Mapping[str, str]
 
 
-def convert(source: Path, target: Path, platform: str, name: str = "") -> tuple[str, ...]:
+def convert(source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False) -> tuple[str, ...]:
     """Write the images of an archive or OCI layout to an OCI archive in which all have their full names.
 
     Args:
         source: an archive of `docker save` or OCI, perhaps compressed, or the folder of an OCI layout.
         platform: of several platforms, only this one is taken: 'linux/amd64'.
         name: replaces the name of the only image; '' keeps all names.
+        trusted: whether Docker has just written the source, and so has checked its layers. They are not hashed again.
 
     Returns:
         The full names.
@@ -82,7 +83,7 @@ def convert(source: Path, target: Path, platform: str, name: str = "") -> tuple[
     wanted = str(Reference.of(name)) if name else ""
     try:
         with _opened(source, target.parent) as read:
-            images = _images(source, read, platform)
+            images = _images(source, read, platform, trusted=trusted)
             named = _named(source, images, wanted)
             with tarfile.TarFile(target, "w", copybufsize=1 << 20) as tar:
                 oci.begin(tar, [(full, oci.descriptor(image.kind, image.manifest)) for full, image in named.items()])
@@ -124,13 +125,13 @@ def _opened(source: Path, folder: Path) -> Iterator[_Open]:
         yield read
 
 
-def _images(source: Path, read: _Open, platform: str) -> list[_Image]:
+def _images(source: Path, read: _Open, platform: str, *, trusted: bool) -> list[_Image]:
     """Return the images for a platform."""
     docker = None if source.is_dir() else _json(read, "manifest.json")
     index = _json(read, "index.json")
     if docker is None and index is None:
         raise _no_archive(source, "it contains neither index.json (OCI) nor manifest.json (Docker)")
-    found = [_of_docker(read, entry) for entry in docker or ()]
+    found = [_of_docker(read, entry, trusted=trusted) for entry in docker or ()]
     # Docker 25.0 writes both files, but to the OCI part neither all layers nor images without a name.
     if not any(image.platform == platform for image in found):
         found += [image for entry in (index or {}).get("manifests") or () for image in _of_oci(read, entry, platform)]
@@ -155,17 +156,20 @@ def _verify(read: _Open, images: Sequence[_Image]) -> None:
                 raise ValueError(f"{name} is damaged: its content has another digest")
 
 
-def _of_docker(read: _Open, entry: Mapping[str, Any]) -> _Image:
+def _of_docker(read: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Image:
     """Return an image that manifest.json lists. Its layers may be compressed, whatever they are called."""
     config = read(entry["Config"]).read()
     files, layers = {oci.digest(config): entry["Config"]}, []
-    for name in entry["Layers"]:
+    for number, name in enumerate(entry["Layers"]):
         with read(name) as layer:
             magic = layer.read(4)
             layer.seek(0)
-            digest = f"sha256:{hashlib.file_digest(layer, 'sha256').hexdigest()}"  # type: ignore[call-overload]
             kind = next((kind for begin, kind in _COMPRESSIONS.items() if magic.startswith(begin)), "")
-            layers.append({"mediaType": oci.LAYER + kind, "digest": digest, "size": layer.tell()})
+            if trusted and not kind:  # the configuration has the digests of the uncompressed layers
+                digest = json.loads(config)["rootfs"]["diff_ids"][number]
+            else:
+                digest = f"sha256:{hashlib.file_digest(layer, 'sha256').hexdigest()}"  # type: ignore[call-overload]
+            layers.append({"mediaType": oci.LAYER + kind, "digest": digest, "size": layer.seek(0, io.SEEK_END)})
             files[digest] = name
     manifest = {
         "schemaVersion": 2,

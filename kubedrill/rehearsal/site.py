@@ -22,7 +22,7 @@ from kubedrill.system.locks import only_one
 from kubedrill.terminal.console import Console
 
 MAX_ZONES = 3
-_AT_ONCE = 3
+_AT_ONCE = 4
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
 # A kubelet renews its lease after a quarter of its duration, so it may stall for 6 s before its

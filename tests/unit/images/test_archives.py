@@ -42,6 +42,13 @@ class TestDocker:
         found = converted(tmp_path, write(Built(), ["nginx:latest"]))
         assert found == {"docker.io/library/nginx:latest": ("amd64", ("base", "app"))}
 
+    def test_trust_saves_time_and_changes_nothing(self, write: Callable[..., bytes], tmp_path: Path) -> None:
+        source, hashed, trusted = (tmp_path / name for name in ("source.tar", "hashed.tar", "trusted.tar"))
+        source.write_bytes(write(Built(), ["nginx:latest"]))
+        archives.convert(source, hashed, "linux/amd64")
+        archives.convert(source, trusted, "linux/amd64", trusted=True)
+        assert trusted.read_bytes() == hashed.read_bytes()
+
     def test_all_its_names(self, write: Callable[..., bytes], tmp_path: Path) -> None:
         found = converted(tmp_path, write(Built(), ["localhost/app:1", "quay.io/me/app:2"]))
         assert found == dict.fromkeys(["localhost/app:1", "quay.io/me/app:2"], ("amd64", ("base", "app")))
