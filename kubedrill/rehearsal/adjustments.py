@@ -24,6 +24,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
 from kubedrill.kube.storage import CLASSES
+from kubedrill.probes import manifest
 from kubedrill.probes.in_pod import Comfort
 from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.fitting import CONTROL_PLANE, Offer
@@ -67,6 +68,16 @@ def add_objects(lab: Lab, console: Console, objects: Sequence[Object]) -> Iterat
         with console.keeping_no_commands():  # one may be a Secret
             lab.kubectl_retrying("apply", "--filename=-", stdin=as_yaml(objects))
         yield
+
+
+def begin_clean_up(lab: Lab) -> None:
+    """Start to delete the probes' namespace, unless an administrator has created it.
+
+    That takes at least 5 s, which the removal of the application needs anyway.
+    """
+    ours = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
+    which = (f"--selector={ours}", f"--field-selector=metadata.name={manifest.NAMESPACE}")
+    lab.kubectl("delete", "namespaces", *which, "--wait=false", check=False)
 
 
 def as_yaml(objects: Sequence[Object]) -> str:

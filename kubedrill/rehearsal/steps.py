@@ -9,7 +9,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.rehearsal import installing, judging, playing, reading, reporting, upgrade
+from kubedrill.rehearsal import (
+    adjustments,
+    installing,
+    judging,
+    playing,
+    reading,
+    reporting,
+    upgrade,
+)
 from kubedrill.rehearsal.reading import Plan
 from kubedrill.rehearsal.record import Played, Record
 from kubedrill.rehearsal.reporting import Result
@@ -75,6 +83,8 @@ def _run(plan: Plan, site: Site, drill: Scenario | None, *, stays: bool) -> Resu
         with installing.install(lab, plan, site, stays=stays) as installed:  # 2. install
             plan = installed.plan
             played, more_samples = playing.play(lab, installed, drill)  # 3. play
+            if drill is None and not stays:
+                adjustments.begin_clean_up(lab)
 
     scenario = playing.as_drill(body, drill)
     parts = playing.runner_parts(drill, cluster_goes=stays and not site.kept)

@@ -104,6 +104,8 @@ class ScriptedCluster:
         self.did: list[str] = []
         self.applied: list[list[Item]] = []
         self.removed: list[str] = []
+        # The flags of each deletion of namespaces, and how many objects were removed before it.
+        self.early_deletions: list[tuple[tuple[str, ...], int]] = []
         self.pruned: list[str] = []
         self.runner_parts: list[runner.Parts | None] = []
         self._numbers = itertools.count()
@@ -376,6 +378,9 @@ class ScriptedCluster:
             titles = [_title(item) for item in yaml.safe_load_all(stdin)]
             self.pruned += titles
             self._objects = [item for item in self._objects if _title(item) not in titles]
+            return shell.Result(0, "", "")
+        elif verb == "delete" and arguments[0] == "namespaces":
+            self.early_deletions.append((arguments[1:], len(self.removed)))
             return shell.Result(0, "", "")
         elif verb == "logs":
             assert arguments[1:] == ("--all-containers", "--namespace", "shop", "--tail=3", "--ignore-errors")

@@ -50,6 +50,15 @@ def test_a_users_cluster_loses_exactly_what_the_rehearsal_brought(cluster: Scrip
     ]
 
 
+def test_the_probes_namespace_goes_beside_the_application(cluster: ScriptedCluster) -> None:
+    rehearse(cluster, *WEB)
+    only_ours = (
+        "--selector=app.kubernetes.io/managed-by=kubedrill",
+        "--field-selector=metadata.name=kubedrill",
+    )
+    assert cluster.early_deletions == [((*only_ours, "--wait=false"), 0)]
+
+
 @pytest.mark.parametrize("in_files", [[], [named("Namespace", "shop")]])
 def test_a_users_namespace_is_neither_changed_nor_deleted(
     cluster: ScriptedCluster, in_files: list[Item]
