@@ -112,7 +112,7 @@ class Finding:
         """What the patch does, or why there is none."""
         if self.patch:
             return self.fix
-        return f"fix: {self.no_patch}" if self.held_back else f"no patch: {self.no_patch}"
+        return f"{'fix' if self.held_back else 'no automatic fix'}: {self.no_patch}"
 
     @property
     def place(self) -> str:

@@ -101,7 +101,7 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
 
 def _report_fixes(lab: Lab, findings: Sequence[Finding]) -> None:
     for finding in findings:
-        fix = finding.yaml().rstrip() or f"no patch: {finding.no_patch}"
+        fix = finding.yaml().rstrip() or f"no automatic fix: {finding.no_patch}"
         lab.say(f"to fix: {finding.what}; see the end of the report")
         lab.fact(f"to fix: {finding.what}", fix)
 

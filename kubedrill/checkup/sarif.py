@@ -48,7 +48,9 @@ def _describe_rule(rule: Rule) -> Object:
 
 
 def _build_result(finding: Finding, charts: Charts) -> Object:
-    message = f"{finding.workload}: {finding.what}; {finding.hurts}. Fix: {finding.remedy}"
+    remedy = f"fix: {finding.remedy}" if finding.patch else finding.remedy
+    advice = remedy[0].upper() + remedy[1:]
+    message = f"{finding.workload}: {finding.what}; {finding.hurts}. {advice}"
     if finding.before:
         message += f". Old version: {finding.old_place}"
     identity = ascii((finding.rule, finding.subject["kind"], finding.workload, finding.path))

@@ -13,6 +13,7 @@ from kubedrill.config.spec import ZONES
 from kubedrill.host import facts, processor
 from kubedrill.rehearsal import causes, fitting, guards, hindrances, routing, stages
 from kubedrill.rehearsal.reading import Plan
+from kubedrill.rehearsal.record import Row, RowKind
 from kubedrill.rehearsal.site import MAX_ZONES
 from kubedrill.scenario.run_verdict import Inconclusive
 
@@ -32,7 +33,7 @@ def describe(plan: Plan) -> dict[str, list[str]]:
     if left_out:
         omissions.append(guards.describe_left_out(left_out))
     rows = routing.rows_of(plan.doors.all, plan.settings).followed_by(plan.rows)
-    row_lines = [f"{row.name}: {row.request}" for row in rows.all]
+    row_lines = [f"{row.name}: {_describe_request(row)}" for row in rows.all]
     if plan.may_get_services:
         row_lines.append("and one for each Service that an operator creates")
     installation = [f"--needs, on the control plane: {_count(needs)}"] if needs else []
@@ -91,6 +92,12 @@ def _foresee_missing_objects(objects: Sequence[Located]) -> Iterator[str]:
                     f"your files have no {kind} {name}, which the {item['kind']} {named(item)} "
                     "needs. Unless a Job or an operator creates it, add it with --needs PATH"
                 )
+
+
+def _describe_request(row: Row) -> str:
+    if row.kind is RowKind.CONNECTION:
+        return "a TCP connection, without a request"
+    return row.request
 
 
 def _describe_stages(objects: Sequence[Located]) -> Iterator[str]:

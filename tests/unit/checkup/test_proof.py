@@ -124,7 +124,7 @@ def test_failed_requests_put_the_findings_into_the_report() -> None:
     lab = ScriptedLab(deployment())
     lab.requests_fail = True
     lab.prove()
-    assert lab.facts == {"to fix: it has no budget": "no patch: ask Helm"}
+    assert lab.facts == {"to fix: it has no budget": "no automatic fix: ask Helm"}
 
 
 def test_nothing_is_cordoned_without_a_ready_pod() -> None:

@@ -187,6 +187,15 @@ def test_dry_prints_the_plan(
     ]
 
 
+def test_dry_says_that_a_row_sends_no_request(tmp_path: Path) -> None:
+    items = application("web", 2)
+    del items[0]["spec"]["template"]["spec"]["containers"][0]["livenessProbe"]
+    file = tmp_path / "a.yaml"
+    file.write_text(yaml.safe_dump_all(items))
+    plan = preview.describe(reading.read(Settings((str(file),)), []))
+    assert plan["what is tested"] == ["shop/web: a TCP connection, without a request"]
+
+
 def test_dry_tells_what_would_stop_the_rehearsal(tmp_path: Path) -> None:
     rollout = {**application("cart", 1, "Rollout")[0], "apiVersion": "argoproj.io/v1alpha1"}
     file = tmp_path / "a.yaml"

@@ -62,3 +62,15 @@ def test_the_summary_keeps_the_advice_of_a_run_without_a_table() -> None:
     reason = "the cluster has Service web already\n  -> delete it first"
     run = Run("rehearse", "", "inconclusive", reason, "", 1, {}, "v1", "")
     assert "delete it first" in cells.markdown(run)
+
+
+def test_the_legend_explains_only_the_words_of_the_table(tmp_path: Path, capsys: Capture) -> None:
+    run = six_weak_services()
+    result_screen.show(run, tmp_path, Console())
+    assert "(lost" not in capsys.readouterr().out
+    single_losses = replace(run.cells[0], downtime=0, failed=2, missed=("failures",))
+    undecided = replace(run.cells[1], state="undecided")
+    result_screen.show(replace(run, cells=(single_losses, undecided)), tmp_path, Console())
+    printed = capsys.readouterr().out
+    assert "FAIL 2 lost" in printed
+    assert "(lost: failed requests; UNDECIDED: no verdict, " in printed
