@@ -215,7 +215,8 @@ class BringUp:
 
     def _await_cluster(self, run: _Run, naming: Future[HostName], publish: Callable[[str], str]) -> None:
         """Publish the kubeconfig, and wait until all nodes have joined and are Ready."""
-        api = Kube(publish(run.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout))
+        admin_conf = run.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
+        api = Kube(publish(admin_conf), timeout=self._up.limit(5))
         host_name, joining = naming.result(), [*run.plane_joins, *run.worker_joins]
         if init_phases.dns_later(self.spec):
             joining.append(run.pool.submit(self._dns, api, run.leader, run.worker_joins, host_name))

@@ -133,8 +133,8 @@ class FirstControlPlane:
             what=f"kubeadm on {leader.name}",
         ).stdout
         name = self.up.spec.name
-        api = Kube(kubeconfig.standalone(name, text, f"https://{self.api_host}:{self.api_port}", self.proxy))
-        return api, kubeconfig.authority(name, text)
+        standalone = kubeconfig.standalone(name, text, f"https://{self.api_host}:{self.api_port}", self.proxy)
+        return Kube(standalone, timeout=self.up.limit(5)), kubeconfig.authority(name, text)
 
     def is_ready(self, leader: Node, api: Kube, *without: str, every: float = 0.1) -> None:
         """Wait until the API server reports that it is ready."""

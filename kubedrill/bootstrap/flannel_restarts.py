@@ -23,7 +23,7 @@ _STUCK = 30
 
 @dataclass
 class FlannelRestarts:
-    """Restarts flannel's pod once on each node that is Ready, but lacks a working flannel for too long."""
+    """Restarts flannel's pod on each node that is Ready, but lacks a working flannel for too long."""
 
     leader: Node
     patience: float = 1
@@ -37,7 +37,8 @@ class FlannelRestarts:
             if not node.ready or (node.routed and node.name not in unready):
                 self._since.pop(node.name, None)
             elif now - self._since.setdefault(node.name, now) > _STUCK * self.patience:
-                self._since[node.name] = float("inf")
+                # The new pod may meet the same busy API server. It gets twice the time, and is then restarted, too.
+                self._since[node.name] = now + _STUCK * self.patience
                 self.leader.run(
                     [
                         "kubectl",

@@ -115,7 +115,7 @@ def _create_classes(cluster: Cluster, manifest: str) -> None:
 
     A claim that is older than its class waits for the controller manager, which looks at all claims every 15 s.
     """
-    api = Kube(cluster.admin_conf())
+    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     with contextlib.suppress(ApiUnavailable):  # the manifest creates them, too
         for made in yaml.load_all(manifest, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
             if made["kind"] == "StorageClass":

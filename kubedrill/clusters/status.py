@@ -167,7 +167,7 @@ def cluster_status(cluster: Cluster, also: Callable[[Kube], object] = lambda _: 
 
 def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
     """Return the Services of type LoadBalancer that never get an address, because the cluster lacks MetalLB."""
-    api = api or Kube(cluster.admin_conf())
+    api = api or Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     waiting = [
         f"{one['metadata']['namespace']}/{one['metadata']['name']}"
         for one in api.items("/api/v1/services")

@@ -261,7 +261,9 @@ def _install_add_ons(
         from kubedrill.results import history
 
         kwok = upstream.binary(cluster, hollow_nodes.COMPONENT, console.say)
-        taken = hollow_nodes.add(spec, cluster.nodes, Kube(cluster.admin_conf()), console, kwok)
+        taken = hollow_nodes.add(
+            spec, cluster.nodes, Kube(cluster.admin_conf(), timeout=cluster.limit(5)), console, kwok
+        )
         if not existing:
             machine = surroundings.computer(place.engine, spec).words()
             history.append(history.of_bring_up(spec, taken, machine, made=cluster.made, name=history.HOLLOW))

@@ -110,7 +110,7 @@ def take_in(place: Platform, cluster: Cluster, console: Reporter) -> Cluster:
         node.write([File(JOINED, "")])
     losses.mark_cluster({node.name: node for node in planes})
     host = host_name.address(planes[0], addresses(place.provider, spec.name).gateway, away=bool(cluster.proxy))
-    host_name.add_to_coredns(Kube(cluster.admin_conf()), host)
+    host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host)
     known = record.load(place.provider, spec.name)
     record.save(place.provider, known, known.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)

@@ -116,7 +116,7 @@ def misfits(repair: Repair, cluster: Cluster) -> list[str]:
 
 def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
     """Return where a cluster has pods of the user. Right after a lab, single pods are the learner's tries."""
-    found = Kube(cluster.admin_conf()).items("/api/v1/pods")
+    found = Kube(cluster.admin_conf(), timeout=cluster.limit(5)).items("/api/v1/pods")
     pods = [pod for pod in found if not after_lab or pod["metadata"].get("ownerReferences")]
     # Learners leave pods of the course's own image behind.
     own = [pod for pod in pods if any(one["image"] != HELLO for one in pod["spec"]["containers"])]

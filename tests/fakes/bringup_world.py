@@ -42,6 +42,7 @@ class Run:
 
     kubernetes: FakeKubernetes = field(default_factory=FakeKubernetes)
     published: list[str] = field(default_factory=list)
+    api_timeouts: list[float] = field(default_factory=list)
     controllers: threading.Event = field(default_factory=threading.Event)
     tokens: threading.Event = field(default_factory=threading.Event)
     roles: threading.Event = field(default_factory=threading.Event)
@@ -104,7 +105,8 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
     class FakeKube:
         """The API of the fake cluster."""
 
-        def __init__(self, text: str) -> None:
+        def __init__(self, text: str, timeout: float = 5) -> None:
+            made.api_timeouts.append(timeout)
             self.published = text == "a kubeconfig"
             assert self.published or f"https://127.0.0.1:{API_PORT}" in text
 

@@ -83,6 +83,7 @@ class TestNodes:
         assert f"{kubeadm_config.PATCHES}/kube-apiserver+strategic.yaml" in leader.disk
         assert "timeouts" in run.node("lab-worker-1").text(kubeadm_config.JOIN_CONFIG)
         assert min(waits) >= 6 * 60
+        assert set(run.api_timeouts) == {5 * 17}
         begin, whole = [call for call in leader.calls if call.argv[:2] == ("kubeadm", "init")]
         assert [begin.timeout, whole.timeout] == [3600, 3600]
         assert "control-plane/scheduler" in begin.argv[-1]

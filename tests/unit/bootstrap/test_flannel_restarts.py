@@ -1,4 +1,4 @@
-"""flannel that gave up is restarted, once, and only there."""
+"""flannel that gave up is restarted, and only there."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_a_pod_that_stays_unready_on_a_node_with_a_network(monkeypatch: pytest.M
     leader = Leader()
     restarts = FlannelRestarts(leader)  # type: ignore[arg-type]
     pods = [SimpleNamespace(node=name, ready=name == "b") for name in "abc"]
-    for now, restarted in ((100, []), (129, []), (131, ["a"]), (200, ["a"])):
+    for now, restarted in ((100, []), (129, []), (131, ["a"]), (190, ["a"]), (192, ["a", "a"])):
         monkeypatch.setattr(time, "monotonic", lambda now=now: now)
         restarts.look(nodes(a=True, b=True, c=None), pods)  # type: ignore[arg-type]
         assert leader.ran == restarted

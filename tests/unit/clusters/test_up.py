@@ -64,7 +64,7 @@ class TestUp:
         assert (record.busy, record.stolen) == (0.75, 0.1)
 
     def test_hollow_nodes_are_a_figure_of_their_own(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(bring_up, "Kube", lambda _: None)
+        monkeypatch.setattr(bring_up, "Kube", lambda *_, **__: None)
         monkeypatch.setattr(hollow_nodes, "add", lambda *_: cpu.Taken(20.44, 0.9, 0.01))
         world.up(ClusterSpec(hollow=20))
         world.up(ClusterSpec(hollow=20))

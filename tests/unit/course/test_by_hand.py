@@ -73,7 +73,7 @@ def test_all_is_well(planes: int, asked: int) -> None:
 
 
 def test_a_cluster_like_any_other(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(by_hand, "Kube", lambda _: FakeApi(world.kubernetes, world.provider))
+    monkeypatch.setattr(by_hand, "Kube", lambda *_, **__: FakeApi(world.kubernetes, world.provider))
     world.kubernetes.dns.set()
     spec = ClusterSpec(control_planes=3, workers=1)
     there = world.up(spec, bare=True)
