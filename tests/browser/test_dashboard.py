@@ -302,6 +302,7 @@ def test_nothing_looks_healthy_on_old_data_while_the_api_is_down(page: Chrome, h
     assert text(page, "#about") == ["Kubernetes v1.37.2"]
     assert text(page, "#nodes td:nth-child(3)") == ["last seen Ready"] * 4
     assert all("last seen: " in title for title in text(page, ".place h3"))
+    assert text(page, "#control td:nth-child(2) .badge") == ["last seen ready", "last seen ready", "not ready"]
     assert text(page, "#control tr")[1].endswith("last seen: scheduler")
     greens = "return [...document.querySelectorAll('#lanes .is-ok, .pod > i')].map((e) => getComputedStyle(e).filter)"
     assert set(script(page, greens)) == {"grayscale(1)"}

@@ -47,6 +47,8 @@ const drawNodes = () => {
 const drawServer = (server) => {
   if (server.apart) return [make("span", { text: "none", kind: "dim" })];
   if (server.answers && !runs(server.node)) return [unknown()];
+  // An API server notices only after some seconds that etcd has lost its quorum.
+  if (server.answers && apiFails()) return [badge("last seen ready", "plain")];
   const since = make("small", {}, "for ", make("span", { at: server.since }), server.answers ? "" : `: ${server.why}`);
   return [server.answers ? badge("ready", "good") : badge("not ready", "bad"), since];
 };
