@@ -30,9 +30,11 @@ def drills_table() -> list[str]:
     """A row for each drill: its name, its title, the matrix's estimate, and its cluster."""
     matrix = tomllib.loads((paths.repository() / "kubedrill/matrix/matrix.toml").read_text())
     estimates = matrix["minutes"]["drills"]
+    (in_vms,) = [one["times"] for one in matrix["slower"] if one["where"] == {"provider": "vagrant"}]
     rows = []
     for drill in discovery.drills(paths.repository() / "scenarios"):
-        minutes = math.ceil(estimates[drill.name]) if drill.name in estimates else "not timed"
+        times = in_vms if drill.needs.get("provider") == "vagrant" else 1
+        minutes = math.ceil(times * estimates.get(drill.name, matrix["minutes"]["drill"]))
         rows.append(f"| `{drill.name}` | {drill.title} | {minutes} | {discovery.needs(drill)} |")
     return rows
 
