@@ -138,9 +138,12 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
             yield f"{_INDENT}old version: {finding.old_place}"
         if not legend.take_impact(finding):
             yield _INDENT + finding.hurts
-        if not legend.take_remedy(finding) and finding.remedy not in said:
+        if not legend.take_remedy(finding):
+            if finding.remedy not in said:
+                yield _INDENT + finding.remedy
+            elif not finding.held_back:
+                yield f"{_INDENT}no automatic fix, for the same reason"
             said.add(finding.remedy)
-            yield _INDENT + finding.remedy
         if finding.held_back:
             continue
         for change in finding.by_hand:

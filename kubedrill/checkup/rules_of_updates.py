@@ -91,7 +91,7 @@ def _strategy_problem(workload: Workload, inventory: Inventory) -> Problem | Non
     if workload.fewest == 1 and (sign or crowded):
         return None  # the finding about its only pod says so
     strategy = _rolling(unavailable=1, surge=0) if crowded else _rolling(unavailable=0, surge=1)
-    hazard = f"{sign}, so an old and a new pod may have to be kept apart" if sign else ""
+    hazard = f"{sign}, so perhaps an old and a new pod must never run together" if sign else ""
     return _ends_all_pods(workload, {"strategy": strategy}, hazard)
 
 

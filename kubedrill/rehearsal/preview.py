@@ -96,7 +96,7 @@ def _foresee_missing_objects(objects: Sequence[Located]) -> Iterator[str]:
 
 def _describe_request(row: Row) -> str:
     if row.kind is RowKind.CONNECTION:
-        return "a TCP connection, without a request"
+        return "only a TCP connection, since no HTTP path is known"
     return row.request
 
 

@@ -63,7 +63,7 @@ def _failed(cells: Sequence[Cell]) -> str:
     worst = _worst(measured)
     sentence = f"{_harm(worst)}{_limit(worst)}"
     if len(failed) > 1:
-        return f"{sentence}; {len(failed)} checks failed"
+        return f"{sentence}; {len(failed)} cells of the table failed"
     if worst.failed and " requests during " not in sentence:
         return f"{sentence}; {worst.failed} of {worst.requests} requests failed"
     return sentence

@@ -56,6 +56,12 @@ def preview(console: Console, flags: Mapping[str, Any]) -> None:
             console.line(f"  {printable(line)}")
 
 
+def _list_events() -> str:
+    usual = [name for name, event in EVENTS.items() if not event.needs_old_version]
+    of_releases = [name for name in EVENTS if name not in usual]
+    return f"events: {', '.join(usual)}; with --from, also {' and '.join(of_releases)}"
+
+
 def _drills(events: Sequence[str]) -> list[Scenario]:
     """Return the drills that `--event` names besides the events of a rehearsal."""
     wanted = [name for name in dict.fromkeys(events) if name not in EVENTS]
@@ -67,6 +73,6 @@ def _drills(events: Sequence[str]) -> list[Scenario]:
             guess = nearest(name, [*EVENTS, *known]).partition("; known")[0]
             raise InvalidSpec(
                 f"there is no event or drill '{name}'{guess}",
-                todo=[f"events: {', '.join(EVENTS)}", "see all drills: invoke scenario --list"],
+                todo=[_list_events(), "see all drills: invoke scenario --list"],
             )
     return [known[name] for name in wanted]

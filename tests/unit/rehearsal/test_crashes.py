@@ -177,7 +177,9 @@ class TestResult:
 
     def test_the_first_sentence_is_about_the_first_row_that_failed(self) -> None:
         samples = {CART: requests(range(200, 220)), DB: requests(range(200, 300))}
-        sentence = "shop/cart was down for 2.0 s during drain (allowed: 0 s); 2 checks failed"
+        sentence = (
+            "shop/cart was down for 2.0 s during drain (allowed: 0 s); 2 cells of the table failed"
+        )
         assert sentences.verdict(judge(samples, event("drain"))) == sentence
         sound = judge(requests(), event("drain"))
         assert sentences.verdict(sound) == "no request failed during drain"

@@ -193,7 +193,9 @@ def test_dry_says_that_a_row_sends_no_request(tmp_path: Path) -> None:
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all(items))
     plan = preview.describe(reading.read(Settings((str(file),)), []))
-    assert plan["what is tested"] == ["shop/web: a TCP connection, without a request"]
+    assert plan["what is tested"] == [
+        "shop/web: only a TCP connection, since no HTTP path is known"
+    ]
 
 
 def test_dry_tells_what_would_stop_the_rehearsal(tmp_path: Path) -> None:
