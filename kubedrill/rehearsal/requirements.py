@@ -175,8 +175,7 @@ def _excuse(
         return requirement
     cores = CpuLog.replay(conditions.cpu)
     busy_cpu = excuses.of_cpu(cores, bad_times, seconds)
-    stalls = measured.find_stalls(bad_times)
-    starved_pods = busy(cores.full_during([(moment, moment) for moment in stalls]))
+    starved_pods = busy(cores.full(measured.find_stalls(bad_times)))
     excuse = slow_nodes or busy_cpu or starved_pods or conditions.heavy_samplers
     if excuse is None:
         return requirement

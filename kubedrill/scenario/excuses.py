@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from kubedrill.errors import KubedrillError
-from kubedrill.host.cpu import CpuLog
+from kubedrill.host.cpu import TOO_BUSY, CpuLog
 from kubedrill.results.run import LaneFigures, Requirement
 from kubedrill.scenario.monitor import MAX_OVERHEAD, Monitor
 from kubedrill.scenario.requirement_rules import TIMED
@@ -37,7 +37,7 @@ def of_nodes(slow: float) -> Excuse | None:
 
 def of_cpu(cores: CpuLog, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
     """Return the excuse of a busy CPU for these delays, each (start, end), beyond a limit in seconds."""
-    if _by_far(moments, at_most):
+    if at_most and any(end - start > STRETCHED * at_most for start, end in moments):
         return busy(cores.taken(moments))
     return busy(cores.excuse(moments))
 
@@ -45,15 +45,15 @@ def of_cpu(cores: CpuLog, moments: Sequence[tuple[float, float]], at_most: float
 def of_recovery(cores: CpuLog, kind: str, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
     """Return the excuse of cores that were full while the cluster recovered, however calm the rest of the run was.
 
-    A recovery is work, such as the start of all pods: on full cores, its time tells only how fast they are.
+    A recovery is work, such as the start of all pods. It is excused if free cores might have saved what it was late.
     """
-    if kind != "within" or _by_far(moments, at_most):
+    if kind != "within" or not moments:
         return None
-    return busy(cores.full_during(moments))
-
-
-def _by_far(moments: Sequence[tuple[float, float]], at_most: float) -> bool:
-    return bool(at_most) and any(end - start > STRETCHED * at_most for start, end in moments)
+    start, end = moments[0]
+    full = cores.seconds_full(start, end)
+    if not full or full - full / STRETCHED < end - start - at_most:
+        return None
+    return busy(f"the host's CPU was fully used for {full:.0f} s of that time: {TOO_BUSY}")
 
 
 def of_samplers(monitor: Monitor, figures: Callable[[str], LaneFigures]) -> Excuse | None:

@@ -56,10 +56,9 @@ class FakeCores:
         self.full = ""
         self.full_part = (0.0, 0.0)
 
-    def full_during(self, periods: Sequence[tuple[float, float]]) -> str:
-        """All of the periods are in the part in which they were full."""
-        inside = [self.full_part[0] <= start and end <= self.full_part[1] for start, end in periods]
-        return "cores were full then" if inside and all(inside) else ""
+    def seconds_full(self, start: float, end: float) -> float:
+        """How much of a period is in the part in which they were full."""
+        return max(0.0, min(end, self.full_part[1]) - max(start, self.full_part[0]))
 
     def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
         """They were full all the time, or all of the moments are in that part."""

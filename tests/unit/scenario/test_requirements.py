@@ -214,7 +214,7 @@ class TestFullCores:
 
     @pytest.mark.parametrize(
         ("full_part", "back", "state"),
-        [((9, 200), 35.4, "undecided"), ((9, 200), 111, "not met"), ((9, 20), 35.4, "not met")],
+        [((20, 24), 38, "undecided"), ((20, 23), 38, "not met"), ((0, 9), 35.4, "not met"), ((9, 200), 111, "not met")],
     )
     def test_a_late_recovery_is_judged_by_the_cores_of_its_own_time(
         self, world: World, full_part: tuple[float, float], back: float, state: str
