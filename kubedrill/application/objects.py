@@ -78,7 +78,7 @@ class Located(dict[str, Any]):
         """Return FILE:LINE of a field, with its revision and the template of its chart."""
         revision = f" in {self.revision}" if self.revision else ""
         if self.template and self.file.startswith(files.OF_CHART):
-            line = f"line {self.line_of(path)} of the rendered chart"
+            line = f"line {self.line_of(path)} of the output of helm template"
             return f"{self.template}{revision}, {line}"
         place = f"{self.file}:{self.line_of(path)}{revision}"
         return f"{place}, from {self.template}" if self.template else place

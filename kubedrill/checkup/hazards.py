@@ -78,7 +78,7 @@ def new_template(workload: Workload, inventory: Inventory, *, strategy_is_fixed:
     if strategy_is_fixed:
         return ""
     if all_at_once(workload):
-        return "applying the fix would restart all of its pods at once"
+        return "with its update strategy, the fix would restart all of its pods at once"
     if workload.kind == "Deployment" and not count_unavailable(workload):
         crowded = capacity.why_no_room(workload, inventory)
         if crowded:
