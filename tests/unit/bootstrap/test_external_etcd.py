@@ -118,7 +118,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     class Api:
         """The API."""
 
-        def __init__(self, _text: str) -> None:
+        def __init__(self, _text: str, timeout: float = 5) -> None:
             self.readyz = made.kubernetes.readyz
 
         def has_config_map(self, *_: str) -> bool:
