@@ -375,7 +375,7 @@ mkfifo {tmp_path}/meeting
 {library}
 later costly timeout 0.1 sh -c 'echo beside it >{tmp_path}/meeting; echo met'
 later words printf '%s|' 'a b' "it's" '$x' '*'
-part health timeout 0.3 sh -c 'cat {tmp_path}/meeting || true'
+part health timeout 0.3 cat {tmp_path}/meeting
 part weight nice
 finish
 """
