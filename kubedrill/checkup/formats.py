@@ -142,7 +142,7 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
             if finding.remedy not in said:
                 yield _INDENT + finding.remedy
             elif not finding.held_back:
-                yield f"{_INDENT}no automatic fix, for the same reason"
+                yield f"{_INDENT}no automatic fix, for a reason given above"
             said.add(finding.remedy)
         if finding.held_back:
             continue

@@ -144,7 +144,7 @@ def require_known(name: str, services: Sequence[str], *, operators: bool) -> Non
     """Raise InvalidSpec if NAMESPACE/NAME is no Service, and no operator may create it."""
     if name not in services and not operators:
         guess = nearest(name, list(services)) if services else ""
-        todo = ["name one of their Services as NAMESPACE/NAME, or add that Service to them"]
+        todo = ["name one of their Services as NAMESPACE/NAME, or add the missing one"]
         raise InvalidSpec(f"the manifests have no Service {name}{guess}", todo=todo)
 
 

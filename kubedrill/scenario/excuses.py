@@ -45,7 +45,7 @@ def of_cpu(cores: CpuLog, moments: Sequence[tuple[float, float]], at_most: float
 def of_recovery(cores: CpuLog, kind: str, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
     """Return the excuse of cores that were full while the cluster recovered, however calm the rest of the run was.
 
-    A recovery is work, such as the start of all pods. It is excused if free cores might have saved what it was late.
+    A recovery is work, such as the start of all pods. It is excused if it might have been in time on free cores.
     """
     if kind != "within" or not moments:
         return None

@@ -198,6 +198,16 @@ def test_dry_says_that_a_row_sends_no_request(tmp_path: Path) -> None:
     ]
 
 
+def test_a_wrong_event_tells_which_events_need_an_old_version(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "a.yaml"
+    file.write_text(yaml.safe_dump_all(WEB))
+    with pytest.raises(SystemExit):
+        program().run(["kubedrill", "rehearse", "--filename", str(file), "--event=drian", "--dry"])
+    assert "dependency; with --from, also release and rollback" in capsys.readouterr().err
+
+
 def test_dry_tells_what_would_stop_the_rehearsal(tmp_path: Path) -> None:
     rollout = {**application("cart", 1, "Rollout")[0], "apiVersion": "argoproj.io/v1alpha1"}
     file = tmp_path / "a.yaml"
