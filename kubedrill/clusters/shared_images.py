@@ -67,9 +67,10 @@ parent=
 for chain in $(cat "$image.layers"); do
     if ! grep -qx "sha256:$chain" <<<"$known"; then
         grep -qx "load-$chain" <<<"$known" && ctr snapshots delete "load-$chain"
-        # The first layer's directory is the source of a bind mount.
-        directory=$(ctr snapshots prepare --mounts "load-$chain" $parent |
-            jq -r '.[0] | (.Options[] | select(startswith("upperdir=")) | .[9:]) // .Source')
+        mounts=$(ctr snapshots prepare --mounts "load-$chain" $parent)
+        # The first layer's directory is the source of a bind mount. jq would take longer than ctr.
+        [[ $mounts =~ \"upperdir=([^\"]+) || $mounts =~ \"Source\":\ *\"(/[^\"]+) ]]
+        directory=${BASH_REMATCH[1]}
         rmdir "$directory"
         ln -s "${image%/*}/layers/$chain" "$directory"
         ctr snapshots commit "sha256:$chain" "load-$chain"

@@ -400,7 +400,8 @@ def write_samples(samples: Iterable[Sample], folder: Path, lane: str) -> Path:
     """Write the samples of a lane to samples/LANE.jsonl, one JSON line each, and return that file's path."""
     file = folder / "samples" / f"{lane}.jsonl"
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text("".join(json.dumps(asdict(sample)) + "\n" for sample in samples))
+    # `asdict` would take a second for the samples of a long run.
+    file.write_text("".join(json.dumps(vars(sample)) + "\n" for sample in samples))
     return file
 
 
