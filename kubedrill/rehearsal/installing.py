@@ -11,7 +11,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
 from kubedrill.host import cache
 from kubedrill.probes.own_service import OwnService
-from kubedrill.rehearsal import adjustments, clients, front_door, guards, sources
+from kubedrill.rehearsal import adjustments, clients, front_door, guards, proxies, sources
 from kubedrill.rehearsal.installer import Installer
 from kubedrill.rehearsal.probes import service_of
 from kubedrill.rehearsal.reading import Plan
@@ -50,6 +50,8 @@ def install(lab: Lab, plan: Plan, site: Site, *, stays: bool) -> Iterator[Instal
     if site.borrowed:
         guards.require_no_data_loss(_lost_in_a_drain(lab))
     with contextlib.ExitStack() as undo:
+        if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
+            undo.callback(proxies.await_restart, lab)
         installer = Installer(lab, site, undo, duration(plan.settings.timeout), stays=stays)
         if plan.needs.objects:
             installer.install(plan.needs, is_judged=False)

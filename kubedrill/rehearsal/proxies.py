@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from kubedrill.application.metadata import named
 from kubedrill.bootstrap import init_phases
+from kubedrill.errors import KubedrillError
 from kubedrill.faults.changes import Script
 from kubedrill.kube.objects import Object
 from kubedrill.providers.base import Node, names
@@ -38,10 +39,16 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
             if stays:
                 node.run(["sh", "-ec", add])
             else:
-                wait = f"{_KUBECTL} rollout status daemonset kube-proxy --timeout=30s || true"
-                remove = f"{_set_requests({'cpu': None})}\n{wait}"
+                remove = _set_requests({"cpu": None})
                 undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
         yield
+
+
+def await_restart(lab: Lab) -> None:
+    """Wait until kube-proxy runs again after `request_cpu`, so that the next command can start."""
+    wait = f"{_KUBECTL} rollout status daemonset kube-proxy --timeout=30s"
+    with contextlib.suppress(KubedrillError):  # the check of the cluster's health follows
+        lab.control_planes()[0].run(["sh", "-c", wait])
 
 
 def request_cpu_early(control_plane: Node) -> None:

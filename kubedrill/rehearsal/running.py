@@ -75,7 +75,8 @@ class Application:
 
     def _list(self, paths: Mapping[str, str]) -> list[Object]:
         """Return objects of some kinds, except those of the system and of drills."""
-        skipped = (namespaces.SYSTEM, namespaces.STORAGE, self._lab.namespace, manifest.NAMESPACE)
+        system = (namespaces.SYSTEM, namespaces.FLANNEL, namespaces.STORAGE)
+        skipped = (*system, self._lab.namespace, manifest.NAMESPACE)
         selector = ",".join(f"metadata.namespace!={name}" for name in skipped)
         listed: list[Object] = []
         for kind, path in paths.items():

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TypeVar
+from itertools import chain
 
 from kubedrill.clusters import load
 from kubedrill.clusters.cluster import Cluster, lab
@@ -22,9 +22,8 @@ from kubedrill.system.locks import only_one
 from kubedrill.terminal.console import Console
 
 MAX_ZONES = 3
+# Images that are read or loaded at the same time: Docker and tar use one core for each.
 _AT_ONCE = 4
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 # A kubelet renews its lease after a quarter of its duration, so it may stall for 6 s before its
 # node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
 TUNED = {
@@ -33,7 +32,18 @@ TUNED = {
         "node-monitor-period": "500ms",
         "horizontal-pod-autoscaler-sync-period": "2s",
     },
-    "kubeletConfig": {"nodeLeaseDurationSeconds": "4", "nodeStatusUpdateFrequency": "3s"},
+    "kubeletConfig": {
+        "nodeLeaseDurationSeconds": "4",
+        "nodeStatusUpdateFrequency": "3s",
+        # The default, unless the frequency above is set. Each report wakes all nodes' daemons.
+        "nodeStatusReportFrequency": "5m",
+    },
+}
+# For a cluster that never gets a second control plane. Leaders would write four leases a second.
+_WITHOUT_ELECTIONS = {
+    **TUNED,
+    "controllerManager": {**TUNED["controllerManager"], "leader-elect": "false"},
+    "scheduler": {"leader-elect": "false"},
 }
 
 
@@ -62,7 +72,7 @@ def prepare_site(plan: Plan, console: Console, *, name: str, keep: bool) -> Iter
         KubedrillError: an image is missing, or there is no usable cluster.
     """
     borrowed = bool(name)
-    needs = cluster_needs(plan, borrowed=borrowed)
+    needs = cluster_needs(plan, borrowed=borrowed, kept=keep)
     for drill in plan.drills:
         runner.build(drill, console)
     instead = "to rehearse on a new cluster, leave out --name"
@@ -75,16 +85,18 @@ def prepare_site(plan: Plan, console: Console, *, name: str, keep: bool) -> Iter
         once_serving=_adjust_early,
     )
     with contextlib.closing(pool), contextlib.ExitStack() as connections:
-        with contextlib.ExitStack() as open_files, ThreadPoolExecutor(1) as background:
+        with contextlib.ExitStack() as open_files, ThreadPoolExecutor(_AT_ONCE) as background:
             read = partial(_read_image, console, open_files)
             # These come first, so that a missing one costs no cluster.
-            images = _each(read, list(dict.fromkeys(plan.settings.image)))
-            reading = background.submit(_each, read, _find_in_docker(plan, console, images))
+            images = list(background.map(read, dict.fromkeys(plan.settings.image)))
+            reading = [
+                background.submit(read, name) for name in _find_in_docker(plan, console, images)
+            ]
             cluster = pool.cluster(needs)
             connections.enter_context(pool.kept_open())
-            images += reading.result()
             with only_one(cluster.spec.name):
-                _each(partial(_load, cluster, console), images)
+                arriving = chain(images, (future.result() for future in as_completed(reading)))
+                images = list(background.map(partial(_load, cluster, console), arriving))
         yield Site(cluster, console, _names(images), borrowed, keep)
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
@@ -104,14 +116,15 @@ def _adjust_early(control_plane: Node) -> None:
         adjustments.let_nodes_read_volumes(control_plane)
 
 
-def cluster_needs(plan: Plan, *, borrowed: bool) -> Scenario:
+def cluster_needs(plan: Plan, *, borrowed: bool, kept: bool) -> Scenario:
     """Return the cluster requirements of all events, as a drill without a body.
 
     Raises:
         InvalidSpec: no new cluster fits all drills.
     """
     workers = int(plan.settings.workers)
-    settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": TUNED}
+    arguments = TUNED if kept or plan.drills else _WITHOUT_ELECTIONS
+    settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": arguments}
     needs = Scenario(NAME, "", "", lambda _: None, {"workers": 2} if borrowed else settings)
     for drill in plan.drills:
         wanted = drill.lenient() if borrowed else drill
@@ -142,15 +155,10 @@ def _find_in_docker(plan: Plan, console: Console, given: Sequence[load.Archive])
     return images
 
 
-def _load(cluster: Cluster, console: Console, archive: load.Archive) -> None:
+def _load(cluster: Cluster, console: Console, archive: load.Archive) -> load.Archive:
     with console.step(f"loaded {', '.join(archive.names)}"):
         load.distribute(archive, cluster.nodes)
-
-
-def _each(work: Callable[[_Item], _Result], items: Sequence[_Item]) -> list[_Result]:
-    """Work on several images at once: Docker and tar use one core for each."""
-    with ThreadPoolExecutor(max_workers=_AT_ONCE) as pool:
-        return list(pool.map(work, items))
+    return archive
 
 
 def _names(images: Sequence[load.Archive]) -> frozenset[str]:

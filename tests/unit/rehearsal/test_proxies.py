@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from kubedrill.rehearsal import proxies
 from scripted_cluster import ScriptedCluster, application
 
 WEB = application("web", 1)
@@ -34,6 +35,17 @@ def test_a_named_cluster_loses_the_request_again(cluster: ScriptedCluster) -> No
     ((add, undo),) = patches(cluster.scripts)
     assert '{"cpu": "100m"}' in add
     assert '{"cpu": null}' in undo
+
+
+def test_the_application_does_not_wait_for_the_restart_but_the_end_does(
+    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    removed_before = []
+    monkeypatch.setattr(proxies, "await_restart", lambda _: removed_before.extend(cluster.removed))
+    cluster.system = [kube_proxy(resources={})]
+    cluster.rehearse(*WEB, event=("rollout",), name="lab")
+    assert "Service web" in removed_before
+    assert "rollout status" not in str(cluster.scripts)
 
 
 @pytest.mark.parametrize(
