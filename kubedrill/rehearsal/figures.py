@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kubedrill.rehearsal.record import Row, Window
 from kubedrill.results.availability import percentile
@@ -41,10 +41,20 @@ class MeasuredRow:
         """The median latency before the first fault, in seconds."""
         return self.figures.latency.get("before", {}).get("p50", 0)
 
+    @property
+    def is_kept(self) -> bool:
+        """Whether the samples are those of kept connections."""
+        return self.row.lane == self.row.kept_lane
+
     def sent_in(self, window: Window) -> list[Sample]:
         """Return the requests that were sent in a part of the run."""
         start, end = window
         return [sample for sample in self.samples if start <= sample.start < end]
+
+    def both_sent_in(self, window: Window) -> list[Sample]:
+        """Return the requests of a part of the run on both kinds of connection, in their order."""
+        samples = sorted((*self.samples, *self.beside), key=lambda sample: sample.start)
+        return replace(self, samples=samples).sent_in(window)
 
     def outages_in(self, window: Window) -> list[Gap]:
         """Return the outages that began in a part of the run."""

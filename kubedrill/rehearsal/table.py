@@ -68,10 +68,10 @@ class _Judge:
         kept = self._probe_cell(measured.kept, event)
         worse = new
         if _harm(kept) > _harm(new):
-            notes = [note for note in kept.notes if note != causes.UNKNOWN]
+            worse = kept
             if kept.failed and not new.failed and kept.state in ("failed", "known"):
-                notes.insert(0, causes.ONLY_KEPT)
-            worse = replace(kept, notes=tuple(notes))
+                notes = [note for note in kept.notes if note != causes.UNKNOWN]
+                worse = replace(kept, notes=(causes.ONLY_KEPT, *notes))
         return replace(worse, kept_requests=kept.requests, kept_failed=kept.failed)
 
     def _slow_cell(self, measured: MeasuredRow, event: EventKind, parts: Sequence[Part]) -> Cell:

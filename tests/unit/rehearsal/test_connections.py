@@ -37,6 +37,31 @@ def test_the_figures_are_those_of_new_connections_unless_kept_ones_fare_worse() 
     assert causes.ONLY_KEPT not in found.notes
 
 
+def judge_crash(new: set[int], kept: set[int]) -> Cell:
+    """The node is NotReady at 15 s, and back at 22 s. Kept connections send half as often."""
+    crash = Part("it dies", 10, (CART,), end=50, eviction=Eviction(17, 22, {CART: 0}, (), 15))
+    samples = {CART: requests(new)[::2], DB: requests(kept)[::4]}
+    record = record_of([CART], event("node-failure", crash))
+    record = replace(record, rows=(replace(record.rows[0], kept_lane=PROBES[DB].lane),), advice=())
+    return judging.judge(measured(samples), by_lane(samples), record).cells[0]
+
+
+def test_a_stall_after_the_recovery_fails_neither_kind_of_connection() -> None:
+    """Kept connections alone are too few for a series before the stall."""
+    failed = {*range(120, 160), *range(206, 216)}
+    assert judge_crash(failed, failed).state == "ok"
+
+
+def test_new_connections_do_not_recover_for_kept_ones() -> None:
+    found = judge_crash({120}, set(range(120, 220, 8)))
+    assert (found.state, found.missed) == ("failed", ("recovery",))
+    assert causes.UNKNOWN in found.notes
+
+
+def test_kept_connections_do_not_recover_for_new_ones() -> None:
+    assert judge_crash({120, 150, 182, 214}, set()).state == "failed"
+
+
 def test_the_probe_of_an_older_cluster_is_not_taken_for_kept_connections() -> None:
     old = Conditions(kept_connections=False)
     (found,) = judge_both(requests(), requests({200}), conditions=old).cells
