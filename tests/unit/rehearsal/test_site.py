@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 import yaml
-from scripted_cluster import application
 from kubedrill.rehearsal import reading, site
 from kubedrill.rehearsal.settings import Settings
 from kubedrill.scenario import Scenario
+from scripted_cluster import application
 
 FAILOVER = Scenario("failover", "", "", lambda _: None, {"controlPlanes": 3})
 
