@@ -21,7 +21,7 @@ from typing import Any
 
 from kubedrill.images.store import HELLO
 from kubedrill.kube.network import to_yaml
-from kubedrill.probes.manifest import NAMESPACE
+from kubedrill.probes.manifest import NAMESPACE, OWNER
 from kubedrill.probes.url_secrets import without_url
 from kubedrill.results import stored_words
 from kubedrill.results.run import Lane, Sample
@@ -137,7 +137,7 @@ def pod_manifest(
             {
                 "apiVersion": "v1",
                 "kind": "Pod",
-                "metadata": {"name": name, "namespace": namespace, "labels": {"app": "kubedrill-probe"}},
+                "metadata": {"name": name, "namespace": namespace, "labels": {"app": "kubedrill-probe", **OWNER}},
                 "spec": {
                     "nodeName": node,
                     "hostNetwork": host_network,

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import cluster_world
 import pytest
+import yaml
 from cluster_world import World
 from faulty_world import BOTH, DEAD
 
@@ -15,7 +16,8 @@ from kubedrill.clusters import cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, Fault
 from kubedrill.faults.journal import Journal
-from kubedrill.scenario import caretaker
+from kubedrill.probes import manifest
+from kubedrill.scenario import caretaker, service_lanes
 from kubedrill.terminal.console import Console
 
 world = cluster_world.world  # a fixture
@@ -95,3 +97,8 @@ def test_probes_of_a_killed_measurement_are_named(
     world.up()
     drills.heal(Console(), "lab")
     assert ("delete --ignore-not-found secret probe-requests" in capsys.readouterr().out) is left
+
+
+def test_heal_can_find_the_probe_pod_of_a_drill() -> None:
+    pod = yaml.safe_load(service_lanes.pod("probe", "worker", [], 1))
+    assert manifest.OWNER.items() <= pod["metadata"]["labels"].items()
