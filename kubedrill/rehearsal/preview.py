@@ -70,28 +70,38 @@ def _foresee_stops(plan: Plan, left_out: Sequence[Located]) -> Iterator[str]:
         if isinstance(item, Located):
             for _, why in item.refusals:
                 yield f"the API would refuse the {item['kind']} {item.name}: {why}"
-    yield from _foresee_missing_objects([*plan.needs.placed, *plan.manifests.placed])
+    yield from _foresee_missing_objects(plan)
     try:
         guards.require_no_pods(left_out)
     except Inconclusive as error:
         yield str(error)
 
 
-def _foresee_missing_objects(objects: Sequence[Located]) -> Iterator[str]:
+def _foresee_missing_objects(plan: Plan) -> Iterator[str]:
     """Yield a line for each Secret and ConfigMap that a pod needs, and the files lack."""
-    known = {key_of(item) for item in objects}
-    for item in objects:
+    known = {key_of(item) for item in (*plan.needs.placed, *plan.manifests.placed)}
+    for (kind, namespace, name), user in _list_needed_objects(plan):
+        if (kind, namespace, name) not in known and name != _IN_EACH_NAMESPACE:
+            known.add((kind, namespace, name))
+            yield (
+                f"your files have no {kind} {name}, which {user} needs. "
+                "Unless a Job or an operator creates it, add it with --needs PATH"
+            )
+
+
+def _list_needed_objects(plan: Plan) -> Iterator[tuple[hindrances.Reference, str]]:
+    """Yield each Secret and ConfigMap with the workload or client that needs it."""
+    for item in (*plan.needs.placed, *plan.manifests.placed):
         if item["kind"] not in _WITH_TEMPLATE:
             continue
         template = (item.get("spec") or {}).get("template") or {}
         pod = {"metadata": item["metadata"], "spec": template.get("spec") or {}}
-        for kind, namespace, name in hindrances.list_references(pod):
-            if (kind, namespace, name) not in known and name != _IN_EACH_NAMESPACE:
-                known.add((kind, namespace, name))
-                yield (
-                    f"your files have no {kind} {name}, which the {item['kind']} {named(item)} "
-                    "needs. Unless a Job or an operator creates it, add it with --needs PATH"
-                )
+        for reference in hindrances.list_references(pod):
+            yield reference, f"the {item['kind']} {named(item)}"
+    for client in plan.settings.clients:
+        if client.secret:
+            namespace = client.service.partition("/")[0]
+            yield ("Secret", namespace, client.secret), f"the client of {client.service}"
 
 
 def _describe_request(row: Row) -> str:

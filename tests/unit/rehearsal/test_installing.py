@@ -50,6 +50,23 @@ def test_a_users_cluster_loses_exactly_what_the_rehearsal_brought(cluster: Scrip
     ]
 
 
+def test_ctrl_c_is_acknowledged_before_the_removal(
+    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    removed_by_then = {}
+    monkeypatch.setattr(adjustments, "await_system_pods", interrupt)
+    monkeypatch.setattr(
+        cluster, "say", lambda text: removed_by_then.update({text: cluster.removed[:]})
+    )
+    with pytest.raises(KeyboardInterrupt):
+        rehearse(cluster, *WEB)
+    assert removed_by_then["interrupted: removing what the rehearsal has installed"] == []
+    assert "Service web" in cluster.removed
+
+
 def test_the_probes_namespace_goes_beside_the_application(cluster: ScriptedCluster) -> None:
     rehearse(cluster, *WEB)
     only_ours = (

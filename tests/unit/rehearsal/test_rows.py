@@ -232,6 +232,15 @@ def test_dry_names_a_secret_that_the_files_lack(tmp_path: Path) -> None:
     assert "would stop it" not in preview.describe(plan)
 
 
+def test_dry_names_a_secret_that_a_client_lacks(tmp_path: Path) -> None:
+    file = tmp_path / "a.yaml"
+    file.write_text(yaml.safe_dump_all(WEB))
+    client = Client("shop/web", "curl", ("true",), secret="login")
+    plan = reading.read(Settings((str(file),), clients=(client,)), [])
+    (line,) = preview.describe(plan)["would stop it"]
+    assert line.startswith("your files have no Secret login, which the client of shop/web needs")
+
+
 def test_an_object_is_either_needed_or_judged(tmp_path: Path) -> None:
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all(WEB))
