@@ -49,7 +49,7 @@ def install(lab: Lab, plan: Plan, site: Site, *, stays: bool) -> Iterator[Instal
         raise Unmet("; ".join(plan.doors.broken))
     if site.borrowed:
         guards.require_no_data_loss(_lost_in_a_drain(lab))
-    with contextlib.ExitStack() as undo, _acknowledging_ctrl_c(lab):
+    with contextlib.ExitStack() as undo, _acknowledging_ctrl_c(lab, stays=stays):
         if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
             undo.callback(proxies.await_restart, lab)
         installer = Installer(lab, site, undo, duration(plan.settings.timeout), stays=stays)
@@ -73,12 +73,13 @@ def install(lab: Lab, plan: Plan, site: Site, *, stays: bool) -> Iterator[Instal
 
 
 @contextlib.contextmanager
-def _acknowledging_ctrl_c(lab: Lab) -> Iterator[None]:
+def _acknowledging_ctrl_c(lab: Lab, *, stays: bool) -> Iterator[None]:
     """The removal takes many seconds, in which a user might resort to `kill -9`."""
     try:
         yield
     except KeyboardInterrupt:
-        lab.say("interrupted: removing what the rehearsal has installed")
+        if not stays:
+            lab.say("interrupted: removing what the rehearsal has installed")
         raise
 
 

@@ -119,10 +119,10 @@ def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditi
     requests = measured.sent_in(period.window)
     bad_times = [(sample.start, sample.end) for sample in requests if sample.outcome != "ok"]
     not_ready = deadline - RECOVERY_SECONDS * conditions.slowdown
-    since = (not_ready, end)
-    recovered = not bad_times or _has_good_series(measured.sent_in(since), deadline)
+    window = (not_ready, end)
+    recovered = not bad_times or _has_good_series(measured.sent_in(window), deadline)
     if measured.is_kept:  # these requests alone are often too few for a series
-        recovered = recovered or _has_good_series(measured.both_sent_in(since), deadline)
+        recovered = recovered or _has_good_series(measured.both_sent_in(window), deadline)
     text = f"{measured.title}: it has recovered ({period.name})"
     failures = f"{len(bad_times)} of {len(requests)} requests failed from then on"
     limit = RequestLimit(FAILURES, measured.row.lane, 0, period.window, period.name)

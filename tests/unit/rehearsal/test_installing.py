@@ -66,6 +66,11 @@ def test_ctrl_c_is_acknowledged_before_the_removal(
     assert removed_by_then["interrupted: removing what the rehearsal has installed"] == []
     assert "Service web" in cluster.removed
 
+    removed_by_then.clear()
+    with pytest.raises(KeyboardInterrupt):
+        cluster.rehearse(*WEB, keep=True)
+    assert not [text for text in removed_by_then if "removing" in text]
+
 
 def test_the_probes_namespace_goes_beside_the_application(cluster: ScriptedCluster) -> None:
     rehearse(cluster, *WEB)
