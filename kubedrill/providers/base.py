@@ -153,7 +153,7 @@ class Node(Protocol):
         ...
 
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would."""
+        """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
         ...
 
     def pause(self) -> None:

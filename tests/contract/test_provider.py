@@ -7,6 +7,7 @@ import random
 from collections.abc import Callable
 from pathlib import Path
 
+import peers
 import pytest
 from place import Place, booted
 from tars import tar_names
@@ -243,6 +244,19 @@ class TestStates:
         assert subject.run(["cat", f"/etc/contract-{end}"]).stdout == "kept too"
         assert subject.run(["hostname", "-I"]).stdout.split() == [subject.address]
         assert mark in subject.journal()
+
+    @pytest.mark.parametrize(("end", "seen"), [("kill", peers.SILENCE), ("stop", peers.CLOSED)])
+    def test_what_peers_see_of_its_end(self, place: Place, steady: Node, subject: Node, end: str, seen: str) -> None:
+        """VMs are the judge: a machine that loses its power tells nobody."""
+        if place.kind == "fake":
+            pytest.skip("fake nodes have no network")
+        peers.serve(subject, 7777)
+        connection = peers.OpenConnection(steady, subject.address, 7777)
+        getattr(subject, end)()
+        found = connection.sees(), peers.new_connection(steady, subject.address, 7777)
+        subject.start()
+        booted(subject)
+        assert found == (seen, peers.SILENCE)
 
     def check_that_it_does_not_run(self, subject: Node) -> None:
         for stdin in (None, "a secret"):

@@ -23,6 +23,12 @@ from kubedrill.system.shell import Result, pasteable
 
 # Seconds. A busy node needs a while to shut down in order. After this time the engine kills it.
 _STOP_SECONDS = 40
+# The kernel closes the sockets of killed processes, and would tell their peers. If kubedrill itself is killed before
+# the node is, the node must not stay without a network: signal 39 (SIGRTMIN+5) makes systemd reboot it.
+_UNPLUG = (
+    "setsid --fork sh -c 'sleep 20; kill -39 1' </dev/null >/dev/null 2>&1; "
+    'cd /sys/class/net && for link in eth*; do ip link set "$link" down || exit; done'
+)
 
 
 class DockerNode(NamedNode):
@@ -164,7 +170,10 @@ class DockerNode(NamedNode):
             raise refusals.explained(self._engine, cluster, self._address, what, error) from error
 
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would."""
+        """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
+        if self.state() == "paused":
+            self.resume()
+        self.run(["sh", "-c", _UNPLUG])
         self._shells.forget(self._name)
         self._engine.act("kill", self._name)
 

@@ -21,6 +21,9 @@ from kubedrill.system.shell import Result, pasteable
 # Exit status of computer.sh if the computer is in another state than the command needs.
 _WRONG_STATE = 213
 _COMPUTER = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
+# The computer's network namespace outlives it, and its kernel would close connections and refuse new ones. Each boot
+# makes a new card. This is not in computer.sh, since a cluster keeps the script with which it was created.
+_UNPLUG = "{ [ ! -e /sys/class/net/card ] || ip link set card down; }"
 # Seconds. A busy node needs a while to shut down in order; computer.sh then kills it.
 _ACTION = 120
 # What kubectl says of a pod that is gone, and of one whose container does not run.
@@ -112,15 +115,15 @@ class PodNode(NamedNode):
 
     def stop(self) -> None:
         """Shut the node down in order."""
-        self._act("stop")
+        self._act("stop", f'"$@" && {_UNPLUG}')
 
     def start(self) -> None:
         """Start the node again after `stop` or `kill`."""
         self._act("start")
 
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would."""
-        self._act("kill")
+        """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
+        self._act("kill", f'{_UNPLUG} && "$@"')
 
     def pause(self) -> None:
         """Freeze every process in the node."""
@@ -152,8 +155,10 @@ class PodNode(NamedNode):
         kubeconfig = ["env", "KUBECONFIG=/etc/kubernetes/admin.conf"] if self._role == "control-plane" else []
         return [*_COMPUTER, "run", *kubeconfig, *command]
 
-    def _act(self, action: str) -> None:
-        result = self._exec([*_COMPUTER, action], check=False, timeout=_ACTION)
+    def _act(self, action: str, script: str = "") -> None:
+        """Run an action of computer.sh. A script gets that command as its arguments."""
+        around = ["sh", "-c", script, "sh"] if script else []
+        result = self._exec([*around, *_COMPUTER, action], check=False, timeout=_ACTION)
         if result.status == _WRONG_STATE:
             raise self._wrong_state(result.stderr.split()[-1])
         if result.status != 0:
