@@ -13,7 +13,7 @@ from ipaddress import ip_address
 
 from kubedrill.config import ipv6
 from kubedrill.faults import targets
-from kubedrill.faults.model import Command, Described, Map, OnNodes, Place, Plan, StateIs, node_name
+from kubedrill.faults.model import Command, Described, Map, OnNodes, Place, Plan, StateIs, Together, node_name
 from kubedrill.providers.base import KUBERNETES, Computers
 
 # Milliseconds. With more, TCP gives up, and a partition is the same.
@@ -167,7 +167,7 @@ def _plan(nodes: Sequence[str], rules: Sequence[str], milliseconds: float, jitte
     gone = f"{EACH_FAMILY} all=$({table} -S) || exit 1; case $all in *{chain}*) exit 1;; esac; done"
     return Plan(
         before=tuple(StateIs(node, "running") for node in nodes),
-        inject=tuple(Command.shell(node, "\n".join(inject)) for node in nodes),
+        inject=(Together(tuple(Command.shell(node, "\n".join(inject)) for node in nodes)),),
         undo=tuple(Command.shell(node, "\n".join(undo), until_boot=True) for node in nodes),
         healed=tuple(
             Command.shell(node, f"{gone}; ! systemctl --quiet is-active {unit}", until_boot=True) for node in nodes

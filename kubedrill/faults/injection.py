@@ -24,6 +24,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, TypeVar
 
 from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
 from kubedrill.faults.etcd import renewed
 from kubedrill.faults.model import ClusterUndo, Fault, Plan, plans_of
@@ -39,7 +40,7 @@ Tell = Callable[[str], None]
 _Step = TypeVar("_Step")
 
 
-@contextlib.contextmanager
+@must_be_entered
 def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lambda _: None) -> Iterator[Entry]:
     """Inject a fault for as long as the block runs, then undo it.
 
@@ -65,9 +66,9 @@ def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lamb
     with endings.heeded():
         try:
             journal.write(entry)
-            for actions in [plan.inject] if plan.at_once else [(action,) for action in plan.inject]:
+            for action in plan.inject:
                 with contextlib.nullcontext() if plan.interruptible else _signals_held(always=True):
-                    _each(partial(perform, cluster), actions, at_once=plan.at_once)
+                    perform(cluster, action)
             tell(f"injected: {entry.fault}{f' (by {entry.means})' if entry.means else ''}")
             left_out = plan.left_out
             yield entry

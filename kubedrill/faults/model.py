@@ -39,12 +39,9 @@ class Power:
 
 @dataclass(frozen=True)
 class Together:
-    """Power actions on several nodes at the same time.
+    """Actions on several nodes at the same time, as one step of an injection."""
 
-    Only for injecting a fault: an undo is not urgent.
-    """
-
-    actions: tuple[Power, ...]
+    actions: tuple[Action, ...]
 
     def __str__(self) -> str:
         return ", ".join(map(str, self.actions))
@@ -131,7 +128,7 @@ class Plan:
         left_out: the undo does not run at the end of the block, but stays in the journal: for a negative control.
         interruptible: Ctrl-C need not wait for a command of `inject`, because nothing of it runs on beside the undo.
         evicts: the node whose pods are all evicted. The fault is refused if users would lose data by that.
-        at_once: the steps of `inject`, of `undo` and of `healed` are each on another node, and need no order.
+        at_once: the steps of `undo` and of `healed` are each on another node, and need no order.
     """
 
     inject: tuple[Action | Together, ...]

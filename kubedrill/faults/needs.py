@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.providers.base import Node
 
+OWN_MACHINE = "own_machine"
 _POSTROUTING = "add chain inet kd c { type filter hook postrouting priority raw; }"
 _NFT = "nft 'add table inet kd; {chain}; add rule inet kd c {rule}'"
 TRIALS = {
@@ -21,12 +22,16 @@ TRIALS = {
     "netem": "tc qdisc add dev lo root netem loss 1%",
     "delay": "command -v kubedrill-delay >/dev/null || { echo an older kubedrill created this node; exit 1; }; "
     "iptables -w -t security -A OUTPUT -m conntrack --ctdir ORIGINAL -j NFQUEUE --queue-bypass",
+    # Without CONFIG_INET_DIAG_DESTROY, ss leaves the socket open, and does not fail.
+    "close_sockets": "ip link set lo up; timeout 20 socat TCP-LISTEN:9 - </dev/null >/dev/null 2>&1 & "
+    'while kill -0 $! && [ -z "$(ss -Hlt)" ]; do sleep 0.01; done; ss -Klt >/dev/null; left=$(ss -Hlt); kill $!; '
+    '[ -z "$left" ] || { echo the kernel cannot close sockets: it lacks CONFIG_INET_DIAG_DESTROY; false; }',
     # Only a node with a size has this flag (bootstrap/kubeadm_config.py), and only a limit protects the host.
     "memory_size": "grep -q memory.available /var/lib/kubelet/kubeadm-flags.env && "
     "{ [ -e /run/kubedrill-meminfo ] || ! systemd-detect-virt --quiet --container; } || "
     "{ echo the node has no size: set its memory in the configuration; false; }",
     # A container shares clock, disk and kernel with this computer, and a fault must not break those.
-    "own_machine": "! systemd-detect-virt --container || { echo is a container, and this fault needs a VM; false; }",
+    OWN_MACHINE: "! systemd-detect-virt --container || { echo is a container, and this fault needs a VM; false; }",
 }
 
 
@@ -52,4 +57,4 @@ def _trial(node: Node, need: str) -> str:
 
 def _shown(need: str) -> str:
     """Return a trial's command for an error, unless the trial explains its failure itself."""
-    return "the check" if need in ("delay", "memory_size") else f"'{TRIALS[need]}'"
+    return "the check" if need in ("close_sockets", "delay", "memory_size") else f"'{TRIALS[need]}'"

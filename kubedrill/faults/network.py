@@ -16,6 +16,8 @@ from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, S
 Direction = Literal["both", "in", "out"]
 # Handle of the fault's qdisc: 'kd' in hexadecimal. By this handle the undo spares all other qdiscs.
 _HANDLE = "6b64:"
+# The network cards of a node: eth0, ens5.
+_CARDS = '"e*"'
 
 
 @dataclass(frozen=True)
@@ -87,10 +89,11 @@ class PacketLoss(OnNode):
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return two plans: netem, or an nftables rule that draws a random number for each packet."""
         node = node_name(cluster, self.node)
-        rule = f'iifname != "lo" numgen random mod 10000 < {round(self.percent * 100)} drop'
+        rule = f"iifname {_CARDS} numgen random mod 10000 < {round(self.percent * 100)} drop"
         if self.percent == 100:  # nft refuses to compare the draw with 10000, which is always greater
-            rule = 'iifname != "lo" drop'
-        chain = _chain("arriving", "input priority raw", rule)
+            rule = f"iifname {_CARDS} drop"
+        # Before routing, so that packets for pods and node ports are lost, too.
+        chain = _chain("arriving", "prerouting priority raw", rule)
         return (
             self._netem(node, cluster.node(node).address),
             _table(node, mark, [chain], needs=["nft_numgen"], means="nftables, on incoming packets"),
@@ -159,6 +162,13 @@ class DropForward(OnNodes):
                 needs=tuple((node, "iptables") for node in nodes),
             ),
         )
+
+
+def isolation(node: str, mark: str) -> Plan:
+    """Return the plan that drops all packets which a node gets or sends."""
+    arriving = _chain("arriving", "prerouting priority raw", f"iifname {_CARDS} drop")
+    leaving = _chain("leaving", "postrouting priority raw", f"oifname {_CARDS} drop")
+    return _table(node, mark, [arriving, leaving], needs=["nftables"])
 
 
 def _chain(name: str, hook: str, *rules: str) -> str:

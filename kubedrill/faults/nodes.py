@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kubedrill.faults.model import (
     Command,
@@ -21,13 +21,15 @@ from kubedrill.faults.model import (
     named,
     node_name,
 )
+from kubedrill.faults.needs import OWN_MACHINE
+from kubedrill.faults.network import isolation
 
 
 @dataclass(frozen=True)
 class KillNode(OnNode):
     """A power cut at one node: all its processes end at once. The undo starts the node.
 
-    The disk stays, with everything that was synced to it.
+    Peers are not told: their connections stay open. The disk stays, with everything that was synced to it.
     """
 
     name = "kill node"
@@ -50,13 +52,22 @@ class StopNode(OnNode):
 
 @dataclass(frozen=True)
 class PauseNode(OnNode):
-    """A node that hangs: none of its processes runs, but its connections stay open. The undo resumes the node."""
+    """A node that hangs: no process runs and no packet passes, but its connections stay open. The undo resumes it."""
 
     name = "pause node"
     sentence = Text("pause the node {self.node}")
 
     def plan(self, node: str) -> Plan:
         return outage([node], [Power(node, "pause")], [Power(node, "resume")])
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        """Return a plan for VMs, and one for containers, whose kernel would go on responding and forwarding."""
+        node = node_name(cluster, self.node)
+        pause, cut = self.plan(node), isolation(node, mark)
+        silent = replace(
+            cut, inject=cut.inject + pause.inject, undo=pause.undo + cut.undo, healed=pause.healed + cut.healed
+        )
+        return replace(pause, needs=((node, OWN_MACHINE),)), silent
 
 
 @dataclass(frozen=True)

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
+from ipaddress import ip_address
 
 from kubedrill.faults import targets
 from kubedrill.faults.delay import EACH_FAMILY, service_matches
-from kubedrill.faults.model import Command, Described, Map, Place, Plan, StateIs, Text, node_name
+from kubedrill.faults.model import Command, Described, Map, Place, Plan, StateIs, Text, Together, node_name
 from kubedrill.faults.targets import ServiceAddresses
 from kubedrill.providers.base import KUBERNETES, Computers
 
 
 @dataclass(frozen=True)
 class ServiceDown(Described):
-    """A Service that refuses new connections to its address; open ones hang. Its pods stay ready.
+    """A Service whose server restarts: open connections are reset, and new ones refused.
 
-    `ServiceDown.of` fills in the fields.
+    Its pods keep running and stay ready. `ServiceDown.of` fills in the fields.
 
     Args:
         service: NAMESPACE/NAME.
@@ -23,7 +25,7 @@ class ServiceDown(Described):
     """
 
     name = "Service down"
-    sentence = Text("refuse connections to the Service {self.service}")
+    sentence = Text("close and refuse connections to the Service {self.service}")
     service: str
     nodes: tuple[Place, ...]
     at: ServiceAddresses
@@ -67,9 +69,24 @@ class ServiceDown(Described):
         return (
             Plan(
                 before=tuple(StateIs(node, "running") for node in nodes),
-                inject=tuple(Command.shell(node, "\n".join(inject)) for node in nodes),
+                # Connections are closed only once no node admits a new one.
+                inject=(_on_all(nodes, inject), *([_on_all(nodes, _closing(self.at))] if self.at.listeners else [])),
+                needs=((nodes[0], "close_sockets"),),
                 undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
                 healed=tuple(Command.shell(node, gone, until_boot=True) for node in nodes),
                 at_once=True,
             ),
         )
+
+
+def _on_all(nodes: Sequence[str], script: Sequence[str]) -> Together:
+    return Together(tuple(Command.shell(node, "\n".join(script)) for node in nodes))
+
+
+def _closing(service: ServiceAddresses) -> list[str]:
+    """Return a script that closes the server's end of each connection. The kernel then sends the client a reset."""
+    ends = " or ".join(f"src [{ip_address(address)}]:{port:d}" for address, port in service.listeners)
+    close = f"ss --kill --tcp state connected '{ends}' >/dev/null"
+    # A pod may end meanwhile, and its network namespace with it.
+    in_pods = f'for pod in /run/netns/*; do nsenter --net="$pod" {close} || [ ! -e "$pod" ]; done'
+    return ["set -e", close, in_pods]

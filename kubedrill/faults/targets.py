@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
@@ -124,11 +125,17 @@ def in_zone(cluster: Computers, zone: str) -> tuple[Target, ...]:
 
 @dataclass(frozen=True)
 class ServiceAddresses:
-    """Where clients reach a Service. `pods` has addresses only if it is headless."""
+    """Where clients reach a Service.
+
+    Args:
+        pods: has addresses only if the Service is headless.
+        listeners: the address and TCP port of each endpoint.
+    """
 
     addresses: tuple[str, ...]
     node_ports: tuple[tuple[int, str], ...]
     pods: tuple[str, ...]
+    listeners: tuple[tuple[str, int], ...] = ()
 
 
 def service(cluster: Computers, name: str) -> ServiceAddresses:
@@ -148,14 +155,23 @@ def service(cluster: Computers, name: str) -> ServiceAddresses:
     addresses = [one for one in spec.get("clusterIPs", ()) if one != "None"] + [
         one["ip"] for one in given if "ip" in one
     ]
-    pods = []
-    if not addresses:
-        slices = _kubectl(cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices")
-        pods = [one["addresses"][0] for each in json.loads(slices)["items"] for one in each.get("endpoints") or ()]
+    slices = _kubectl(cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices")
+    endpoints = dict(_endpoints(json.loads(slices)["items"]))
+    pods = [] if addresses else list(endpoints)
     if not addresses and not pods:
         raise NoTarget(f"the Service {name} has neither an address nor pods")
     ports = [(one["nodePort"], one["protocol"].lower()) for one in spec.get("ports", ()) if "nodePort" in one]
-    return ServiceAddresses(tuple(addresses), tuple(ports), tuple(pods))
+    listeners = [(address, port) for address, listening in endpoints.items() for port in listening]
+    return ServiceAddresses(tuple(addresses), tuple(ports), tuple(pods), tuple(listeners))
+
+
+def _endpoints(slices: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[int]]]:
+    """Yield the address of each endpoint of EndpointSlices, with its TCP ports."""
+    for found in slices:
+        ports = [port["port"] for port in found.get("ports") or () if port["protocol"] == "TCP" and "port" in port]
+        if found["addressType"] != "FQDN":
+            for endpoint in found.get("endpoints") or ():
+                yield endpoint["addresses"][0], ports
 
 
 def behind_balancer(cluster: Computers) -> tuple[Target, ...]:

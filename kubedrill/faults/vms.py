@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from kubedrill.faults.model import Command, Map, OnNode, Plan, Power, StateIs, Text, node_name
+from kubedrill.faults.needs import OWN_MACHINE as OWN
 from kubedrill.faults.nodes import outage
 
-OWN = "own_machine"
 # The hardware clock. The hypervisor keeps it right, whatever the VM's own clock says.
 _RTC = "/sys/class/rtc/rtc0/since_epoch"
 RIGHT = f'off=$(($(date +%s) - $(cat {_RTC}))); echo "off by $off s"; [ "$off" -ge -5 ] && [ "$off" -le 5 ]'

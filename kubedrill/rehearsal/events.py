@@ -193,7 +193,7 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[Part]:
 
 @event("dependency", nature=Nature.DEPENDENCY, default_limit=None, disruption=Disruption.OTHER)
 def dependency(lab: Lab, app: Application) -> Iterator[Part]:
-    """Make one Service after another refuse connections, then slow; others show who needs it."""
+    """Make one Service after another drop its clients, then slow; others show who needs it."""
     for service, others in _rows_of_other_pods(app).items():
         down = Part(f"{service} is down", lab.now(), others, dependency=Dependency(service, 0))
         yield down

@@ -9,10 +9,13 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import peers
 import pytest
 from operator_login import by_token
+from peers import CLOSED, REFUSAL, RESPONSE, SILENCE
 from workload import in_pod, kubectl, manifest, running
 
+from kubedrill.api import Fault, KillPod, PowerOff, ServiceDown, SlowService
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import (
     Cordon,
@@ -36,6 +39,7 @@ from kubedrill.host.doctor import exit_code
 from kubedrill.images.store import HELLO
 from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.providers.base import Node
+from kubedrill.providers.docker.engine import Engine
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import doctor, hand, rights
 from kubedrill.remote.faults import SilenceNode
@@ -189,7 +193,7 @@ def test_a_partition_cuts_existing_connections_too(
     other.run(["systemctl", "stop", "kd-echo"], check=False)
 
 
-def test_packets_are_lost(lab: Cluster, notes: Journal) -> None:
+def test_packets_are_lost(lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot]) -> None:
     leader, lossy = lab.node("control-plane-1"), lab.node("worker-2")
 
     def lost() -> float:
@@ -202,6 +206,13 @@ def test_packets_are_lost(lab: Cluster, notes: Journal) -> None:
         assert entry.means
         assert 15 < lost() < 70
     assert lost() == 0
+    # Also those that the node only forwards, as for a node port.
+    route = [pods[1].ip, "via", lossy.address]
+    leader.run(["ip", "route", "add", *route])
+    soon(lambda: answers(leader, pods[1].ip), "a route to the pod")
+    with inject(PacketLoss("worker-2", 100), lab, notes):
+        assert not answers(leader, pods[1].ip)
+    leader.run(["ip", "route", "delete", *route])
 
 
 def test_units(lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot]) -> None:
@@ -267,12 +278,58 @@ def test_computers(
     node, other = lab.node("worker-2"), lab.node("control-plane-1")
     with inject(fault("worker-2"), lab, notes):
         assert node.state() == state
-        # The host answers pings of a paused container, as its network is the kernel's; its programs do not.
-        asked = other.run(["curl", "-sSk", "-m", "1", f"https://{node.address}:10250/healthz"], check=False)
-        assert asked.status != 0
+        assert not answers(other, node.address)
     assert node.state() == "running"
     asks = ["curl", "-sSk", "-m", "1", f"https://{node.address}:10250/healthz"]
     soon(lambda: other.run(asks, check=False).status == 0, "the kubelet")
+
+
+# The manual's table of faults. Each hits the pod of hello on worker-2, or its node. After the fault's name: what a
+# pod of worker-1 sees on an open connection, and on a new one.
+SEEN: dict[str, tuple[Callable[[Cluster, PodSnapshot], Fault], str, str | None]] = {
+    "ServiceDown": (lambda lab, _: ServiceDown.of(lab, "default/last"), CLOSED, REFUSAL),
+    "SlowService": (lambda lab, _: SlowService.of(lab, "default/last", 100), SILENCE, RESPONSE),
+    "StopUnit": (lambda *_: StopUnit("worker-2", "containerd"), SILENCE, RESPONSE),
+    "Partition": (lambda *_: Partition("worker-2", ("worker-1",)), SILENCE, SILENCE),
+    "PacketLoss": (lambda *_: PacketLoss("worker-2", 100), SILENCE, SILENCE),
+    "DropForward": (lambda *_: DropForward(("worker-2",)), SILENCE, SILENCE),
+    "PauseNode": (lambda *_: PauseNode("worker-2"), SILENCE, SILENCE),
+    # The kubelet starts the container again at any moment.
+    "KillPod": (lambda _, pod: KillPod("worker-2", "default", pod.name, "hello"), CLOSED, None),
+    "KillNode": (lambda *_: KillNode("worker-2"), SILENCE, SILENCE),
+    "PowerOff": (lambda *_: PowerOff((("worker-2",),), orderly=False), SILENCE, SILENCE),
+}
+
+
+@pytest.fixture(scope="module")
+def last(lab: Cluster, pods: tuple[PodSnapshot, PodSnapshot]) -> str:
+    """The address of a Service whose only pod is that of worker-2."""
+    kubectl(lab, "label", "pod", pods[1].name, "last=yes")
+    kubectl(lab, "expose", "pod", pods[1].name, "--name=last", "--selector=last=yes", "--port=80", "--target-port=8080")
+    return kubectl(lab, "get", "service", "last", "--output=jsonpath={.spec.clusterIP}").stdout
+
+
+@pytest.mark.parametrize("name", SEEN)
+def test_what_peers_see(
+    lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot], last: str, name: str
+) -> None:
+    make, on_open, on_new = SEEN[name]
+    client = lab.node("worker-1")
+    in_its_pod = ["nsenter", "--net", "--target", pid(client, "hello")]
+    soon(lambda: peers.new_connection(client, last, 80, in_its_pod) == RESPONSE, "the Service", within=120)
+    connection = peers.OpenConnection(client, last, 80, in_its_pod)
+    with inject(make(lab, pods[1]), lab, notes):
+        assert connection.sees() == on_open
+        assert on_new in (None, peers.new_connection(client, last, 80, in_its_pod))
+
+
+def test_a_kill_that_is_cut_short_ends_in_a_reboot(lab: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    node, other = lab.node("worker-2"), lab.node("worker-1")
+    with monkeypatch.context() as patched:
+        patched.setattr(Engine, "act", lambda *_: None)
+        node.kill()
+    assert (node.state(), answers(other, node.address)) == ("running", False)
+    soon(lambda: answers(other, node.address), "its network", within=120)
 
 
 def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, notes: Journal, tmp_path: Path) -> None:

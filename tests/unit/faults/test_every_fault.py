@@ -19,6 +19,7 @@ from kubedrill.faults.targets import ServiceAddresses
 world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures
 FILES = (("a.yaml", "kind: List\n"),)
 PLANES = ("control-plane-1", "control-plane-2", "control-plane-3")
+CART = ServiceAddresses(("10.96.0.9",), ((30080, "tcp"),), (), (("10.244.1.2", 8080),))
 FAULTS: tuple[Fault, ...] = (
     api.ChangeConfigMap("kube-system", "coredns", "Corefile", ".:53 {\n}\n", ""),
     api.ChangeFile("worker-1", "/etc/default/kubelet", sed="s/a/b/"),
@@ -52,7 +53,7 @@ FAULTS: tuple[Fault, ...] = (
     api.Scale("kube-system", "coredns", 2, 3),
     api.Script("worker-1", "touch /a", "rm -f /a", "test ! -e /a"),
     api.SelfHosted(PLANES, "load-balancer"),
-    api.ServiceDown("shop/cart", ("worker-1", "worker-2"), ServiceAddresses(("10.96.0.9",), ((30080, "tcp"),), ())),
+    api.ServiceDown("shop/cart", ("worker-1", "worker-2"), CART),
     api.ShortKubeletCertificate("worker-1"),
     api.SilenceHollowNodes(("hollow-1", "hollow-2")),
     api.SkewClock("worker-1", 60),
