@@ -81,6 +81,7 @@ from kubedrill.providers.docker.engine import Engine
 from kubedrill.results.availability import Restored
 from kubedrill.scenario import bystanders, recovery, scenario, workload
 from kubedrill.scenario.containers import Container, containers
+from kubedrill.scenario.controller_probes import ControllerProbes
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.system.shell import Result
@@ -105,6 +106,7 @@ __all__ = [
     "CommandFailed",
     "Console",
     "Container",
+    "ControllerProbes",
     "Cordon",
     "Direction",
     "DisableUnit",

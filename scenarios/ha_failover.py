@@ -7,6 +7,7 @@ from functools import partial
 
 from kubedrill.api import (
     CheckResult,
+    ControllerProbes,
     KillNode,
     Lab,
     PodSnapshot,
@@ -28,6 +29,8 @@ ELECTION, LEASE, RETRY, BALANCER = 1.5, 15, 2, 1.5
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
 # The part of the run for which the limits hold. Without quorum, the API must be down.
 ONE_DOWN = "while one of three etcd members is down"
+DEAD_SERVER = "nothing closes their connections to a dead node: only a ping can find that out"
+DEAD_MEMBER = "their watches are deaf until their API server gives up its connection to the dead member of etcd"
 
 
 @scenario(control_planes=3, workers=2)
@@ -46,7 +49,9 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     leader = lab.target(
         targets.etcd_leader(lab.cluster) if apart else _leader_with_the_lease(lab, leases[COMPONENTS[0]].node)
     )
+    controllers = ControllerProbes(lab)
     lab.baseline(8)
+    controllers.await_watches()
 
     with lab.fault(KillNode(leader), role=leader.role):
         recovery.await_api(lab, "the API responds through the load balancer", within=30, predicted=BALANCER)
@@ -73,6 +78,8 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
             predicted=(ELECTION if apart else LEASE + RETRY) + 3,
             every=1,
         )
+        if balanced:  # a node that is back would reset the old connections, and so help their clients
+            controllers.await_resumed(predicted=None if apart else controllers.NOTICED)
     one_down = lab.span()
     _whole_again(lab)
     if not balanced:
@@ -91,12 +98,16 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
         silent = lab.monitor.silent_for("api-write")
     recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90, predicted=15)
     _whole_again(lab)
-    lab.hold(3)
+    controllers.await_resumed()
+    lab.hold(1)
 
     lab.verify()
     lab.require_downtime("api-read", 3, between=one_down, when=ONE_DOWN)
     lab.require_downtime("api-write", 6, between=one_down, when=ONE_DOWN)
     lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
+    controllers.require_resumed(between=one_down, when=ONE_DOWN)
+    controllers.require_ready_workers()
+    controllers.explain(DEAD_MEMBER if apart else DEAD_SERVER)
     lab.require("without a quorum no write is acknowledged", silent > 5, f"none for {silent:.1f} s")
     lab.require_writes()
     lab.require_linearizable()

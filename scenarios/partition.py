@@ -9,6 +9,7 @@ from functools import partial
 
 from kubedrill.api import (
     API_PORT,
+    ControllerProbes,
     Direction,
     Fault,
     Lab,
@@ -29,11 +30,15 @@ ELECTION = 1.5
 # Seconds for which the leader's messages still arrive: until its TCP window is full and it waits for an
 # acknowledgement.
 WINDOW = 1
-# Seconds from the end of a cut until the leader hears the others again. TCP repeats data that was lost in the cut after
-# 0.2 s, then after twice as long each time (RFC 6298, 5.5). After a cut of 20 s, the next repetition is up to 12.8 s
-# away, half of that on average. Whatever etcd sends later queues behind it.
-HEARS = 6.5
+# Seconds after which TCP first repeats data that was lost in a cut. Each further wait is twice as long (RFC 6298, 5.5).
+# Whatever etcd sends after the cut queues behind that data.
+REPEAT = 0.21
+# Seconds until a cut-off API server ends its watches. Its etcd reports the loss of the leader after about 5 s, and it
+# then hopes 30 s for a new one (MaxInternalErrorRetryDuration in k8s.io/apiserver/pkg/storage/cacher).
+WATCHES_END = 35
 TRIES = 3
+PEER_PORT = 2380
+STALE_SERVER = "a cut-off API server responds to their pings, but reports no change until it gives up on etcd"
 MINORITY, UNCUT = "minority-", "uncut-"
 # kubectl's words for a request without a response in time, and for an API server that got no response from etcd.
 _UNKNOWN = re.compile(r"Timeout|timed out|deadline exceeded|connection|EOF", re.IGNORECASE)
@@ -74,17 +79,25 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
             negative control: the majority acknowledges them.
     """
     workload.run_hello(lab, 1)
+    controllers = ControllerProbes(lab)
     lab.baseline(8)
     tried: list[Try] = []
     uncut: list[Try] = []
     cuts: list[tuple[str, tuple[float, float]]] = []
     for direction, words in CUTS:
+        controllers.await_watches()
         leader = lab.target(targets.etcd_leader(lab.cluster))
         others = [node.name for node in lab.control_planes() if node.name != leader.node]
         # Only the cut may keep a write from being acknowledged. So the same write must succeed before the cut.
         asked = lab.node(leader.node if minority else others[0])
         uncut.append(_try(lab, asked, f"{UNCUT}{direction}"))
-        tried += _cut(lab, leader, others, asked, direction, words, healed=healed)
+        fault: Fault = Partition(leader, tuple(others), direction)
+        lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
+        with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
+            tried += _while_cut(lab, leader, others, asked, direction)
+            # One long cut is enough to see watches resume without the help of a repair.
+            if direction == CUTS[-1][0]:
+                controllers.await_resumed(predicted=WATCHES_END)
         cuts.append((words, lab.span()))
         _whole(lab)
     lab.hold(3)
@@ -125,36 +138,34 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     for words, between in cuts:
         lab.require_downtime("api-read", 4, between=between, when=words)
         lab.require_downtime("api-write", 8, between=between, when=words)
+        controllers.require_resumed(between=between, when=words)
     lab.require_downtime("service", 1)
+    controllers.require_ready_workers()
+    controllers.explain(STALE_SERVER)
     lab.require_writes()
     lab.require_linearizable()
 
 
-def _cut(
-    lab: Lab, leader: Target, others: Sequence[str], asked: Node, direction: Direction, words: str, *, healed: bool
-) -> list[Try]:
-    """Make one cut, and return the writes that were tried during it on the control plane `asked`."""
-    fault: Fault = Partition(leader, tuple(others), direction)
-    lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
-    with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
-        # Ask each member separately: a query to all members waits seconds for the one that is cut off.
-        lab.expect(
-            "the others have elected another leader",
-            lambda: [name for name in others if etcd.leads(lab.node(name))],
-            lambda found: (bool(found), f"{', '.join(found) or 'none of them'} leads"),
-            within=30,
-            predicted=ELECTION + (WINDOW if direction == "in" else 0),
-        )
-        recovery.await_answer(
-            lab,
-            "writes through the load balancer succeed",
-            ["api-write"],
-            recent=0.5,
-            within=30,
-            predicted=ELECTION + 1,
-        )
-        tried = [_try(lab, asked, f"{MINORITY}{direction}-{number}") for number in range(1, TRIES + 1)]
-        _reads(lab, lab.node(leader.node))
+def _while_cut(lab: Lab, leader: Target, others: Sequence[str], asked: Node, direction: Direction) -> list[Try]:
+    """Wait for the others to go on, and return the writes that were then tried on the control plane `asked`."""
+    # Ask each member separately: a query to all members waits seconds for the one that is cut off.
+    lab.expect(
+        "the others have elected another leader",
+        lambda: [name for name in others if etcd.leads(lab.node(name))],
+        lambda found: (bool(found), f"{', '.join(found) or 'none of them'} leads"),
+        within=30,
+        predicted=ELECTION + (WINDOW if direction == "in" else 0),
+    )
+    recovery.await_answer(
+        lab,
+        "writes through the load balancer succeed",
+        ["api-write"],
+        recent=0.5,
+        within=30,
+        predicted=ELECTION + 1,
+    )
+    tried = [_try(lab, asked, f"{MINORITY}{direction}-{number}") for number in range(1, TRIES + 1)]
+    _reads(lab, lab.node(leader.node))
     return tried
 
 
@@ -209,7 +220,26 @@ def _reads(lab: Lab, node: Node) -> None:
 
 
 def _whole(lab: Lab) -> None:
-    recovery.await_members(lab, within=60, predicted=HEARS)
-    recovery.await_apis(lab, within=60, predicted=HEARS + 1)
-    recovery.await_balancer(lab, within=30, predicted=HEARS + 1)
+    start, end = lab.span()
+    repeated = REPEAT
+    while repeated < end - start:
+        repeated = 2 * repeated + REPEAT
+    hears = repeated - (end - start)
+    recovery.await_members(lab, within=90, predicted=hears)
+    # Two members that are each healthy through the leader may not hear each other yet. The next election needs that.
+    lab.expect(
+        "no connection between etcd's members waits to repeat lost data",
+        lambda: [node.name for node in lab.control_planes() if _waits_to_repeat(node)],
+        lambda waiting: (not waiting, f"waiting: {', '.join(waiting)}"),
+        within=90,
+        predicted=hears,
+        every=1,
+    )
+    recovery.await_apis(lab, within=60, predicted=hears + 1)
+    recovery.await_balancer(lab, within=30, predicted=hears + 1)
     recovery.await_nodes(lab, within=60)
+
+
+def _waits_to_repeat(node: Node) -> bool:
+    peers = f"sport = :{PEER_PORT} or dport = :{PEER_PORT}"
+    return "backoff:" in node.run(["ss", "--tcp", "--info", "state", "established", peers], show=False).stdout

@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass, replace
 
 from kubedrill.faults.model import ANY_CONTROL_PLANE, CONTROL_PLANES, Command, OnNode, Plan, Text
+from kubedrill.kube.namespaces import PROBE_LABEL
 
 _KUBECTL = ("kubectl", "--request-timeout=10s")
 _TAINT = re.compile(r"[a-z0-9][a-z0-9./-]*(=[A-Za-z0-9._-]*)?:(NoSchedule|PreferNoSchedule|NoExecute)")
@@ -67,7 +68,7 @@ class Taint(OnNode):
 
 @dataclass(frozen=True)
 class Drain(OnNode):
-    """A cordoned node whose pods are evicted, except those of DaemonSets.
+    """A cordoned node whose pods are evicted, except those of DaemonSets and kubedrill's probe pod.
 
     The undo uncordons the node; the evicted pods stay where they are. If a disruption budget blocks the drain for
     longer than the limit, the injection fails and is undone.
@@ -86,7 +87,8 @@ class Drain(OnNode):
     delete_data: bool = False
 
     def plan(self, node: str) -> Plan:
-        which = (f"--pod-selector={self.only}",) if self.only else ("--delete-emptydir-data", "--force")
+        everything = ("--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_LABEL}")
+        which = (f"--pod-selector={self.only}",) if self.only else everything
         drain = ("kubectl", "drain", node, "--ignore-daemonsets", *which, f"--timeout={self.limit:g}s")
         plan = _unschedulable(node, Command(ANY_CONTROL_PLANE, drain, timeout=self.limit + 15))
         # In a node the command outlives its caller. A drain of certain pods may run on the user's computer instead,

@@ -11,6 +11,8 @@ METALLB = "metallb-system"
 PROBES = "kubedrill"
 DRILLS = "drill"
 NODE_AGENTS = "kubedrill-nodes"
+# The label `app` of the probe pods in PROBES.
+PROBE_LABEL = "kubedrill-probe"
 
 # Kubernetes, and the add-ons that `up` installs.
 OF_THE_CLUSTER = (SYSTEM, FLANNEL, STORAGE, METALLB)

@@ -20,6 +20,7 @@ from pathlib import PurePath
 from typing import Any
 
 from kubedrill.images.store import HELLO
+from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE, OWNER
 from kubedrill.probes.url_secrets import without_url
@@ -29,6 +30,10 @@ from kubedrill.results.run import Lane, Sample
 LOGS = "/var/log/pods"
 # Name of the Secret with the requests that may hold a token.
 SECRET = "probe-requests"
+# Name of the service account, and of its role, with which the probe pod uses the API.
+ACCOUNT = "kubedrill-probe"
+# The program's name for each kind of lane that uses the API.
+_OF_API = {"read": "api", "watch": "watches"}
 _QUOTED = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
@@ -37,7 +42,7 @@ class PodLane:
     """A lane that a pod samples.
 
     Args:
-        lane: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query.
+        lane: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query, any other for the API.
         target: a URL such as http://hello.default/, or a DNS name. End the name with a dot: the search list of the pod
             would turn any other name into several queries.
         own: whether the target is a service of the user's, as `OwnService.question` returns it.
@@ -51,10 +56,15 @@ class PodLane:
 
     def argument(self) -> str:
         """Return the lane as an argument of the program `probe`."""
-        kind = "own" if self.own else "dns" if self.lane.kind == "dns" else "http"
+        kind = "own" if self.own else {**_OF_API, "dns": "dns"}.get(self.lane.kind, "http")
         # The kubelet expands $(NAME) in a command, and turns $$ into $.
         target = f"$({self.variable})" if self.confidential else self.target.replace("$", "$$")
         return f"{kind},{self.lane.name},{self.lane.interval:g}s,{target}"
+
+    @property
+    def uses_api(self) -> bool:
+        """Whether the pod needs its service account for this lane."""
+        return self.lane.kind in _OF_API
 
     @property
     def variable(self) -> str:
@@ -96,7 +106,7 @@ def arguments(lanes: Sequence[PodLane], timeout: float) -> list[str]:
     Args:
         timeout: seconds for each request.
     """
-    return ["-timeout", f"{timeout:g}s", *(lane.argument() for lane in lanes)]
+    return ["-timeout", f"{timeout:g}s", *(lane.argument() for lane in lanes if not lane.uses_api)]
 
 
 def secret(lanes: Sequence[PodLane]) -> dict[str, Any] | None:
@@ -107,8 +117,14 @@ def secret(lanes: Sequence[PodLane]) -> dict[str, Any] | None:
 
 
 def environment(lanes: Sequence[PodLane]) -> dict[str, Any]:
-    """Return the fields by which a container reads the Secret of `secret`."""
-    return {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(lanes) else {}
+    """Return the fields by which a container gets the Secret of `secret`, and the lanes that use the API.
+
+    The program of an older cluster ignores these lanes. As arguments, they would end it.
+    """
+    fields: dict[str, Any] = {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(lanes) else {}
+    if of_api := [lane.argument() for lane in lanes if lane.uses_api]:
+        fields["env"] = [{"name": "PROBE_LANES", "value": "\n".join(of_api)}]
+    return fields
 
 
 def pod_manifest(
@@ -132,16 +148,18 @@ def pod_manifest(
     """
     comfort = comfort or Comfort()
     aliases = [{"ip": address, "hostnames": [host]} for host, address in comfort.addresses.items()]
+    uses_api = any(lane.uses_api for lane in lanes)
     return to_yaml(
         [
             {
                 "apiVersion": "v1",
                 "kind": "Pod",
-                "metadata": {"name": name, "namespace": namespace, "labels": {"app": "kubedrill-probe", **OWNER}},
+                "metadata": {"name": name, "namespace": namespace, "labels": {"app": PROBE_LABEL, **OWNER}},
                 "spec": {
                     "nodeName": node,
                     "hostNetwork": host_network,
-                    "automountServiceAccountToken": False,
+                    "automountServiceAccountToken": uses_api,
+                    **({"serviceAccountName": ACCOUNT} if uses_api else {}),
                     "terminationGracePeriodSeconds": 1,
                     "tolerations": [{"operator": "Exists"}],
                     **({"hostAliases": aliases} if aliases else {}),
@@ -188,6 +206,12 @@ def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list
             process = str(PurePath(member.name).with_name(PurePath(member.name).name.partition(".")[0]))
             found.setdefault(process, []).extend(content.decode(errors="replace").splitlines(keepends=True))
     return list(found.values())
+
+
+def tail_command(pod: str) -> list[str]:
+    """Return the command for a pod's node that prints the newest samples of kubedrill's own lanes."""
+    newest = f"$(ls -t {LOGS}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
+    return ["sh", "-c", f"""tail -n 5000 "{newest}" | grep -F '":"pod-' | tail -n 150"""]
 
 
 def unwrap(lines: Iterable[str]) -> list[tuple[str, str]]:

@@ -16,8 +16,11 @@ _SUBJECTS = {
     "address": "the drill's LoadBalancer",
     "pod-service": "the drill's Service",
     "pod-dns": "DNS",
+    "pod-api": "API reads from a pod",
+    "pod-watch": "a pod's watches with pings",
+    "pod-watch-plain": "a pod's watches without pings",
 }
-_PLURAL = ("api-read", "api-read-kept", "api-write", "watch")
+_PLURAL = ("api-read", "api-read-kept", "api-write", "watch", "pod-api", "pod-watch", "pod-watch-plain")
 # Parts of a run whose names can follow a verb as they are.
 _ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
 # Where the measured text of an undecided requirement says why it is undecided.

@@ -108,7 +108,9 @@ class Caretaker:
         kinds = "deployments,daemonsets,replicasets,pods"
         first: list[tuple[str, ...]] = [(kinds, "--all", "--namespace", name) for name in self._ours]
         if manifest.NAMESPACE not in self._ours:  # an administrator has created it, for `measure` or for a pull Secret
-            probes = (f"pod/{POD}", f"secret/{in_pod.SECRET}", f"configmap/{manifest.READ}", "--ignore-not-found")
+            account = [f"{kind}/{in_pod.ACCOUNT}" for kind in ("rolebinding", "role", "serviceaccount")]
+            secret, read = f"secret/{in_pod.SECRET}", f"configmap/{manifest.READ}"
+            probes = (f"pod/{POD}", secret, read, *account, "--ignore-not-found")
             writes = ("configmaps", f"--selector={manifest.RUN_LABEL}")
             first += [(*what, "--namespace", manifest.NAMESPACE) for what in (probes, writes)]
         for what in first:

@@ -32,6 +32,21 @@ def folders(here: Path | None = None) -> list[Path]:
     return [own()] if not other.is_dir() or other.samefile(own()) else [own(), other]
 
 
+def is_users(drill: Scenario) -> bool:
+    """Return whether a drill is from the user's directory `scenarios`."""
+    folder = Path(getattr(inspect.getmodule(drill.body), "__file__", None) or "").parent
+    return folder.name == own().name and folder != own()
+
+
+def allow_imports(folder: Path) -> None:
+    """Let the user's drills import the modules beside them.
+
+    The directory comes last, since a file of drills may have the name of a library, such as dns.py.
+    """
+    if folder != own() and str(folder) not in sys.path:
+        sys.path.append(str(folder))
+
+
 def needs(drill: Scenario) -> str:
     """Describe the cluster that a drill needs: '3+2, hollow 1000, slow'."""
     counts = f"{drill.needs['controlPlanes']}+{drill.needs['workers']}"
@@ -74,6 +89,7 @@ def load(file: Path) -> ModuleType:
     Raises:
         ImportError: the file, or a module that it needs, cannot be imported. Its own errors are raised, too.
     """
+    allow_imports(file.parent)
     spec = importlib.util.spec_from_file_location(f"drills of {file}", file)
     if spec is None or spec.loader is None:
         raise ImportError(f"{file} is no Python file")

@@ -10,16 +10,12 @@ from typing import Any, TypeVar
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
-from kubedrill.faults.delay import SlowNetwork, SlowService
+from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.injection import going_back, inject
 from kubedrill.faults.journal import Entry, Journal
-from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, Target
-from kubedrill.faults.network import DropForward, PacketLoss, Partition
-from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode, nodes_of
+from kubedrill.faults.model import ClusterUndo, Fault, Target
 from kubedrill.faults.perform import NoControlPlane
-from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.targets import NoTarget
-from kubedrill.faults.vms import KernelPanic, PowerCut
 from kubedrill.host.clock import Jump
 from kubedrill.kube import client, kubeconfig, refusals, retry
 from kubedrill.kube.client import Kube
@@ -30,7 +26,7 @@ from kubedrill.providers.base import KUBERNETES, Computers, Node
 from kubedrill.providers.base import names as names
 from kubedrill.results.availability import Restored
 from kubedrill.results.run import FaultSpan, LaneFigures, Requirement
-from kubedrill.scenario import baseline, excuses, workload
+from kubedrill.scenario import baseline, excuses, fault_effects, workload
 from kubedrill.scenario import dns as resolving
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab_services import Services
@@ -45,9 +41,6 @@ from kubedrill.system.wait import CheckResult, until
 
 T = TypeVar("T")
 _Part = tuple[float, float] | None
-# Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
-_OFF = KillNode | StopNode | PowerOff | PowerCut | KernelPanic | EngineOff
-_CUT = Partition | PacketLoss | DropForward | SlowNetwork
 # Errors that are expected while a cluster is broken on purpose.
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
 AGAIN = baseline.AGAIN
@@ -263,7 +256,7 @@ class Lab:
 
     # Faults
 
-    @contextlib.contextmanager
+    @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
         """Inject faults for the duration of the block, and undo them at its end, whatever happens."""
         self._narrator.enter("fault")
@@ -286,7 +279,7 @@ class Lab:
             self._ended(began, role)
         self._narrator.enter("converge")
 
-    @contextlib.contextmanager
+    @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
         """Change the cluster as a whole in the block, and undo the change with `back` at its end, whatever happens.
 
@@ -300,16 +293,8 @@ class Lab:
         self._reference = self.now()
         for fault, entry, start in began:
             healed = None if self._journal.has(entry) else self._reference
-            done = fault.fault if isinstance(fault, LeftOut) else fault
             lasted = (start, math.inf if healed is None else healed)
-            if isinstance(done, _OFF):
-                for name in nodes_of(done):
-                    self.monitor.was_down(name, *lasted)
-            if isinstance(done, _OFF | PauseNode | _CUT):
-                nodes = [self.node(name).name for name in nodes_of(done)]
-                self.services.watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
-            if isinstance(done, SlowService | ServiceDown):
-                self.services.watched.slowed(done.service)
+            fault_effects.record(fault, lasted, self.cluster, self.monitor, self.services.watched)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed))
         if undone := [span.name for span in self.spans[len(self.spans) - len(began) :] if span.healed is not None]:
             self._narrator.step("undone: " + ", ".join(undone), "heal")

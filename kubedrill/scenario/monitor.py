@@ -15,7 +15,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import ipv6
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
-from kubedrill.probes import in_pod, manifest
+from kubedrill.probes import api_from_pod, in_pod, manifest
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.cpu import Cores
@@ -63,6 +63,7 @@ class Monitor:
         node_port: port of that Service on all nodes.
         address: the address that a load balancer gave to the pods of `hello`; '' for none.
         own: services of the user's to sample, too.
+        api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
         comfort: of the pod that samples from inside.
     """
 
@@ -84,6 +85,7 @@ class Monitor:
         self._interval, self._timeout = INTERVAL * cluster.slow, cluster.limit(1.0)
         self.node_port, self.address = workload.NODE_PORT, ""
         self.own: list[OwnService] = []
+        self.api_servers: list[str] = []
         self.comfort = in_pod.Comfort()
         self._samplers: dict[str, Sampler] = {}
         self._recordings: dict[str, Recording] = {}
@@ -268,6 +270,11 @@ class Monitor:
         if self._inside in [self._cluster.node(name).name for name in nodes.replace(",", " ").split()]:
             self._off.append((start, end))
 
+    @property
+    def pod_node(self) -> str:
+        """The node of the pod that samples from inside; '' if there is no such pod."""
+        return self._inside
+
     def unasked(self, name: str) -> str:
         """Return why a lane has no samples for a part of the run; '' if nothing but a busy computer explains that."""
         off = self._off and name in self.inside_names()
@@ -360,7 +367,10 @@ class Monitor:
         return probes
 
     def _pod_lanes(self) -> list[in_pod.PodLane]:
-        return service_lanes.pod_lanes(self.namespace, self.own, self._interval) if self._inside else []
+        if not self._inside:
+            return []
+        of_api = api_from_pod.lanes(self.api_servers, self._run, self._interval) if self.api_servers else []
+        return of_api + service_lanes.pod_lanes(self.namespace, self.own, self._interval)
 
     def inside_names(self) -> list[str]:
         """Return the names of the lanes that pods sample."""
@@ -381,6 +391,13 @@ class Monitor:
 
     def _pod_logs(self) -> list[list[str]]:
         return in_pod.process_logs(self._cluster.node(self._inside).read_tree(in_pod.LOGS), POD)
+
+    def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
+        """Return the last few samples of the pod by lane, but for the user's. Times are those of its node."""
+        tail = self._cluster.node(self._inside).run(
+            in_pod.tail_command(POD), show=False, timeout=self._cluster.limit(30)
+        )
+        return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).lanes)
 
     def heard(self) -> list[in_pod.PodSamples]:
         """Return what pods have sampled so far. Times are those of their nodes."""

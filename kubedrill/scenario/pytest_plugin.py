@@ -203,6 +203,8 @@ def pytest_collect_file(
     pytest itself collects the files that are named on its command line.
     """
     found = yield
+    if _of_drills(file_path):
+        discovery.allow_imports(file_path.parent)
     if _of_drills(file_path) and file_path.parent == discovery.own():
         return [OwnDrills.from_parent(parent, path=file_path)]
     if _of_drills(file_path) and not any(type(one) is pytest.Module for one in found):

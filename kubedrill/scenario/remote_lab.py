@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Fault, OnNode
 from kubedrill.host.cpu import Taken
@@ -97,7 +98,7 @@ class RemoteLab(Lab):
         """Sample the healthy cluster for a while. `inside` chooses no node: the scheduler does."""
         super().baseline(seconds, inside=None if inside is None else "any", every=every)
 
-    @contextlib.contextmanager
+    @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
         """Inject faults as `Lab.fault` does, if the cluster can bear them, and in the form in which it can.
 

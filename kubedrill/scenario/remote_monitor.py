@@ -12,6 +12,7 @@ from kubedrill.host.cpu import CpuLog
 from kubedrill.kube import checks
 from kubedrill.kube.client import Kube
 from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod, manifest
 from kubedrill.probes.access import Access
@@ -21,7 +22,7 @@ from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.objects import adapted
 from kubedrill.scenario.monitor import INTERVAL, POD, Monitor
 
-LABEL = "kubedrill-probe"
+LABEL = PROBE_LABEL
 # Pods that sample, on different nodes if possible. While one is evicted, the other goes on.
 _PODS = 2
 # Seconds of a core that a request takes at most, if the cluster is on this computer, too.

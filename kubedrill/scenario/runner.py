@@ -13,7 +13,7 @@ from typing import NamedTuple
 from kubedrill import report
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import whole_cluster
+from kubedrill.faults import entering, whole_cluster
 from kubedrill.faults.errors import FaultRefused, HealFailed
 from kubedrill.faults.injection import heal
 from kubedrill.faults.journal import Journal
@@ -25,7 +25,7 @@ from kubedrill.results import live, notes
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run, Sample
-from kubedrill.scenario import Scenario, engine_cores, kept_secrets, result_screen
+from kubedrill.scenario import Scenario, discovery, engine_cores, kept_secrets, probe_pod, result_screen
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import Monitor
@@ -196,7 +196,7 @@ def _run(
     # If the API was down when the drill ended, it is back now.
     monitor.complete()
     sampled = bool(monitor.names()) or not ending.untrustworthy
-    doubts = [*(monitor.doubts() if sampled else []), *lab.doubts, *left]
+    doubts = [*probe_pod.examine(lab), *(monitor.doubts() if sampled else []), *lab.doubts, *left]
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
         doubts.append(ending.error)
     # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only have
@@ -268,6 +268,20 @@ def _present(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
 
 
 def _body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
+    """Run a drill's function. Whatever it has seen says nothing if one of its faults never began."""
+    with entering.recording() as calls:
+        ending = _call(drill, lab, watching)
+    forgotten = [call for call in calls if not call.entered]
+    if forgotten and not ending.untrustworthy:
+        first = forgotten[0]
+        mistake = f"{first.function}(...) breaks nothing without `with`"
+        return Ending.of(Inconclusive(f"{first.file}, line {first.line}: {mistake}"))
+    if not calls and not ending.error and discovery.is_users(drill):
+        lab.note("this drill has injected no fault")
+    return ending
+
+
+def _call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     lab.services.target = watching.target
     try:
         for service in watching.services:

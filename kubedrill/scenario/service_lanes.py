@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.kube.network import to_yaml
-from kubedrill.probes import in_pod
+from kubedrill.probes import api_from_pod, in_pod
 from kubedrill.probes.base import Probe
 from kubedrill.probes.in_pod import Comfort, PodLane
 from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
@@ -31,10 +31,13 @@ def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float) -
 
 
 def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float, comfort: Comfort | None = None) -> str:
-    """Return the manifest of the pod that samples lanes, after that of its Secret if it needs one."""
+    """Return the manifest of the pod that samples lanes, after those of the objects that it needs."""
     secret = in_pod.secret(lanes)
+    needed = [secret] if secret else []
+    if any(lane.uses_api for lane in lanes):
+        needed += api_from_pod.permissions()
     manifest = in_pod.pod_manifest(name, node, lanes, timeout=timeout, comfort=comfort)
-    return f"{to_yaml([secret])}---\n{manifest}" if secret else manifest
+    return f"{to_yaml(needed)}---\n{manifest}" if needed else manifest
 
 
 def of_pod(lane: str, found: in_pod.PodSamples) -> Sequence[Sample]:

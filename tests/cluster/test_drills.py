@@ -83,9 +83,24 @@ def passes(drilled: Drilled, name: str) -> None:
     assert (folder / "index.html").stat().st_size > 100_000
     own = {OWN.services[0].lane} if run.drill in WATCHING else set()
     assert {"api-write", *own} <= {lane.name for lane in run.lanes}
+    if name == "ha-failover":
+        require_deaf_watches(run)
     if own:
         assert "it is unknown whether a pod of default/kubernetes was hit" in run.reason
         assert not [file for file in folder.rglob("*") if file.is_file() and TOKEN.encode() in file.read_bytes()]
+
+
+def require_deaf_watches(run: Run) -> None:
+    """Nothing tells a pod that its API server has died: one watch needs its ping, and the other never learns it."""
+    killed = run.faults[0].injected
+    figures = {one.lane: one for one in run.figures}
+    start, end = max(figures["pod-watch"].windows, key=lambda window: window[1] - window[0])
+    assert abs(start - killed) < 5
+    assert end - start > 40
+    start, end = figures["pod-watch-plain"].windows[-1]
+    assert abs(start - killed) < 5
+    assert end == figures["pod-watch-plain"].until
+    assert "a watch without pings was still deaf at the end" in run.reason
 
 
 @pytest.mark.parametrize(

@@ -129,6 +129,9 @@ def monitor_of(world: World) -> type:
             """No pod was on a dead node."""
             return ""
 
+        def inside_names(self) -> list[str]:
+            return []
+
         def lanes(self) -> list[Lane]:
             return [LANE]
 

@@ -6,6 +6,7 @@ import contextlib
 import json
 from collections.abc import Iterator
 from types import ModuleType, SimpleNamespace
+from unittest.mock import create_autospec
 
 import loading
 import pytest
@@ -13,6 +14,7 @@ from drill_lab import DrillLab
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
+from kubedrill.api import ControllerProbes
 from kubedrill.faults import Fault, LeftOut, Partition, Target, targets
 from kubedrill.kube import etcd
 from kubedrill.system.shell import Result
@@ -108,6 +110,7 @@ def lab(drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> FakeLab:
     made = FakeLab(drill)
     monkeypatch.setattr(targets, "etcd_leader", lambda _: Target(made.etcd.leader, "etcd leader"))
     monkeypatch.setattr(targets, "behind_balancer", lambda _: tuple(Target(name, "behind") for name in PLANES))
+    monkeypatch.setattr(drill, "ControllerProbes", create_autospec(ControllerProbes))
     monkeypatch.setattr(etcd, "healthy", lambda _: PLANES)
     return made
 
@@ -134,6 +137,13 @@ def test_a_write_is_tried_on_the_smaller_side_past_the_balancer(drill: ModuleTyp
     ]
     for line, last in zip(lab.etcd.created, [12] * each + [13] * each + [11] * each, strict=True):
         assert f"--server=https://172.28.0.{last}:6443" in line
+
+
+def test_watches_from_pods_are_judged_in_each_cut(drill: ModuleType, lab: FakeLab) -> None:
+    drill.partition.body(lab)
+    probes = drill.ControllerProbes.return_value
+    assert [call.kwargs["between"] for call in probes.require_resumed.mock_calls] == [(10, 15), (20, 25), (30, 35)]
+    probes.require_ready_workers.assert_called_once()
 
 
 def named(line: str) -> str:

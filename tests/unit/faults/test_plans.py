@@ -89,7 +89,7 @@ class TestPlans:
                 Drain("worker-1", limit=30),
                 [
                     "@control-plane # kubectl drain lab-worker-1 --ignore-daemonsets --delete-emptydir-data --force "
-                    "--timeout=30s"
+                    "--pod-selector=app!=kubedrill-probe --timeout=30s"
                 ],
                 [
                     "@control-planes # sh -c pkill -f '^kubectl drain lab-worker-1 ' || true",
@@ -172,7 +172,7 @@ class TestPlans:
         assert "netem loss 12.5%" in str(netem.inject[0])
         assert "/^172[.]28[.]0[.]101[/]/" in str(netem.inject[0])
         assert isinstance(rule.inject[0], Command)
-        assert 'iifname != "lo" numgen random mod 10000 < 1250 drop' in rule.inject[0].stdin
+        assert 'iifname "e*" numgen random mod 10000 < 1250 drop' in rule.inject[0].stdin
         whole = plans(world, PacketLoss("worker-1", 100))[1].inject[0]
         assert isinstance(whole, Command)
         assert "numgen" not in whole.stdin

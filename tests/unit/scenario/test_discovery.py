@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -225,3 +226,12 @@ class TestOurs:
         ours = {one.name: one.builds for one in discovery.drills(SCENARIOS) if one.builds}
         assert ours == {"images": ("registry",)}
         assert all((versions.components_dir() / name / "go.mod").exists() for names in ours.values() for name in names)
+
+
+def test_a_module_beside_a_drill_is_found_but_hides_no_library(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    monkeypatch.delitem(sys.modules, "colorsys", raising=False)
+    (tmp_path / "my_limits.py").write_text("LIMIT = 5\n")
+    (tmp_path / "colorsys.py").write_text("")
+    (tmp_path / "mine.py").write_text("from colorsys import rgb_to_hsv\nfrom my_limits import LIMIT\n")
+    assert discovery.load(tmp_path / "mine.py").LIMIT == 5

@@ -40,6 +40,14 @@ class TestCollection:
         pytester.runpytest(argument).assert_outcomes(passed=2)
         assert fakes.names() == ["one", "two"]
 
+    def test_a_drill_imports_a_module_beside_it(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+        write(
+            pytester,
+            scenarios__a="from shared_limits import A\n" + drills(one="passed"),
+            scenarios__shared_limits="A = 1",
+        )
+        pytester.runpytest("--import-mode=importlib").assert_outcomes(passed=1)
+
     def test_by_its_id(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
         write(pytester, scenarios__a=drills(one="passed", two_three="passed"))
         pytester.runpytest("scenarios/a.py::two-three").assert_outcomes(passed=1)

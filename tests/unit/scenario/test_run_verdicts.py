@@ -6,6 +6,7 @@ import errno
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 import pytest
 import run_world
@@ -14,6 +15,7 @@ from fake_node import Call
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
+from kubedrill.api import ShrinkBack, inject
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import LeftOut
 from kubedrill.faults.journal import Journal
@@ -22,7 +24,7 @@ from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.probes import manifest
 from kubedrill.results import history, run
 from kubedrill.results.run import Requirement
-from kubedrill.scenario import rejudge, runner, workload
+from kubedrill.scenario import discovery, rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Ending, Unmet, verdict
 from kubedrill.system.shell import Result
@@ -70,6 +72,51 @@ def broken_off(lab: Lab) -> None:
     lab.baseline(0)
     lab.require("no write is lost", False, "2 lost")
     raise KubedrillError("Docker is gone")
+
+
+def bare_fault(lab: Lab) -> None:
+    lab.fault(KUBELET)
+    good(lab)
+
+
+def bare_way_back(lab: Lab) -> None:
+    lab.way_back(ShrinkBack(1, 1), lambda: None)
+    good(lab)
+
+
+def bare_injection(lab: Lab) -> None:
+    inject(KUBELET, lab.cluster, Journal.of("lab"))
+    unseen(lab)
+
+
+@pytest.mark.parametrize(
+    ("body", "call"), [(bare_fault, "fault"), (bare_way_back, "way_back"), (bare_injection, "inject")]
+)
+def test_a_fault_that_is_never_entered_is_named_with_its_line(
+    world: World, body: Callable[[Lab], None], call: str
+) -> None:
+    done, _ = world.run(body)
+    line = body.__code__.co_firstlineno + 1
+    assert (done.verdict, done.cause) == ("inconclusive", "other")
+    assert done.reason == f"{__file__}, line {line}: {call}(...) breaks nothing without `with`"
+
+
+def test_a_fault_may_be_entered_later(world: World) -> None:
+    def body(lab: Lab) -> None:
+        fault = lab.fault(KUBELET)
+        good(lab)
+        with fault:
+            assert world.stopped
+
+    assert world.run(body)[0].verdict == "passed"
+
+
+def test_a_users_drill_without_a_fault_says_so(world: World, tmp_path: Path) -> None:
+    file = tmp_path / "scenarios" / "mine.py"
+    file.parent.mkdir()
+    file.write_text("def body(lab):\n    lab.baseline(0)\n    lab.require('all is well', True, 1)\n")
+    done, _ = world.run(discovery.load(file).body)
+    assert (done.verdict, done.notes) == ("passed", ("this drill has injected no fault",))
 
 
 class TestVerdicts:

@@ -2,7 +2,10 @@
 //
 //	probe [-timeout 1s] KIND,LANE,INTERVAL,TARGET ...
 //
-// KIND is http (TARGET is a URL of `hello`), dns (TARGET is a name) or own (TARGET is a service in JSON, see own.go).
+// KIND is http (TARGET is a URL of `hello`), dns (TARGET is a name), own (TARGET is a service in JSON, see own.go), api
+// (TARGET is the path of an object) or watches (TARGET is JSON, see watch.go). The variable PROBE_LANES may hold more
+// lanes, one a line: the programs of older clusters ignore it, while an argument of an unknown kind would end them.
+//
 // Question n is due at the start + n intervals, whatever the answers take; each has a connection of its own, unless
 // its service has another mode. Times are calendar seconds. Outcomes: ok; failed (refused, or a wrong answer); unknown
 // (no answer). Every 10 seconds a line tells the CPU that all lanes used.
@@ -74,7 +77,7 @@ func print(line any) {
 	os.Stdout.Write(append(text, '\n'))
 }
 
-func parse(argument string) (lane, error) {
+func parse(argument string, timeout time.Duration) (lane, error) {
 	parts := strings.SplitN(argument, ",", 4)
 	if len(parts) != 4 {
 		return lane{}, fmt.Errorf("%q is not KIND,LANE,INTERVAL,TARGET", argument)
@@ -91,8 +94,18 @@ func parse(argument string) (lane, error) {
 	case "own":
 		ask, mode, err := askOwn(parts[3])
 		return lane{parts[1], interval, ask, mode}, err
+	case "api":
+		to, err := inCluster()
+		return lane{parts[1], interval, to.read(parts[3]), ""}, err
+	case "watches":
+		var wanted watches
+		to, err := inCluster()
+		if err = errors.Join(err, json.Unmarshal([]byte(parts[3]), &wanted)); err != nil {
+			return lane{}, err
+		}
+		return lane{parts[1], interval, askWatches(context.Background(), to, wanted, timeout), ""}, nil
 	}
-	return lane{}, fmt.Errorf("%q: %q is neither http, dns nor own", argument, parts[0])
+	return lane{}, fmt.Errorf("%q: %q is no kind of lane", argument, parts[0])
 }
 
 func timedOut(err error) bool {
@@ -205,8 +218,9 @@ func main() {
 	timeout := flag.Duration("timeout", time.Second, "how long each question has")
 	flag.Parse()
 	var lanes []lane
-	for _, argument := range flag.Args() {
-		parsed, err := parse(argument)
+	more := strings.FieldsFunc(os.Getenv("PROBE_LANES"), func(letter rune) bool { return letter == '\n' })
+	for _, argument := range append(flag.Args(), more...) {
+		parsed, err := parse(argument, *timeout)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(2)

@@ -54,7 +54,7 @@ func TestAskOwn(t *testing.T) {
 			t.Errorf("%s %s: %s %q", test.url, test.more, outcome, detail)
 		}
 	}
-	if _, err := parse(`own,mine,1s,{"url":`); err == nil {
+	if _, err := parse(`own,mine,1s,{"url":`, time.Second); err == nil {
 		t.Error("half a question was accepted")
 	}
 }

@@ -1,0 +1,52 @@
+"""Probes that use the API as controllers do: from a pod, through the Service default/kubernetes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any
+from urllib.parse import quote
+
+from kubedrill.probes.in_pod import ACCOUNT, PodLane
+from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, READ, RUN_LABEL
+from kubedrill.results.run import Lane
+
+READS, PINGING, PLAIN = "pod-api", "pod-watch", "pod-watch-plain"
+# Seconds of silence after which client-go sends an HTTP/2 ping, and seconds that it waits for the
+# response (configureHTTP2 in k8s.io/apimachinery/pkg/util/net).
+PING_AFTER, PING_TIMEOUT = 30, 15
+
+
+def lanes(servers: Sequence[str], run: str, interval: float) -> list[PodLane]:
+    """Return a probe of new connections, and two that keep a watch on each API server.
+
+    Args:
+        servers: names of the control-plane nodes.
+        run: the run whose writes the watches report.
+    """
+    plain = {"path": f"{CONFIG_MAPS}?labelSelector={quote(f'{RUN_LABEL}={run}')}", "servers": servers}
+    pinging = {**plain, "pingAfter": PING_AFTER, "pingTimeout": PING_TIMEOUT}
+    reads = Lane(READS, "API read from a pod", interval, "read", "new")
+    with_pings = Lane(PINGING, "API watches from a pod, with pings", interval, "watch", "kept")
+    without = Lane(PLAIN, "API watches from a pod, without pings", interval, "watch", "kept")
+    return [
+        PodLane(reads, f"{CONFIG_MAPS}/{READ}"),
+        PodLane(with_pings, json.dumps(pinging)),
+        PodLane(without, json.dumps(plain)),
+    ]
+
+
+def permissions() -> list[dict[str, Any]]:
+    """Return the service account of the probe pod, which may read its namespace's ConfigMaps."""
+    rbac = "rbac.authorization.k8s.io"
+    about = {"name": ACCOUNT, "namespace": NAMESPACE}
+    rule = {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "watch"]}
+    binding = {
+        "roleRef": {"apiGroup": rbac, "kind": "Role", "name": ACCOUNT},
+        "subjects": [{"kind": "ServiceAccount", **about}],
+    }
+    return [
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": about},
+        {"apiVersion": f"{rbac}/v1", "kind": "Role", "metadata": about, "rules": [rule]},
+        {"apiVersion": f"{rbac}/v1", "kind": "RoleBinding", "metadata": about, **binding},
+    ]

@@ -1,0 +1,113 @@
+"""Measure the API where controllers use it. Their connections do not pass the load balancer."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kubedrill.probes.api_from_pod import PING_AFTER, PING_TIMEOUT, PINGING, PLAIN, READS
+from kubedrill.results.run import Sample
+from kubedrill.scenario.lab import Lab, names
+from kubedrill.system.wait import CheckResult
+
+# Seconds for a watch to find an API server that works, once it has given its connection up.
+_RECONNECT = 5
+# So many DNS samples take longer than the timeout of any request.
+_ENOUGH = 20
+
+
+class ControllerProbes:
+    """Probes in a pod: new connections to the API, and two watches on each API server.
+
+    One of the two checks its connection as client-go does, and the other checks nothing. Create
+    this object before `lab.baseline`.
+    """
+
+    # Seconds after which a watch with pings leaves an API server that has fallen silent.
+    NOTICED = PING_AFTER + PING_TIMEOUT
+
+    def __init__(self, lab: Lab) -> None:
+        self._lab = lab
+        self._ready_since = lab.read(self._read_workers)
+        lab.monitor.api_servers = names(lab.control_planes())
+
+    def await_watches(self) -> None:
+        """Wait until each API server has a watch with pings, so that a fault of any is noticed."""
+        lab = self._lab
+        if not lab.monitor.api_servers:
+            return
+        # After a fault, a watch without pings may be deaf for good.
+        wanted = [PINGING] if lab.spans else [READS, PINGING, PLAIN]
+
+        def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
+            if _is_old_probe(samples):
+                return True, "this probe has no watches"
+            for lane in wanted:
+                works, detail = _newest(samples, lane)
+                if not works or (lane != READS and detail.split() != lab.monitor.api_servers):
+                    return False, f"{lane}: {detail}"
+            return True, "all are open"
+
+        with lab.folded(""):
+            found = lab.assume("a pod watches each API server", lab.monitor.newest_in_pod, are_open)
+        if _is_old_probe(found):
+            lab.monitor.api_servers = []
+            lab.note("the API was not measured from pods: an older kubedrill created this cluster")
+
+    def await_resumed(self, *, predicted: float | None = None) -> None:
+        """Wait until all watches with pings report changes again."""
+        if self._lab.monitor.api_servers:
+            self._lab.expect(
+                "a pod's watches with pings report changes again",
+                self._lab.monitor.newest_in_pod,
+                lambda samples: _newest(samples, PINGING),
+                within=self.NOTICED + 30,
+                predicted=predicted,
+                every=1,
+            )
+
+    def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
+        """Require that no watch with pings was deaf for longer than its settings predict."""
+        if self._lab.monitor.api_servers:
+            self._lab.require_downtime(PINGING, self.NOTICED + _RECONNECT, between=between, when=when)
+
+    def require_ready_workers(self) -> None:
+        """Require that no worker has been NotReady since this object was created."""
+        now = self._lab.read(self._read_workers)
+        changed = [name for name, since in now.items() if not since or since != self._ready_since[name]]
+        measured = f"NotReady at some time: {', '.join(changed) or 'none'}"
+        self._lab.require("no worker becomes NotReady", not changed, measured)
+
+    def explain(self, cause: str) -> None:
+        """Note why these probes differ from the others, and whether a watch is still deaf.
+
+        Args:
+            cause: what the fault has done to the connections of pods, as a sentence.
+        """
+        if not self._lab.monitor.api_servers:
+            return
+        self._lab.note(f"pods reach the API through a Service, not the load balancer, and {cause}")
+        plain = self._lab.figures(PLAIN)
+        start, end = plain.windows[-1] if plain.windows else (0, 0)
+        if end == plain.until and end - start > _RECONNECT:
+            self._lab.note(f"a watch without pings was still deaf at the end, after {end - start:.0f} s")
+
+    def _read_workers(self) -> dict[str, str]:
+        """Return since when each worker is Ready; '' if it is not."""
+        since = dict.fromkeys(names(self._lab.workers()), "")
+        for node in self._lab.api.items("/api/v1/nodes"):
+            name = node["metadata"]["name"]
+            for condition in node["status"].get("conditions", ()):
+                if name in since and (condition["type"], condition["status"]) == ("Ready", "True"):
+                    since[name] = condition["lastTransitionTime"]
+        return since
+
+
+def _newest(samples: dict[str, Sequence[Sample]], lane: str) -> CheckResult:
+    """Return whether the newest sample of a probe is good, and its detail."""
+    if lane not in samples:
+        return False, "no sample yet"
+    return samples[lane][-1].outcome == "ok", samples[lane][-1].detail
+
+
+def _is_old_probe(samples: dict[str, Sequence[Sample]]) -> bool:
+    return len(samples.get("pod-dns", ())) >= _ENOUGH and READS not in samples

@@ -1,0 +1,128 @@
+"""The probes of the API in a pod: what they wait for, require and say."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import lab_world
+import pytest
+import yaml
+from lab_world import FakeKube, Make, World
+
+from kubedrill.api import ControllerProbes, Unmet
+from kubedrill.probes import api_from_pod
+from kubedrill.probes.api_from_pod import PINGING, PLAIN, READS
+from kubedrill.results import availability
+from kubedrill.results.run import Lane, Sample
+from kubedrill.scenario import service_lanes
+from kubedrill.scenario.run_verdict import Inconclusive
+
+make = lab_world.make  # a fixture
+SERVERS = [f"lab-control-plane-{number}" for number in (1, 2, 3)]
+AT_HOME = [Sample(0, 0, "ok", " ".join(SERVERS))]
+
+
+@pytest.fixture
+def ready(monkeypatch: pytest.MonkeyPatch) -> dict[str, tuple[str, str]]:
+    """The status of each node's condition Ready, and the time of its last change."""
+    conditions = dict.fromkeys(["lab-worker-1", "lab-worker-2", *SERVERS], ("True", "noon"))
+
+    def nodes(_kube: FakeKube, _path: str) -> list[dict[str, Any]]:
+        found = []
+        for name, (status, since) in conditions.items():
+            condition = {"type": "Ready", "status": status, "lastTransitionTime": since}
+            found.append({"metadata": {"name": name}, "status": {"conditions": [condition]}})
+        return found
+
+    monkeypatch.setattr(FakeKube, "items", nodes)
+    return conditions
+
+
+@pytest.fixture
+def world(make: Make, ready: dict[str, tuple[str, str]]) -> World:
+    return make(control_planes=3)
+
+
+def hears(world: World, samples: dict[str, list[Sample]]) -> None:
+    world.monitor.newest_in_pod = lambda: samples
+
+
+def deaf_for(world: World, seconds: float) -> None:
+    """Let each probe be sampled for 100 s, and fail from second 10 on."""
+    samples = []
+    for tenth in range(1000):
+        outcome = "unknown" if 10 <= tenth / 10 < 10 + seconds else "ok"
+        samples.append(Sample(tenth / 10, tenth / 10 + 0.01, outcome))
+    world.monitor.figures = lambda name, faults: availability.figures(
+        Lane(name, name, 0.1, "watch", "kept"), samples, faults, 100
+    )
+
+
+def test_no_fault_begins_while_an_api_server_has_no_watch(world: World) -> None:
+    probes = ControllerProbes(world.lab)
+    hears(world, {READS: AT_HOME, PINGING: AT_HOME, PLAIN: AT_HOME})
+    probes.await_watches()
+    elsewhere = [Sample(0, 0, "ok", " ".join([SERVERS[1], *SERVERS[1:]]))]
+    hears(world, {READS: AT_HOME, PINGING: AT_HOME, PLAIN: elsewhere})
+    with pytest.raises(Inconclusive, match=PLAIN):
+        probes.await_watches()
+
+
+def test_a_watch_that_stays_deaf_fails_the_drill(world: World) -> None:
+    probes = ControllerProbes(world.lab)
+    hears(world, {PINGING: [*AT_HOME, Sample(1, 2, "unknown", "open, but silent")]})
+    with pytest.raises(Unmet, match="open, but silent"), world.lab.fault(lab_world.WORKER):
+        probes.await_resumed()
+
+
+@pytest.mark.parametrize(("seconds", "state"), [(45, "met"), (52, "not met")])
+def test_the_limit_follows_from_the_pings(world: World, seconds: float, state: str) -> None:
+    deaf_for(world, seconds)
+    ControllerProbes(world.lab).require_resumed(between=(9, 70), when="while a node is dead")
+    assert [(one.rule["lane"], one.state) for one in world.lab.requirements] == [(PINGING, state)]
+
+
+@pytest.mark.parametrize(
+    ("node", "condition", "ok"),
+    [
+        ("lab-worker-2", ("True", "later"), False),
+        ("lab-worker-2", ("Unknown", "later"), False),
+        (SERVERS[0], ("True", "later"), True),
+    ],
+)
+def test_a_worker_that_was_not_ready_meanwhile_fails_it(
+    world: World, ready: dict[str, tuple[str, str]], node: str, condition: tuple[str, str], ok: bool
+) -> None:
+    probes = ControllerProbes(world.lab)
+    ready[node] = condition
+    probes.require_ready_workers()
+    (requirement,) = world.lab.requirements
+    assert (requirement.ok, node in requirement.measured) == (ok, not ok)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "notes"), [(45, []), (90, ["a watch without pings was still deaf at the end, after 90 s"])]
+)
+def test_a_deaf_watch_is_reported(world: World, seconds: float, notes: list[str]) -> None:
+    deaf_for(world, seconds)
+    ControllerProbes(world.lab).explain("so it goes")
+    assert world.lab.notes[1:] == notes
+
+
+def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) -> None:
+    probes = ControllerProbes(world.lab)
+    hears(world, {"pod-dns": AT_HOME * 20})
+    probes.await_watches()
+    probes.await_resumed()
+    probes.require_resumed(between=(0, 1), when="")
+    probes.explain("so it goes")
+    assert world.lab.requirements == []
+    assert world.lab.notes == ["the API was not measured from pods: an older kubedrill created this cluster"]
+
+
+def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:
+    usual = service_lanes.pod_lanes("drill", [], 0.1)
+    (plain,) = yaml.safe_load_all(service_lanes.pod("probe", "worker", usual, 1))
+    *_, pod = yaml.safe_load_all(service_lanes.pod("probe", "worker", usual + api_from_pod.lanes(SERVERS, "a", 1), 1))
+    assert pod["spec"]["containers"][0]["command"] == plain["spec"]["containers"][0]["command"]
+    assert (plain["spec"]["automountServiceAccountToken"], pod["spec"]["automountServiceAccountToken"]) == (False, True)
