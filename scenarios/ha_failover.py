@@ -25,12 +25,16 @@ from kubedrill.api import (
 # request it every 2 s (their defaults: --leader-elect-lease-duration, --leader-elect-retry-period). HAProxy removes a
 # server after 2 failed checks, 0.5 s apart.
 ELECTION, LEASE, RETRY, BALANCER = 1.5, 15, 2, 1.5
+# Seconds for which API servers send every third request to a dead member of an external etcd. Their client takes the
+# members in turn, and gives a connection up only after this time without an acknowledgement. No flag changes that
+# (keepaliveTimeout in k8s.io/apiserver/pkg/storage/storagebackend/factory).
+GIVE_UP = 10
 # The controller manager comes first: etcd's leadership is moved to the node that holds its lease.
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
 # The part of the run for which the limits hold. Without quorum, the API must be down.
 ONE_DOWN = "while one of three etcd members is down"
 DEAD_SERVER = "nothing closes their connections to a dead node: only a ping can find that out"
-DEAD_MEMBER = "their watches are deaf until their API server gives up its connection to the dead member of etcd"
+DEAD_MEMBER = f"fare no better here: for {GIVE_UP} s, each API server sends every third request to the dead member"
 
 
 @scenario(control_planes=3, workers=2)
@@ -75,7 +79,8 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
             lambda: _scale(lab, 3),
             lambda pods: checks.pods_running(pods, 3),
             within=60,
-            predicted=(ELECTION if apart else LEASE + RETRY) + 3,
+            # Failed requests may cost the scheduler or the controller manager its lease.
+            predicted=(GIVE_UP if apart else 0) + LEASE + RETRY + 3,
             every=1,
         )
         if balanced:  # a node that is back would reset the old connections, and so help their clients
@@ -102,8 +107,9 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     lab.hold(1)
 
     lab.verify()
-    lab.require_downtime("api-read", 3, between=one_down, when=ONE_DOWN)
-    lab.require_downtime("api-write", 6, between=one_down, when=ONE_DOWN)
+    unreliable = GIVE_UP if apart else 0
+    lab.require_downtime("api-read", unreliable + 3, between=one_down, when=ONE_DOWN)
+    lab.require_downtime("api-write", unreliable + 6, between=one_down, when=ONE_DOWN)
     lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
     controllers.require_resumed(between=one_down, when=ONE_DOWN)
     controllers.require_ready_workers()

@@ -71,7 +71,7 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
     bystanders.assume_killable(lab, victim.node, tolerate + 60)
     if all(pod.node != victim.node for pod in pods):
         lab.note(f"{victim.node} takes no pod of hello, so the drill does not show how fast pods are replaced")
-    lab.baseline(5, inside=next((name for name in workers if name != victim.node), ""))
+    lab.baseline(5, inside=next((name for name in workers if name != victim.node), ""), dense=True)
 
     killed = lab.now()
     with lab.fault(KillNode(victim), role=victim.role):

@@ -96,7 +96,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
             tried += _while_cut(lab, leader, others, asked, direction)
             # One long cut is enough to see watches resume without the help of a repair.
-            if direction == CUTS[-1][0]:
+            if not cuts:
                 controllers.await_resumed(predicted=WATCHES_END)
         cuts.append((words, lab.span()))
         _whole(lab)

@@ -50,7 +50,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     workload.await_hello(lab, REPLICAS)
     _await_unspread(lab, lost)
     unspread = lab.watch(f"{lab.namespace}/unspread:80/")
-    lab.baseline(5, inside=next(name for name in names(lab.workers()) if name not in lost), every=0.2)
+    lab.baseline(5, inside=next(name for name in names(lab.workers()) if name not in lost), every=0.2, dense=True)
 
     cut = _lose(lab, zone, lost, [Partition(name, tuple(others)) for name in lost], "is cut off")
     _move_back(lab, lost)

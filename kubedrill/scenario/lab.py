@@ -211,14 +211,19 @@ class Lab:
         """Wait until the watched Services have all their pods again, so that the run measures their whole outage."""
         self.services.await_pods()
 
-    def baseline(self, seconds: float, *, inside: str | None = "", every: float = SHORTEST) -> None:
+    def baseline(
+        self, seconds: float, *, inside: str | None = "", every: float = SHORTEST, dense: bool = False
+    ) -> None:
         """Sample the healthy cluster for a while, before any fault.
 
         Args:
             inside: the node of the pod that samples from inside the cluster; '' for the last node, None for no pod.
             every: seconds between two requests of a probe, at least. Take more for a drill that keeps the host busy:
                 requests that wait for a core look like an outage.
+            dense: request the drill's Service that often even on a busy host. If requests will fail by chance, only
+                many of them can tell bad luck from an outage.
         """
+        self.monitor.dense = dense
         self._narrator.enter("baseline")
         self.from_now()
         with self.folded(""):

@@ -64,6 +64,7 @@ class Monitor:
         address: the address that a load balancer gave to the pods of `hello`; '' for none.
         own: services of the user's to sample, too.
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
+        dense: whether `hello` is requested as often as the drill wants, even on a busy host. That costs little.
         comfort: of the pod that samples from inside.
     """
 
@@ -86,6 +87,7 @@ class Monitor:
         self.node_port, self.address = workload.NODE_PORT, ""
         self.own: list[OwnService] = []
         self.api_servers: list[str] = []
+        self.dense, self._wanted = False, self._interval
         self.comfort = in_pod.Comfort()
         self._samplers: dict[str, Sampler] = {}
         self._recordings: dict[str, Recording] = {}
@@ -169,12 +171,17 @@ class Monitor:
             # A lane with kept connections or slow requests sends fewer of them, and costs little.
             intervals = [pod_lane.lane.interval for pod_lane in self._pod_lanes()]
             lanes = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
-        self._interval = max(interval(self._work(cost), lanes, free.cores), every * slow)
+        self._wanted = every * slow
+        self._interval = max(interval(self._work(cost), lanes, free.cores), self._wanted)
         probes = "is 1 probe" if lanes == 1 else f"are {lanes} probes"
+        but = f" (the Service: {self._wanted:g} s)" if self._hello_interval() < self._interval else ""
         return (
-            f"every {self._interval:g} s: a request takes {1000 * cost:.0f} ms, there {probes}, and "
+            f"every {self._interval:g} s{but}: a request takes {1000 * cost:.0f} ms, there {probes}, and "
             f"{free.cores:.1f} cores are free{'' if free.settled else f', with other work still ending after {REST} s'}"
         )
+
+    def _hello_interval(self) -> float:
+        return self._wanted if self.dense else self._interval
 
     def _work(self, took: float) -> float:
         """Return the seconds of one core of this computer that a request takes, from the time until its answer."""
@@ -353,7 +360,7 @@ class Monitor:
         hosts = [self._cluster.spec.in_families(one.address, f"[{ipv6.address(one.address)}]")[0] for one in workers]
         urls = [f"http://{host}:{self.node_port}/" for host in hosts]
         title = "Service from outside the cluster"
-        lane = Lane("service", title, self._interval, "service", "new")
+        lane = Lane("service", title, self._hello_interval(), "service", "new")
         probes: list[Probe] = [HttpService(lane, urls, self._cluster.proxy)]
         if self.address:
             lane = Lane("address", "Service at its load balancer's address", self._interval, "service", "new")
@@ -370,7 +377,7 @@ class Monitor:
         if not self._inside:
             return []
         of_api = api_from_pod.lanes(self.api_servers, self._run, self._interval) if self.api_servers else []
-        return of_api + service_lanes.pod_lanes(self.namespace, self.own, self._interval)
+        return of_api + service_lanes.pod_lanes(self.namespace, self.own, self._interval, self._hello_interval())
 
     def inside_names(self) -> list[str]:
         """Return the names of the lanes that pods sample."""

@@ -94,9 +94,9 @@ class RemoteLab(Lab):
             )
         return found
 
-    def baseline(self, seconds: float, *, inside: str | None = "", every: float = 0.1) -> None:
+    def baseline(self, seconds: float, *, inside: str | None = "", every: float = 0.1, dense: bool = False) -> None:
         """Sample the healthy cluster for a while. `inside` chooses no node: the scheduler does."""
-        super().baseline(seconds, inside=None if inside is None else "any", every=every)
+        super().baseline(seconds, inside=None if inside is None else "any", every=every, dense=dense)
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:

@@ -20,11 +20,16 @@ def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
     return [OwnUrl(_lane(one, interval), one) for one in services if not one.inside]
 
 
-def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float) -> list[PodLane]:
-    """Return the lanes that pods sample: the Service `hello` of a namespace, its name, and services of the user's."""
+def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, of_hello: float = 0) -> list[PodLane]:
+    """Return the lanes that pods sample: the Service `hello` of a namespace, its name, and services of the user's.
+
+    Args:
+        of_hello: the interval for `hello`, if it has one of its own.
+    """
+    hello = Lane("pod-service", "Service from inside a pod", of_hello or interval, "service", "new")
     host = f"hello.{namespace}.svc.cluster.local"
     return [
-        PodLane(Lane("pod-service", "Service from inside a pod", interval, "service", "new"), f"http://{host}/"),
+        PodLane(hello, f"http://{host}/"),
         PodLane(Lane("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
         *(PodLane(_lane(one, interval), one.question(), True, one.confidential) for one in services if one.inside),
     ]

@@ -223,6 +223,16 @@ def test_a_lane_that_is_never_answered_ends_a_run_before_it_begins(
     assert monitor.names() == []
 
 
+def test_a_busy_host_does_not_thin_out_requests_that_fail_by_chance(
+    monitor: Monitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, "come_to_rest", lambda *_: Free(0, True))
+    monitor.dense = True
+    assert monitor.start("worker-1").startswith("every 0.5 s (the Service: 0.1 s): ")
+    monitor.stop()
+    assert [lane.name for lane in monitor.lanes() if lane.interval == 0.1] == ["service", "pod-service"]
+
+
 @pytest.mark.parametrize("interval", [0.1, 1.0])
 def test_a_lane_that_is_answered_each_time_is_never_silent_for_long(monitor: Monitor, interval: float) -> None:
     class Sampled:
