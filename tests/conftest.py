@@ -61,7 +61,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Begin no test that CI would cut off, and none after it in its file: those may need it."""
-    if planning.SECONDS not in item.stash or planning.FIRST_CHOICE in item.stash:
+    if planning.SECONDS not in item.stash or planning.REQUIRED in item.stash:
         return
     late_files = item.config.stash.setdefault(_LATE_FILES, {})
     ends = os.environ.get(deadline.VARIABLE, "")

@@ -1,7 +1,7 @@
 """Whether there is time for a test before the moment at which CI gives up: pure.
 
 CI ends what runs longer than its limit, and nothing of it counts then. `.ci/run` says when that is.
-A test that might not end before it is skipped, unless it is a first choice.
+A test that might not end before it is skipped, unless it is required.
 """
 
 from __future__ import annotations

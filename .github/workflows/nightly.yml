@@ -158,7 +158,7 @@ jobs:
           overwrite: true
           retention-days: 30
 
-  # A run of .ci/run has one of these slices (tests/planning), and changed paths may take its time.
+  # A run of .ci/run has one of these slices (tests/planning), and skips its end on a slow day.
   slow:
     name: slow tests, slice ${{ matrix.slice }}
     runs-on: ubuntu-24.04
@@ -168,7 +168,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        slice: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31]
+        slice: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43]
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:

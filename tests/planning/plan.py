@@ -8,14 +8,14 @@ from dataclasses import dataclass
 from planning import estimates, tables, times
 from planning.names import file_of, matches, shorten
 
-# CI ends a run after 90 minutes, and .ci/run wants its tests to end after 82.
-_PLANNED, _LATEST = 70 * 60, 82 * 60
+# CI ends a run after 90 minutes, and nothing of it counts then.
+_PLANNED = 70 * 60
 # Seconds for all planned tests.
 BUDGET = _PLANNED - estimates.PREPARATION
-# Seconds for the first choices: they must end in time on a machine that is twice as slow.
-FIRST_BUDGET = _LATEST / 2 - estimates.PREPARATION
+# Seconds for a slice. A longer turn is a slice by itself.
+SLICE_BUDGET = 20 * 60
 # .github/workflows/nightly.yml lists their numbers.
-SLICES = 32
+SLICES = 44
 
 
 class MissingTests(Exception):
@@ -45,26 +45,21 @@ class Plan:
     """The turns of one run.
 
     Args:
-        required: first choices of which no test may be skipped.
-        changed: the other first choices, which changed paths ask for.
-        later: the basics, more of what changed paths ask for, and the slice. They run if there
-            is time.
-        no_time: what changed paths ask for, or the slice has, but does not fit.
+        required: those of which no test may be skipped.
+        slice: the run's share of all others, whatever has changed.
+        later: what changed paths ask for, then the basics, as far as they fit.
+        no_time: those of them that do not fit.
     """
 
     required: list[Turn]
-    changed: list[Turn]
+    slice: list[Turn]
     later: list[Turn]
     no_time: list[Turn]
 
     @property
-    def first_choices(self) -> list[Turn]:
-        return self.required + self.changed
-
-    @property
     def turns(self) -> list[Turn]:
         """All that are to run, in their order."""
-        return self.first_choices + self.later
+        return self.required + self.slice + self.later
 
 
 def group_tests(tests: Iterable[str], measured: Mapping[str, float]) -> list[Turn]:
@@ -109,7 +104,7 @@ def total(turns: Iterable[Turn]) -> float:
 
 def make_slices(turns: Sequence[Turn]) -> list[list[Turn]]:
     """Divide the turns that do not run each time into slices of about the same length."""
-    each_time = select(turns, tables.ALWAYS + tables.BASICS)
+    each_time = select(turns, tables.ALWAYS)
     slices: list[list[Turn]] = [[] for _ in range(SLICES)]
     for turn in sorted(_without(turns, each_time), key=lambda turn: -turn.seconds):
         shortest = min(slices, key=total)
@@ -127,31 +122,16 @@ def make_plan(turns: Sequence[Turn], number: int, changed_paths: Collection[str]
         MissingTests: a required test is not among the turns.
     """
     required = _select_required(turns, changed_paths)
-    asked = _without(select(turns, _patterns_for(changed_paths)), required)
-    basics = select(turns, tables.BASICS)
-
-    changed: list[Turn] = []
-    for turn in asked:
-        first = [*required, *changed, turn]
-        with_basics = first + _without(basics, first)
-        if total(first) <= FIRST_BUDGET and total(with_basics) <= BUDGET:
-            changed.append(turn)
-
-    # The rest of what was asked for goes by slice too, so that not always the same is left out.
-    slices = make_slices(turns)
-    waiting = []
-    for offset in range(SLICES):
-        waiting += [turn for turn in slices[(number + offset) % SLICES] if turn in asked]
-    waiting += _without(slices[number % SLICES], asked)
-
-    later = _without(basics, changed)
+    sliced = _without(make_slices(turns)[number % SLICES], required)
+    wanted = select(turns, [*_patterns_for(changed_paths), *tables.BASICS])
+    later: list[Turn] = []
     no_time = []
-    for turn in _without(waiting, required + changed):
-        if total([*required, *changed, *later, turn]) <= BUDGET:
+    for turn in _without(wanted, required + sliced):
+        if total([*required, *sliced, *later, turn]) <= BUDGET:
             later.append(turn)
         else:
             no_time.append(turn)
-    return Plan(required, changed, later, no_time)
+    return Plan(required, sliced, later, no_time)
 
 
 def _select_required(turns: Sequence[Turn], changed_paths: Collection[str]) -> list[Turn]:

@@ -16,7 +16,7 @@ from planning.plan import SLICES, MissingTests, Plan, Turn, group_tests, make_pl
 # Names the commit whose last 24 hours count as changed. Without it nothing does.
 COMMIT_VARIABLE = "KUBEDRILL_TESTS_COMMIT"
 # Set on the tests that begin however late it is.
-FIRST_CHOICE = pytest.StashKey[bool]()
+REQUIRED = pytest.StashKey[bool]()
 # The seconds that a test is expected to take.
 SECONDS = pytest.StashKey[float]()
 
@@ -73,7 +73,6 @@ class Planner:
         self._changed_paths = changed_paths
         self._plan = Plan([], [], [], [])
         self._ran: set[str] = set()
-        self._skipped: set[str] = set()
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(
@@ -93,8 +92,8 @@ class Planner:
             self._plan = make_plan(turns, self._number, self._changed_paths)
         except MissingTests as error:
             raise pytest.UsageError(str(error)) from error
-        for test in _tests_of(self._plan.first_choices):
-            planned[test].stash[FIRST_CHOICE] = True
+        for test in _tests_of(self._plan.required):
+            planned[test].stash[REQUIRED] = True
         self._arrange(config, items)
 
     def _arrange(self, config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -122,7 +121,7 @@ class Planner:
         self,
         item: pytest.Item,
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """Note which tests ran, and fail a first choice that did not."""
+        """Note which tests ran, and fail a required one that did not."""
         report = yield
         test = shorten(item.nodeid)
         if not report.skipped:
@@ -132,21 +131,10 @@ class Planner:
         reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else str(report.longrepr)
         if annotations.NO_VERDICT in reason:
             self._ran.add(test)
-        else:
-            self._skipped.add(test)
-        if self._must_not_be_skipped(test):
+        if REQUIRED in item.stash:
             report.outcome = "failed"
-            report.longrepr = f"this test is a first choice, and must not be skipped. {reason}"
+            report.longrepr = f"this test is required, and must not be skipped. {reason}"
         return report
-
-    def _must_not_be_skipped(self, test: str) -> bool:
-        """Of a changed turn, some tests may not apply to this machine, but not all."""
-        if test in _tests_of(self._plan.required):
-            return True
-        for turn in self._plan.changed:
-            if test in turn.tests:
-                return self._skipped.issuperset(turn.tests)
-        return False
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_terminal_summary(
@@ -184,9 +172,9 @@ def describe_plan(plan: Plan, number: int) -> list[str]:
     minutes = (estimates.PREPARATION + total(plan.turns)) / 60
     lines = [f"Plan for slice {number % SLICES}: {minutes:.0f} min with unit tests and build"]
     for title, turns in (
-        ("First choice, required", plan.required),
-        ("First choice, since paths changed", plan.changed),
-        ("Then, while there is time", plan.later),
+        ("Required", plan.required),
+        ("The slice", plan.slice),
+        ("For changed paths, then the basics", plan.later),
     ):
         lines.append(f"{title}:")
         for turn in turns:
@@ -203,7 +191,8 @@ def describe_run(plan: Plan, ran: set[str]) -> list[str]:
         return f"{turn.name} ({len(ran.intersection(turn.tests))} of {len(turn.tests)})"
 
     return [
-        f"Ran as first choice: {_join(map(count, plan.first_choices))}",
+        f"Ran as required: {_join(map(count, plan.required))}",
+        f"Ran as the slice: {_join(map(count, plan.slice))}",
         f"Ran after those: {_join(map(count, plan.later))}",
         f"No time in the plan: {_join(turn.name for turn in plan.no_time)}",
     ]

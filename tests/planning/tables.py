@@ -7,9 +7,18 @@ from __future__ import annotations
 
 from kubedrill.course import catalogue
 
+# The drills of the mission, and a negative control. They share one cluster.
+MISSION = (
+    "test_drills.py*passes[hello]",
+    "test_drills.py*passes[drain]",
+    "test_drills.py*passes[node-failure]",
+    "test_drills.py*passes[ha-failover]",
+    "test_drills.py*fails[ha-failover",
+    "test_drills.py*on_itself",
+)
 # First in each run. The run fails if one of these tests is skipped.
 ALWAYS = (
-    "test_drills.py*passes[hello]",
+    *MISSION,
     "test_rehearse_verdicts.py",
     "test_checkup.py*[one-replica]",
 )
@@ -30,7 +39,7 @@ BUILDER_PATHS = (
 )
 BUILDER = ("test_stock_kernel.py", "test_containerd_store.py")
 
-# In each run, after the first choices.
+# These get the time that the slice and the changed paths leave.
 BASICS = (
     "test_first_light.py",
     "test_down.py",
@@ -51,6 +60,13 @@ _LAB = "test_repairs.py*[{}: "
 # The start of a changed path, and the tests that it asks for; the most important first. A changed
 # test file asks for its own tests, after all these.
 CHANGES: dict[str, tuple[str, ...]] = {
+    "kubedrill/faults/": ("test_faults_on_nodes.py",),
+    "kubedrill/providers/docker/node.py": ("contract/*[docker",),
+    "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
+    "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
+    "kubedrill/scenario/": ("test_probe_pod.py", "test_released_drills.py"),
+    "kubedrill/results/": ("test_checker_in_container.py",),
+    "kubedrill/probes/": ("test_probe_pod.py",),
     "kubedrill/rehearsal/": (
         "test_rehearse_release.py",
         "test_rehearse_install.py",
@@ -59,12 +75,6 @@ CHANGES: dict[str, tuple[str, ...]] = {
     ),
     "kubedrill/checkup/": ("test_checkup.py*nothing_old", "test_checkup.py"),
     "kubedrill/application/": ("test_refusals.py", "test_rehearse.py", "test_checkup.py", "test_apply_at_creation.py"),
-    "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
-    "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
-    "kubedrill/faults/": ("test_faults_on_nodes.py",),
-    "kubedrill/scenario/": ("test_drills.py*[drain", "test_released_drills.py"),
-    "kubedrill/results/": ("test_drills.py*[drain", "test_checker_in_container.py"),
-    "kubedrill/probes/": ("test_drills.py*[drain",),
     "kubedrill/cli/": ("test_manual.py", "test_transcripts.py"),
     "kubedrill/images/": ("test_broken_first_run.py", "test_saved_builds.py", "test_base_image.py"),
     "images/": ("test_broken_first_run.py", "test_official_packages.py"),
@@ -98,19 +108,19 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/configuration_change.py": ("test_control_plane_drills.py*[configuration-change",),
     "scenarios/database_node.py": ("test_application_drills.py",),
     "scenarios/dns.py": ("test_control_plane_drills.py*[dns",),
-    "scenarios/drain.py": ("test_drills.py*[drain",),
+    "scenarios/drain.py": ("test_drills.py*fails[drain",),
     "scenarios/etcd_disaster.py": ("test_etcd_drills.py",),
-    "scenarios/ha_failover.py": ("test_drills.py*fails[ha-failover",),
+    "scenarios/ha_failover.py": ("test_external_etcd.py",),
     "scenarios/hello.py": ("test_drills.py*fails[hello",),
     "scenarios/images.py": ("test_operations_drills.py",),
     "scenarios/many_nodes.py": ("test_many_nodes_drill.py",),
     "scenarios/memory_pressure.py": ("test_production_cluster.py",),
     "scenarios/network_policy.py": ("test_application_drills.py",),
-    "scenarios/node_failure.py": ("test_drills.py*[node-failure", "test_slow_drills.py"),
+    "scenarios/node_failure.py": ("test_drills.py*fails[node-failure", "test_slow_drills.py"),
     "scenarios/partition.py": ("test_etcd_drills.py",),
     "scenarios/pod_network.py": ("test_drills.py*[pod-network",),
     "scenarios/scale.py": ("test_scale_drill.py",),
-    "scenarios/selfhosting.py": ("test_drills.py*on_itself", "test_selfhosting_single.py"),
+    "scenarios/selfhosting.py": ("test_selfhosting_single.py",),
     "scenarios/slow_network.py": ("test_slow_network.py",),
     "scenarios/static_pods.py": ("test_control_plane_drills.py*[static-pods",),
     "scenarios/upgrade.py": ("test_upgrade_drill.py",),
@@ -126,13 +136,8 @@ def _lessons(*lessons: str) -> tuple[str, ...]:
 # The tests of a file share a cluster, and may depend on one another: they are one turn. These
 # parts of long files need no other test, and are turns of their own. The rest of a file is one.
 PARTS: dict[str, tuple[str, ...]] = {
-    "hello and ha-failover": (
-        "test_drills.py*passes[hello]",
-        "test_drills.py*passes[ha-failover]",
-        "test_drills.py*a_saved_run",
-    ),
+    "the drills of the mission": (*MISSION, "test_drills.py*a_saved_run"),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
-    "selfhosting": ("test_drills.py*on_itself",),
     "a rehearsal on a named cluster": ("test_rehearse.py*a_named_cluster",),
     "a rehearsal of planted weaknesses": ("test_rehearse.py*planted",),
     "the README's transcripts": ("test_transcripts.py*[readme]",),

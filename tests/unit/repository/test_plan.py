@@ -41,16 +41,21 @@ def test_the_plans_of_this_repository(pytester: pytest.Pytester) -> None:
     turns = plan.group_tests(planned, times.load())
 
     assert [test for test in set(collected) - set(planned) if not matches(test, ELSEWHERE)] == []
-    assert_that_each_test_runs_in_time(turns, planned)
+    everything = [*tables.CHANGES, *(f"tests/{test.partition('::')[0]}" for test in planned)]
+    for changed_paths in ([], everything):
+        assert_that_each_test_runs_in_time(turns, planned, changed_paths)
     assert_that_the_tables_mean_tests(planned)
     assert_that_the_required_tests_surely_fit(turns)
 
 
-def assert_that_each_test_runs_in_time(turns: Sequence[Turn], planned: Sequence[str]) -> None:
+def assert_that_each_test_runs_in_time(
+    turns: Sequence[Turn], planned: Sequence[str], changed_paths: Sequence[str]
+) -> None:
     ran = set()
     for number in range(plan.SLICES):
-        run = plan.make_plan(turns, number, [])
-        assert run.no_time == [], f"slice {number} does not fit: split a turn, or add slices"
+        run = plan.make_plan(turns, number, changed_paths)
+        fits = plan.total(run.slice) <= plan.SLICE_BUDGET or len(run.slice) == 1
+        assert fits, f"slice {number} does not fit: add slices"
         now = estimates.PREPARATION
         for turn in run.turns:
             for test, seconds in turn.tests.items():
@@ -72,7 +77,9 @@ def assert_that_the_tables_mean_tests(planned: Sequence[str]) -> None:
 
 def assert_that_the_required_tests_surely_fit(turns: Sequence[Turn]) -> None:
     required = plan.make_plan(turns, 0, ["images/base.sh"]).required
-    assert plan.total(required) <= plan.FIRST_BUDGET
+    assert 2 * (estimates.PREPARATION + plan.total(required)) <= 70 * 60
+    for drill in ("[ha-failover]", "[node-failure]", "[drain]", "runs_on_itself", "it_fails["):
+        assert any(drill in test for test in required[0].tests), drill
     assert {shorten(test) for test in testing.FIRST_DRILLS} <= set(required[0].tests)
 
 
@@ -100,11 +107,11 @@ def test_every_slice_runs_each_night() -> None:
 
 
 ALWAYS = {
-    "test_drills.py::test_the_drill_passes[hello]": 3,
+    **{pattern.replace("*", "::"): 0.5 for pattern in tables.MISSION},
     "test_rehearse_verdicts.py::test_a": 3,
     "test_checkup.py::test_a_rule[one-replica]": 3,
 }
-ALWAYS_NAMES = ["hello and ha-failover", "test_rehearse_verdicts.py", "one patch of checkup"]
+ALWAYS_NAMES = ["the drills of the mission", "test_rehearse_verdicts.py", "one patch of checkup"]
 
 
 def make_turns(**minutes_of_files: float) -> list[Turn]:
@@ -119,51 +126,43 @@ def names(turns: Sequence[Turn]) -> list[str]:
     return [turn.name.removeprefix("test_").removesuffix(".py") for turn in turns]
 
 
-def test_without_changes_the_basics_and_one_slice_follow_what_always_runs() -> None:
+def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
     turns = make_turns(long_pause=9, down=1, manual=8)
     first, second = plan.make_plan(turns, 0, []), plan.make_plan(turns, plan.SLICES + 1, [])
-    assert [turn.name for turn in first.first_choices] == ALWAYS_NAMES
-    assert names(first.later) == ["down", "long_pause"]
-    assert names(second.later) == ["down", "manual"]
+    assert [turn.name for turn in first.required] == ALWAYS_NAMES
+    assert names(first.turns[3:]) == ["long_pause", "down"]
+    assert names(second.turns[3:]) == ["manual", "down"]
 
 
 @pytest.mark.parametrize(
     ("path", "changed"),
     [
-        ("kubedrill/faults/delay.py", ["faults_on_nodes"]),
+        ("kubedrill/addons/fault.py", ["addon_drill"]),
         ("kubedrill/rehearsal/events.py", ["rehearse"]),
         ("tests/cluster/test_long_pause.py", ["long_pause"]),
         ("tests/cluster/test_rehearse.py", ["rehearse"]),
         ("tests/cluster/test_deleted.py", []),
-        ("docs/kubedrill/faults/a.md", []),
+        ("docs/kubedrill/addons/a.md", []),
     ],
 )
-def test_a_changed_path_makes_its_tests_first_choices(path: str, changed: list[str]) -> None:
-    run = plan.make_plan(make_turns(faults_on_nodes=1, rehearse=1, long_pause=1), 0, [path])
-    assert names(run.changed) == changed
-    assert len(set(names(run.turns))) == len(run.turns)
+def test_a_changed_path_asks_for_its_tests(path: str, changed: list[str]) -> None:
+    run = plan.make_plan(make_turns(addon_drill=2, rehearse=1, long_pause=1), 9, [path])
+    assert names(run.later) == changed
 
 
-def test_first_choices_fit_a_slow_machine_and_the_rest_goes_before_the_slice() -> None:
-    turns = make_turns(long_pause=20, rehearse=15, addon_drill=14, bench_peer=2, down=5)
+def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> None:
+    turns = make_turns(long_pause=20, rehearse=19, addon_drill=14, bench_peer=2, down=10)
     changed = ["kubedrill/bench/a.py", "kubedrill/addons/a.py", "kubedrill/rehearsal/a.py"]
     run = plan.make_plan(turns, 0, changed)
-    assert names(run.changed) == ["rehearse", "bench_peer"]
-    assert names(run.later) == ["down", "addon_drill"]
-    assert names(run.no_time) == ["long_pause"]
+    assert names(run.turns[3:]) == ["long_pause", "rehearse", "bench_peer"]
+    assert names(run.no_time) == ["addon_drill", "down"]
 
 
-def test_first_choices_leave_time_for_the_basics() -> None:
-    run = plan.make_plan(make_turns(rehearse=15, down=40), 0, ["kubedrill/rehearsal/a.py"])
-    assert (names(run.changed), names(run.later)) == ([], ["down"])
-    assert names(run.no_time) == ["rehearse"]
-
-
-def test_changed_tests_that_do_not_fit_together_take_turns() -> None:
-    turns = make_turns(manual=31, long_pause=30)
-    changed = ["tests/cluster/test_manual.py", "tests/cluster/test_long_pause.py"]
-    assert names(plan.make_plan(turns, 0, changed).later) == ["manual"]
-    assert names(plan.make_plan(turns, 1, changed).later) == ["long_pause"]
+def test_no_turn_is_planned_twice() -> None:
+    turns = make_turns(stock_kernel=3, containerd_store=2, faults_on_nodes=1)
+    for number in range(3):
+        run = plan.make_plan(turns, number, ["images/base.sh", "kubedrill/faults/nodes.py"])
+        assert names(run.turns[3:]) == ["stock_kernel", "containerd_store", "faults_on_nodes"]
 
 
 @pytest.mark.parametrize("path", ["images/base.sh", "tests/cluster/test_stock_kernel.py"])
@@ -180,10 +179,10 @@ def test_a_required_test_must_be_collected() -> None:
 
 
 def test_a_file_is_one_turn_but_for_its_parts() -> None:
-    drain, hello = "test_drills.py::test_passes[drain]", "test_drills.py::test_passes[hello]"
+    network, hello = "test_drills.py::test_passes[pod-network]", "test_drills.py::test_passes[hello]"
     control, saved = "test_drills.py::test_fails[hello: a]", "test_drills.py::test_a_saved_run"
-    turns = plan.group_tests([drain, hello, control, saved], {})
-    assert [list(turn.tests) for turn in turns] == [[drain, control], [hello, saved]]
+    turns = plan.group_tests([network, hello, control, saved], {})
+    assert [list(turn.tests) for turn in turns] == [[network, control], [hello, saved]]
 
 
 def test_a_measured_time_replaces_the_estimate_but_not_the_builds() -> None:

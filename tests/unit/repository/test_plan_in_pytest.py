@@ -21,7 +21,13 @@ FILES = {
     "cluster/test_checkup.py": CASES.format(["one-replica", "other"], "test_a_rule"),
     "cluster/test_containerd_store.py": PASSING,
     "cluster/test_down.py": PASSING,
-    "cluster/test_drills.py": CASES.format(["hello"], "test_the_drill_passes"),
+    "cluster/test_drills.py": "\n".join(
+        [
+            CASES.format(["hello", "drain", "node-failure", "ha-failover"], "test_it_passes"),
+            CASES.format(["ha-failover"], "test_it_fails"),
+            "def test_on_itself(): pass",
+        ]
+    ),
     "cluster/test_manual.py": f"{PASSING}\ndef test_b(): pass",
     "cluster/test_rehearse_verdicts.py": PASSING,
     "cluster/test_stock_kernel.py": PASSING,
@@ -73,22 +79,23 @@ def test_tests_run_in_the_order_of_the_plan(checkout: Checkout) -> None:
     assert files_with("PASSED", result) == [*ALWAYS, *builder, "test_manual.py", "test_down.py"]
 
 
-def test_late_only_first_choices_begin_and_the_last_lines_say_so(
+def test_late_only_required_tests_begin_and_the_last_lines_say_so(
     checkout: Checkout, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv(deadline.VARIABLE, "1")
     checkout.change("kubedrill/cli/main.py")
     result = checkout.run(EMPTY)
     assert result.ret == 0
-    *_, late, first, later, no_time, closing = result.stdout.lines
-    assert late == "Not begun, since CI's time ran out: test_down.py::test_a"
+    *_, late, first, sliced, later, no_time, closing = result.stdout.lines
+    assert late.startswith("Not begun, since CI's time ran out: test_manual.py::test_a")
     assert first == (
-        "Ran as first choice: hello and ha-failover (1 of 1), test_rehearse_verdicts.py (1 of 1), "
-        "one patch of checkup (1 of 1), test_manual.py (2 of 2)"
+        "Ran as required: the drills of the mission (6 of 6), test_rehearse_verdicts.py (1 of 1), "
+        "one patch of checkup (1 of 1)"
     )
-    assert later == "Ran after those: test_down.py (0 of 1)"
+    assert sliced == "Ran as the slice: nothing"
+    assert later == "Ran after those: test_manual.py (0 of 2), test_down.py (0 of 1)"
     assert no_time == "No time in the plan: nothing"
-    assert "5 passed, 1 skipped" in closing
+    assert "8 passed, 3 skipped" in closing
 
 
 def test_after_a_late_test_no_other_of_its_file_begins(
@@ -100,7 +107,7 @@ def test_after_a_late_test_no_other_of_its_file_begins(
     monkeypatch.setenv(deadline.VARIABLE, "1e11")
     monkeypatch.setenv("GITHUB_ACTIONS", "true")
     result = checkout.run()
-    result.assert_outcomes(passed=7, skipped=2)
+    result.assert_outcomes(passed=12, skipped=2)
     result.stdout.fnmatch_lines(["::warning title=Not begun::*test_manual.py::test_b*"])
 
 
@@ -110,13 +117,12 @@ def test_after_a_late_test_no_other_of_its_file_begins(
         ("test_rehearse_verdicts.py", ["", "no Docker"], True),
         ("test_rehearse_verdicts.py", ["", annotations.NO_VERDICT], True),
         ("test_stock_kernel.py", ["no root", ""], True),
-        ("test_manual.py", ["no root", "no root"], True),
         ("test_manual.py", ["", "does not apply"], False),
         ("test_manual.py", [annotations.NO_VERDICT], False),
         ("test_down.py", ["no root"], False),
     ],
 )
-def test_a_first_choice_that_did_not_run_fails_the_run(
+def test_a_required_test_that_did_not_run_fails_the_run(
     checkout: Checkout, file: str, reasons: list[str], fails: bool
 ) -> None:
     test = "def test_a(reason):\n    if reason:\n        pytest.skip(reason)"
@@ -137,7 +143,7 @@ def test_the_plan_is_printed_and_nothing_runs(checkout: Checkout) -> None:
     result = checkout.run("--plan", EMPTY)
     assert result.ret == 0
     assert "passed" not in result.stdout.str()
-    lines = ["Plan for slice 20: *", "*since paths changed:", "* s *  test_manual.py"]
+    lines = ["Plan for slice 20: *", "For changed paths*", "* s *  test_manual.py"]
     result.stdout.fnmatch_lines(lines)
 
 
