@@ -21,8 +21,9 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 ROOT = paths.repository()
-# Seconds for one command. The longest takes about a minute on an idle machine.
+# Seconds for one command. The longest takes about two minutes on an idle machine.
 PATIENCE = 900
+EXPORT = "export KUBEDRILL_NAME="
 DRILLS = ("kubedrill scenario", "kubedrill rehearse")
 
 
@@ -41,22 +42,27 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.mark.parametrize("page", ["README.md", "docs/quick-start.md"], ids=["readme", "quick-start"])
 def test_a_page(page: str, home: Path, place: Platform, console: Console) -> None:
-    first, *steps = transcripts.steps((ROOT / page).read_text())
-    (shown_name,) = re.findall(r"^export KUBEDRILL_NAME=(\w+)$", first.command)
-    # The user may have a cluster with the page's name, and the page ends by deleting it.
-    name = f"{shown_name}{os.getpid()}"
+    steps = transcripts.steps((ROOT / page).read_text())
+    # The user may have clusters with the page's names, and the test ends by deleting them.
+    names = {shown: f"{shown}{os.getpid()}" for shown in ("demo", "lab")}
+    default = names["lab"]
     try:
         for step in steps:
-            command = re.sub(rf"\b{shown_name}\b", name, step.command)
-            output = _follow(command, name, home, _status(step)).replace(name, shown_name)
+            command = re.sub(r"\b(demo|lab)\b", lambda found: names[found[0]], step.command)
+            if command.startswith(EXPORT):
+                default = command.removeprefix(EXPORT)
+            output = _follow(command, default, home, _status(step))
+            for shown, name in names.items():
+                output = output.replace(name, shown)
             real = f"$ {step.command}\n{output}"
             console.line(real)
             if not transcripts.agrees(step.shown, output):
                 difference = [f"{page} shows:", *step.shown, "", "but the output is:", real]
                 pytest.fail("\n".join(difference), pytrace=False)
-        assert name not in place.provider.clusters()
+        assert names["demo"] not in place.provider.clusters()
     finally:
-        down.down(place.provider, name, console)
+        for name in names.values():
+            down.down(place.provider, name, console)
 
 
 def _status(step: transcripts.Step) -> int:

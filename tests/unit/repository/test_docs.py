@@ -10,6 +10,7 @@ import documented
 import pytest
 from documented import DOCS
 
+from kubedrill import api
 from kubedrill.checkup.rules import RULES
 from kubedrill.rehearsal.events import EVENTS
 from kubedrill.scenario import discovery
@@ -30,6 +31,12 @@ def test_tasks() -> None:
 def test_drills() -> None:
     written = chain(*documented.tables(DOCS / "drills.md", "drill"))
     assert sorted(written) == sorted(documented.drills_table())
+
+
+def test_faults() -> None:
+    first_cells = [row.split(" | ")[0] for row in documented.table(DOCS / "faults.md", "fault")]
+    faults = {name for name in api.__all__ if hasattr(getattr(api, name), "ways")}
+    assert set(re.findall(r"`([A-Z]\w+)`", " ".join(first_cells))) == faults - {"LeftOut", "OnNode"}
 
 
 def test_rules_and_events() -> None:
