@@ -54,6 +54,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
             predicted=grace + TOLERATE - 3,
         )
         lab.command(f"kubectl delete pod {pod.name} --force")
+        lab.from_now()
         lab.kubectl("delete", "pod", pod.name, "--namespace", lab.namespace, "--force", "--grace-period=0")
         if volume:
             lab.expect(
@@ -68,7 +69,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
         lab.api.nodes,
         lambda nodes: checks.nodes_ready(nodes, [victim.node]),
         within=120,
-        predicted=15,
+        predicted=5,
     )
     (pod,) = workload.await_hello(lab, 1, "the database runs again", within=90)
     lab.fact("without the database", f"{lab.now() - killed:.0f} s")

@@ -33,7 +33,9 @@ GIVE_UP = 10
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
 # The part of the run for which the limits hold. Without quorum, the API must be down.
 ONE_DOWN = "while one of three etcd members is down"
-DEAD_SERVER = "nothing closes their connections to a dead node: only a ping can find that out"
+DEAD_SERVER = (
+    "nothing closes their connections to a dead node: client-go pings after 30 s of silence, and gives up 15 s later"
+)
 DEAD_MEMBER = f"fare no better here: for {GIVE_UP} s, each API server sends every third request to the dead member"
 
 
@@ -101,7 +103,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
         lab.expect("reads stop", partial(lab.monitor.silent_for, "api-read"), _at_least(3), within=30, predicted=3)
         lab.hold(5)
         silent = lab.monitor.silent_for("api-write")
-    recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90, predicted=15)
+    recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90, predicted=8)
     _whole_again(lab)
     controllers.await_resumed()
     lab.hold(1)
@@ -142,9 +144,9 @@ def _scale(lab: Lab, replicas: int) -> Sequence[PodSnapshot]:
 
 
 def _whole_again(lab: Lab) -> None:
-    recovery.await_nodes(lab, within=180, predicted=20)
-    recovery.await_apis(lab, within=120, predicted=15)
-    recovery.await_members(lab, within=90, predicted=20)
+    recovery.await_apis(lab, within=180, predicted=12)
+    recovery.await_members(lab, within=90, predicted=15)
+    recovery.await_nodes(lab, within=120)  # a node that was back in time has never been NotReady
 
 
 def _at_least(seconds: float) -> Callable[[float], CheckResult]:

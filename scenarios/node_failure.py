@@ -109,9 +109,9 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
         lab.api.nodes,
         lambda nodes: checks.nodes_ready(nodes, [victim.node]),
         within=120,
-        predicted=15,
+        predicted=5,
     )
-    workload.await_hello(lab, replicas, "the old pods are gone", predicted=20)
+    workload.await_hello(lab, replicas, "the old pods are gone", predicted=5)
     lab.await_watched()
     lab.verify()
     lab.fact("from the kill to all pods ready elsewhere", f"{recovered - killed:.1f} s")

@@ -24,7 +24,8 @@ def lanes(servers: Sequence[str], run: str, interval: float) -> list[PodLane]:
         servers: names of the control-plane nodes.
         run: the run whose writes the watches report.
     """
-    plain = {"path": f"{CONFIG_MAPS}?labelSelector={quote(f'{RUN_LABEL}={run}')}", "servers": servers}
+    selector = quote(f"{RUN_LABEL}={run}")
+    plain = {"path": f"{CONFIG_MAPS}?labelSelector={selector}", "servers": servers}
     pinging = {**plain, "pingAfter": PING_AFTER, "pingTimeout": PING_TIMEOUT}
     reads = Lane(READS, "API read from a pod", interval, "read", "new")
     with_pings = Lane(PINGING, "API watches from a pod, with pings", interval, "watch", "kept")

@@ -110,14 +110,14 @@ def _faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
 
 
 def _limits(run: Run) -> list[Figure]:
-    """Return a figure for each probe with a limit: missed limits first, then the user's own."""
+    """Return a figure for each probe with a limit: missed limits first, then the user's own, then longer outages."""
     deciding = []
     for probe in run.figures:
         limits = _limits_of(run, probe)
         if limits and probe.samples:
             limits.sort(key=lambda limit: (_rank(limit), -outage(run, limit)))
             deciding.append((probe, limits[0]))
-    deciding.sort(key=lambda pair: (_rank(pair[1]), not pair[0].lane.startswith(OWN)))
+    deciding.sort(key=lambda pair: (_rank(pair[1]), not pair[0].lane.startswith(OWN), -outage(run, pair[1])))
     return [_limit(run, probe, limit) for probe, limit in deciding]
 
 

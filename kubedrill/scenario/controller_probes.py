@@ -67,13 +67,16 @@ class ControllerProbes:
 
     def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
+        limit = self.NOTICED + _RECONNECT
         if self._lab.monitor.api_servers:
-            self._lab.require_downtime(PINGING, self.NOTICED + _RECONNECT, between=between, when=when)
+            self._lab.require_downtime(PINGING, limit, between=between, when=when)
 
     def require_ready_workers(self) -> None:
         """Require that no worker has been NotReady since this object was created."""
-        now = self._lab.read(self._read_workers)
-        changed = [name for name, since in now.items() if not since or since != self._ready_since[name]]
+        changed = []
+        for name, since in self._lab.read(self._read_workers).items():
+            if not since or since != self._ready_since[name]:
+                changed.append(name)
         measured = f"NotReady at some time: {', '.join(changed) or 'none'}"
         self._lab.require("no worker becomes NotReady", not changed, measured)
 
@@ -88,8 +91,9 @@ class ControllerProbes:
         self._lab.note(f"pods reach the API through a Service, not the load balancer, and {cause}")
         plain = self._lab.figures(PLAIN)
         start, end = plain.windows[-1] if plain.windows else (0, 0)
-        if end == plain.until and end - start > _RECONNECT:
-            self._lab.note(f"a watch without pings was still deaf at the end, after {end - start:.0f} s")
+        deaf = end - start
+        if end == plain.until and deaf > _RECONNECT:
+            self._lab.note(f"a watch without pings was still deaf at the end, after {deaf:.0f} s")
 
     def _read_workers(self) -> dict[str, str]:
         """Return since when each worker is Ready; '' if it is not."""

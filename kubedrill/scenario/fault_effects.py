@@ -17,7 +17,13 @@ _OFF = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPanic | Eng
 _CUT = Partition | PacketLoss | DropForward | SlowNetwork
 
 
-def record(fault: Fault, lasted: tuple[float, float], cluster: Cluster, monitor: Monitor, watched: Watched) -> None:
+def record(
+    fault: Fault,
+    lasted: tuple[float, float],
+    cluster: Cluster,
+    monitor: Monitor,
+    watched: Watched,
+) -> None:
     """Record the effect of a fault. `lasted` ends at infinity if the fault was not undone."""
     done = fault.fault if isinstance(fault, LeftOut) else fault
     if isinstance(done, _OFF):

@@ -173,7 +173,8 @@ class DockerNode(NamedNode):
         """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
         if self.state() == "paused":
             self.resume()
-        self.run(["sh", "-c", _UNPLUG])
+        with contextlib.suppress(NotFound):  # a node that is between two boots has no network
+            self.run(["sh", "-c", _UNPLUG])
         self._shells.forget(self._name)
         self._engine.act("kill", self._name)
 

@@ -24,8 +24,8 @@ def shown(run: Run) -> list[str]:
 
 def test_the_judged_outages_stand_apart_from_the_one_on_purpose() -> None:
     assert shown(report_demo.quorum_lost()[0]) == [
-        "1.2 s | outage | API reads | allowed: 3 s while one was down | passed",
         "1.5 s | outage | API writes | allowed: 3 s while one was down | passed",
+        "1.2 s | outage | API reads | allowed: 3 s while one was down | passed",
         "17.0 s | outage on purpose | API reads | began with F2; no limit",
         "0 | writes lost | of 118 that the API acknowledged | allowed: none | passed",
     ]
