@@ -156,12 +156,12 @@ def service(cluster: Computers, name: str) -> ServiceAddresses:
         one["ip"] for one in given if "ip" in one
     ]
     slices = _kubectl(cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices")
-    endpoints = dict(_endpoints(json.loads(slices)["items"]))
-    pods = [] if addresses else list(endpoints)
+    endpoints = list(_endpoints(json.loads(slices)["items"]))
+    pods = [] if addresses else list(dict.fromkeys(address for address, _ in endpoints))
     if not addresses and not pods:
         raise NoTarget(f"the Service {name} has neither an address nor pods")
     ports = [(one["nodePort"], one["protocol"].lower()) for one in spec.get("ports", ()) if "nodePort" in one]
-    listeners = [(address, port) for address, listening in endpoints.items() for port in listening]
+    listeners = [(address, port) for address, listening in endpoints for port in listening]
     return ServiceAddresses(tuple(addresses), tuple(ports), tuple(pods), tuple(listeners))
 
 

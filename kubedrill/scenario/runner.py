@@ -274,7 +274,7 @@ def _body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     forgotten = [call for call in calls if not call.entered]
     if forgotten and not ending.untrustworthy:
         first = forgotten[0]
-        mistake = f"{first.function}(...) breaks nothing without `with`"
+        mistake = f"{first.function}(...) breaks nothing; put `with` before it"
         return Ending.of(Inconclusive(f"{first.file}, line {first.line}: {mistake}"))
     if not calls and not ending.error and discovery.is_users(drill):
         lab.note("this drill has injected no fault")

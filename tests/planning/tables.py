@@ -7,20 +7,21 @@ from __future__ import annotations
 
 from kubedrill.course import catalogue
 
-# The drills of the mission, and a negative control. They share one cluster.
+# Three drills of the mission, and a negative control. They share one cluster. The test of
+# ha-failover makes the checks of `hello`, too.
 MISSION = (
-    "test_drills.py*passes[hello]",
     "test_drills.py*passes[drain]",
     "test_drills.py*passes[node-failure]",
     "test_drills.py*passes[ha-failover]",
     "test_drills.py*fails[ha-failover",
-    "test_drills.py*on_itself",
 )
+# The fourth. With three control planes it takes twice as long, and five times that on busy cores.
+_SELFHOSTING = "test_selfhosting_single.py*the_drill_passes"
 # First in each run. The run fails if one of these tests is skipped.
 ALWAYS = (
     *MISSION,
+    _SELFHOSTING,
     "test_rehearse_verdicts.py",
-    "test_checkup.py*[one-replica]",
 )
 
 # One kernel and one Docker can hide a fault of the build. So if one of these paths changed, the
@@ -45,6 +46,7 @@ BASICS = (
     "test_down.py",
     "test_faults_on_nodes.py",
     "test_stop_and_restore.py",
+    "test_checkup.py*[one-replica]",
     "contract/*[docker",
     "contract/*[fake",
     "contract/test_kept_open.py",
@@ -120,7 +122,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/partition.py": ("test_etcd_drills.py",),
     "scenarios/pod_network.py": ("test_drills.py*[pod-network",),
     "scenarios/scale.py": ("test_scale_drill.py",),
-    "scenarios/selfhosting.py": ("test_selfhosting_single.py",),
+    "scenarios/selfhosting.py": ("test_drills.py*on_itself", "test_selfhosting_single.py"),
     "scenarios/slow_network.py": ("test_slow_network.py",),
     "scenarios/static_pods.py": ("test_control_plane_drills.py*[static-pods",),
     "scenarios/upgrade.py": ("test_upgrade_drill.py",),
@@ -138,6 +140,8 @@ def _lessons(*lessons: str) -> tuple[str, ...]:
 PARTS: dict[str, tuple[str, ...]] = {
     "the drills of the mission": (*MISSION, "test_drills.py*a_saved_run"),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
+    "selfhosting": ("test_drills.py*on_itself",),
+    "selfhosting-single": (_SELFHOSTING,),
     "a rehearsal on a named cluster": ("test_rehearse.py*a_named_cluster",),
     "a rehearsal of planted weaknesses": ("test_rehearse.py*planted",),
     "the README's transcripts": ("test_transcripts.py*[readme]",),

@@ -131,7 +131,9 @@ def found_in(folders: Sequence[Path]) -> list[Scenario]:
         except Exception as error:
             raised = error.__cause__ or error
             what = error.what if isinstance(error, KubedrillError) else f"a file in {folder} cannot be imported"
-            raise KubedrillError(what, evidence=traced(raised, folder)) from error
+            beside = ["import a module beside a drill by its plain name: from helpers import LIMIT"]
+            todo = beside if isinstance(raised, ImportError) else []
+            raise KubedrillError(what, evidence=traced(raised, folder), todo=todo) from error
     return discovery.without_replaced(found, lambda drill: drill)
 
 

@@ -118,3 +118,13 @@ class TestTargets:
         world.provider.node("lab-load-balancer").kill()
         with pytest.raises(targets.NoTarget):
             targets.behind_balancer(world.cluster)
+
+
+def test_a_pod_in_two_endpoint_slices_keeps_the_ports_of_both(monkeypatch: pytest.MonkeyPatch) -> None:
+    service = {"spec": {"clusterIPs": ["None"]}, "status": {}}
+    pod = {"addressType": "IPv4", "endpoints": [{"addresses": ["10.244.1.2"]}]}
+    slices = [{**pod, "ports": [{"port": port, "protocol": "TCP"}]} for port in (80, 81)]
+    items = {"services": [service], "endpointslices": slices}
+    monkeypatch.setattr(targets, "_kubectl", lambda _, *words: json.dumps({"items": items[words[-1]]}))
+    found = targets.service(None, "shop/cart")
+    assert (found.pods, found.listeners) == (("10.244.1.2",), (("10.244.1.2", 80), ("10.244.1.2", 81)))

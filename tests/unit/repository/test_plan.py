@@ -62,7 +62,7 @@ def assert_that_each_test_runs_in_time(
                 assert deadline.lacking(str(82 * 60), now, seconds) == "", test
                 now += seconds
                 ran.add(test)
-        assert now <= 70 * 60
+        assert round(now) <= 70 * 60
     assert ran == set(planned)
 
 
@@ -78,8 +78,9 @@ def assert_that_the_tables_mean_tests(planned: Sequence[str]) -> None:
 def assert_that_the_required_tests_surely_fit(turns: Sequence[Turn]) -> None:
     required = plan.make_plan(turns, 0, ["images/base.sh"]).required
     assert 2 * (estimates.PREPARATION + plan.total(required)) <= 70 * 60
-    for drill in ("[ha-failover]", "[node-failure]", "[drain]", "runs_on_itself", "it_fails["):
+    for drill in ("[ha-failover]", "[node-failure]", "[drain]", "it_fails["):
         assert any(drill in test for test in required[0].tests), drill
+    assert required[1].name == "selfhosting-single"
     assert {shorten(test) for test in testing.FIRST_DRILLS} <= set(required[0].tests)
 
 
@@ -107,11 +108,11 @@ def test_every_slice_runs_each_night() -> None:
 
 
 ALWAYS = {
-    **{pattern.replace("*", "::"): 0.5 for pattern in tables.MISSION},
+    **{pattern.replace("*", "::"): 1 for pattern in tables.MISSION},
+    "test_selfhosting_single.py::test_the_drill_passes": 1.5,
     "test_rehearse_verdicts.py::test_a": 3,
-    "test_checkup.py::test_a_rule[one-replica]": 3,
 }
-ALWAYS_NAMES = ["the drills of the mission", "test_rehearse_verdicts.py", "one patch of checkup"]
+ALWAYS_NAMES = ["the drills of the mission", "selfhosting-single", "test_rehearse_verdicts.py"]
 
 
 def make_turns(**minutes_of_files: float) -> list[Turn]:
@@ -179,10 +180,10 @@ def test_a_required_test_must_be_collected() -> None:
 
 
 def test_a_file_is_one_turn_but_for_its_parts() -> None:
-    network, hello = "test_drills.py::test_passes[pod-network]", "test_drills.py::test_passes[hello]"
+    network, drain = "test_drills.py::test_passes[pod-network]", "test_drills.py::test_passes[drain]"
     control, saved = "test_drills.py::test_fails[hello: a]", "test_drills.py::test_a_saved_run"
-    turns = plan.group_tests([network, hello, control, saved], {})
-    assert [list(turn.tests) for turn in turns] == [[network, control], [hello, saved]]
+    turns = plan.group_tests([network, drain, control, saved], {})
+    assert [list(turn.tests) for turn in turns] == [[network, control], [drain, saved]]
 
 
 def test_a_measured_time_replaces_the_estimate_but_not_the_builds() -> None:

@@ -18,21 +18,20 @@ pytest_plugins = ["pytester"]
 PASSING = "def test_a(): pass"
 CASES = "@pytest.mark.parametrize('case', {})\ndef {}(case): pass"
 FILES = {
-    "cluster/test_checkup.py": CASES.format(["one-replica", "other"], "test_a_rule"),
     "cluster/test_containerd_store.py": PASSING,
     "cluster/test_down.py": PASSING,
     "cluster/test_drills.py": "\n".join(
         [
-            CASES.format(["hello", "drain", "node-failure", "ha-failover"], "test_it_passes"),
+            CASES.format(["drain", "node-failure", "ha-failover"], "test_it_passes"),
             CASES.format(["ha-failover"], "test_it_fails"),
-            "def test_on_itself(): pass",
         ]
     ),
     "cluster/test_manual.py": f"{PASSING}\ndef test_b(): pass",
     "cluster/test_rehearse_verdicts.py": PASSING,
+    "cluster/test_selfhosting_single.py": "def test_the_drill_passes(): pass",
     "cluster/test_stock_kernel.py": PASSING,
 }
-ALWAYS = ["test_drills.py", "test_rehearse_verdicts.py", "test_checkup.py"]
+ALWAYS = ["test_drills.py", "test_selfhosting_single.py", "test_rehearse_verdicts.py"]
 # No file has this slice.
 EMPTY = "--slice=20"
 
@@ -89,13 +88,13 @@ def test_late_only_required_tests_begin_and_the_last_lines_say_so(
     *_, late, first, sliced, later, no_time, closing = result.stdout.lines
     assert late.startswith("Not begun, since CI's time ran out: test_manual.py::test_a")
     assert first == (
-        "Ran as required: the drills of the mission (6 of 6), test_rehearse_verdicts.py (1 of 1), "
-        "one patch of checkup (1 of 1)"
+        "Ran as required: the drills of the mission (4 of 4), selfhosting-single (1 of 1), "
+        "test_rehearse_verdicts.py (1 of 1)"
     )
     assert sliced == "Ran as the slice: nothing"
     assert later == "Ran after those: test_manual.py (0 of 2), test_down.py (0 of 1)"
     assert no_time == "No time in the plan: nothing"
-    assert "8 passed, 3 skipped" in closing
+    assert "6 passed, 3 skipped" in closing
 
 
 def test_after_a_late_test_no_other_of_its_file_begins(
@@ -107,7 +106,7 @@ def test_after_a_late_test_no_other_of_its_file_begins(
     monkeypatch.setenv(deadline.VARIABLE, "1e11")
     monkeypatch.setenv("GITHUB_ACTIONS", "true")
     result = checkout.run()
-    result.assert_outcomes(passed=12, skipped=2)
+    result.assert_outcomes(passed=9, skipped=2)
     result.stdout.fnmatch_lines(["::warning title=Not begun::*test_manual.py::test_b*"])
 
 

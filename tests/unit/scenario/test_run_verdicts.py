@@ -98,7 +98,7 @@ def test_a_fault_that_is_never_entered_is_named_with_its_line(
     done, _ = world.run(body)
     line = body.__code__.co_firstlineno + 1
     assert (done.verdict, done.cause) == ("inconclusive", "other")
-    assert done.reason == f"{__file__}, line {line}: {call}(...) breaks nothing without `with`"
+    assert done.reason == f"{__file__}, line {line}: {call}(...) breaks nothing; put `with` before it"
 
 
 def test_a_fault_may_be_entered_later(world: World) -> None:

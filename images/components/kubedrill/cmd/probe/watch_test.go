@@ -165,3 +165,20 @@ func TestAReadNeedsTheToken(t *testing.T) {
 	os.WriteFile(to.tokenFile, []byte("expired"), 0o600)
 	awaitSample(t, to.read("/configmaps/one"), "failed: answered 401")
 }
+
+func TestADeafWatchDoesNotMoveToItsOwnServer(t *testing.T) {
+	to, servers := startService(t)
+	servers[0].dead.Store(true)
+	ask := askWatches(t.Context(), to, watches{Path: "/configmaps?a=b", Servers: []string{"a"}}, time.Second)
+	awaitSample(t, ask, "ok: another API server")
+	servers[1].dead.Store(true)
+	const deaf = "unknown: the watch on another API server is open, but silent"
+	awaitSample(t, ask, deaf)
+	time.Sleep(2 * returnPause)
+	servers[0].dead.Store(false)
+	for range 3 {
+		if got := sampleOnce(ask); got != deaf {
+			t.Fatalf("got %q", got)
+		}
+	}
+}
