@@ -101,10 +101,27 @@ def lose(
             else:
                 delays[row] = NODE_GRACE - grace + toleration - _PAUSE
         part.eviction = Eviction(evicted, lab.now(), delays, tuple(stuck), not_ready)
-    if any(isinstance(fault, Partition) for fault in faults):
+    was_cut_off = any(isinstance(fault, Partition) for fault in faults)
+    if was_cut_off:
         proxies.reconnect(lab, lost)
     lab.expect("the nodes take pods again", lab.api.nodes, _take_pods, within=120)
+    if was_cut_off:
+        lab.hold(_time_to_probe(app.pods_on(lost)))
     app.await_normal("all pods are ready again")
+
+
+def _time_to_probe(pods: Sequence[Object]) -> float:
+    """Return the seconds until a restarted kubelet has probed the readiness of its pods.
+
+    Before that, it may report a pod as ready that is not.
+    """
+    seconds = 0
+    for pod in pods:
+        for container in () if is_deleting(pod) else pod["spec"]["containers"]:
+            if probe := container.get("readinessProbe"):
+                needed = probe.get("periodSeconds", 10) + probe.get("timeoutSeconds", 1) + _PAUSE
+                seconds = max(seconds, needed)
+    return seconds
 
 
 def _evict(lab: Lab, pods: Sequence[Object]) -> dict[Key, float]:

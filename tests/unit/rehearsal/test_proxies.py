@@ -71,3 +71,15 @@ def test_only_nodes_that_were_cut_off_restart_their_kubelet(
     cluster.rehearse(*WEB, event=(event,))
     nodes = [node for node, script in cluster.shell_scripts if "restart kubelet" in script]
     assert nodes == restarted
+
+
+def test_pods_count_as_ready_only_after_the_restarted_kubelet_has_probed_them(
+    cluster: ScriptedCluster,
+) -> None:
+    def duration(period: int) -> float:
+        database, service = application("db", 1, "StatefulSet")
+        (container,) = database["spec"]["template"]["spec"]["containers"]
+        container["readinessProbe"] = {"tcpSocket": {"port": 80}, "periodSeconds": period}
+        return cluster.rehearse(database, service, event=("zone-failure",)).run.duration
+
+    assert duration(20) - duration(5) == pytest.approx(15)
