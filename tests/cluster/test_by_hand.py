@@ -18,7 +18,6 @@ from kubedrill.terminal.console import Console
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAME = f"by-hand-{os.getpid()}"
 SPEC = spec.load(None, {"name": NAME, "controlPlanes": 3, "workers": 1})
-IGNORE = "--ignore-preflight-errors=SystemVerification"
 CERTIFICATES = "$(kubeadm init phase upload-certs --upload-certs --config /root/kubeadm.yaml | tail -n 1)"
 SMALL = spec.load(None, {"name": NAME, "workers": 1})
 # What guides let their readers type on each node. Each line must succeed, without the internet.
@@ -37,6 +36,11 @@ RESET = "sudo kubeadm reset -f && sudo rm -rf /etc/cni/net.d /etc/kubernetes ~/.
 RESTARTED = "until [ -d /etc/cni/net.d ] && crictl version; do sleep 0.5; done"
 # As `kubeadm init` without a file, it has no settings for kube-proxy. It names the images that the nodes have.
 PLAIN = "sed '/^apiVersion: kubeproxy/,$d' /root/kubeadm.yaml >/root/plain.yaml"
+# Stock kernels have no /proc/config.gz. The binary is called by its path, so no check is skipped.
+ON_A_STOCK_KERNEL = """set -e
+mkdir -p /run/real-proc; mount --rbind /proc /run/real-proc; mount -t tmpfs none /proc
+ln -s /run/real-proc/* /proc/; rm -f /proc/config.gz
+/usr/bin/kubeadm init phase preflight --kubernetes-version $(kubeadm version -o short) --dry-run 2>&1 || true"""
 
 
 @pytest.fixture
@@ -56,7 +60,7 @@ def test_the_lines_of_guides_and_a_second_installation(console: Console, nodes: 
         typed("control-plane-1", f"sudo kubeadm init --config {config}")
         typed("control-plane-1", "kubectl apply -f /root/kube-flannel.yaml")
         join = typed("control-plane-1", "kubeadm token create --print-join-command")
-        typed("worker-1", f"sudo {join} {IGNORE}")
+        typed("worker-1", f"sudo {join}")
         typed("control-plane-1", "kubectl wait --for=condition=Ready --timeout=120s nodes --all")
 
     for node in SMALL.node_keys():
@@ -65,6 +69,9 @@ def test_the_lines_of_guides_and_a_second_installation(console: Console, nodes: 
     # The value is the present one, so the host stays as it is even if the write gets through.
     write = "cat /proc/sys/vm/swappiness | sudo tee /proc/sys/vm/swappiness 2>&1 || true"
     assert "Read-only file system" in typed("worker-1", write)
+    checked = nodes.node("control-plane-1").run(["unshare", "--mount", "sh", "-c", ON_A_STOCK_KERNEL]).stdout
+    assert "Running pre-flight checks" in checked
+    assert "kernel config" not in checked
     install("/root/kubeadm.yaml")
     for node in SMALL.node_keys():
         typed(node, RESET)
@@ -90,8 +97,8 @@ def test_three_control_planes(place: Platform, console: Console, nodes: Cluster)
     join = "kubeadm token create --print-join-command"
     for number in (2, 3):
         command = typed("control-plane-1", f"{join} --certificate-key {CERTIFICATES}")
-        typed(f"control-plane-{number}", f"{command} {IGNORE}")
-    typed("worker-1", f"{typed('control-plane-1', join)} {IGNORE}")
+        typed(f"control-plane-{number}", command)
+    typed("worker-1", typed("control-plane-1", join))
     assert course.check(console, NAME, "en") == 0
     operations.stop(console, NAME)
     operations.start(console, NAME)

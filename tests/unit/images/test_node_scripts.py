@@ -216,3 +216,31 @@ class TestServingCertificates:
         (tmp_path / "var/lib/kubelet/pki/kubelet.crt").unlink()
         self.boot(tmp_path, "worker")
         assert set(self.made(tmp_path)) == {"var/lib/kubelet/pki/kubelet.crt", "var/lib/kubelet/pki/kubelet.key"}
+
+
+@pytest.mark.parametrize(
+    ("words", "skips"),
+    [
+        ("init", True),
+        ("join 172.28.0.11:6443 --token a.b", True),
+        ("upgrade apply v1.37.2 --ignore-preflight-errors=CoreDNSMigration", True),
+        ("upgrade plan", True),
+        ("upgrade node", True),
+        ("join phase preflight --config some.yaml", True),
+        ("init phase certs all", False),
+        ("upgrade diff", False),
+        ("token create --print-join-command", False),
+        ("init --ignore-preflight-errors=all", False),
+        ("init --ignore-preflight-errors all", False),
+        ("join --config list.yaml", False),
+        ("join --config=flow.yaml", False),
+    ],
+)
+def test_kubeadm_on_cgroup_v1_gets_a_flag_where_it_takes_one(tmp_path: Path, words: str, skips: bool) -> None:
+    (tmp_path / "kubeadm").write_text('#!/bin/sh\necho "$@"')
+    (tmp_path / "kubeadm").chmod(0o755)
+    for name, checks in (("some", " [Mem]"), ("list", "\n- all"), ("flow", ' ["all"]')):
+        (tmp_path / f"{name}.yaml").write_text(f"ignorePreflightErrors:{checks}\n")
+    script = (SCRIPTS / "kubedrill-kubeadm").read_text().replace("/usr/local/bin", str(tmp_path))
+    ran = shell.run(["sh", "-c", script, "kubeadm", *words.split()], cwd=tmp_path).stdout
+    assert ran == words + " --ignore-preflight-errors=SystemVerification" * skips + "\n"
