@@ -6,12 +6,12 @@ import contextlib
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from kubedrill.clusters import shared_images
-from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
+from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache, processor
 from kubedrill.images import archives
 from kubedrill.providers.base import KUBERNETES, Node
@@ -23,6 +23,9 @@ from kubedrill.terminal.console import several
 
 # Seconds until the kubelet sees an image that containerd has. containerd tells it in an event.
 _SEEN = 30
+# Label in containerd of each name that `distribute` gives. The value says how the user named the image.
+LABEL, BY_TAG, BY_DIGEST = "kubedrill.loaded", "tag", "digest"
+CTR_IMAGES = ("ctr", "--namespace", "k8s.io", "images")
 
 
 def platform() -> str:
@@ -57,10 +60,24 @@ def load(
 
 @dataclass(frozen=True)
 class Archive:
-    """OCI archive whose images all have their full names, such as docker.io/library/nginx:latest."""
+    """OCI archive whose images all have their full names, such as docker.io/library/nginx:latest.
+
+    Args:
+        digests: for a name, the digests by which a pod may name its image, too.
+    """
 
     file: Path
     names: tuple[str, ...]
+    digests: Mapping[str, Sequence[str]] = field(default_factory=dict, compare=False)
+
+    def pinned_names(self, name: str) -> list[str]:
+        """Return the further names REPOSITORY@DIGEST of an image."""
+        pinned = [archives.pinned_name(name, digest) for digest in self.digests.get(name, ())]
+        return [other for other in dict.fromkeys(pinned) if other not in self.names]
+
+    def all_names(self) -> list[str]:
+        """Return each name under which pods find the images."""
+        return [other for name in self.names for other in (name, *self.pinned_names(name))]
 
 
 @contextlib.contextmanager
@@ -87,7 +104,8 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
             evidence=evidence,
             todo=["see all images: docker images; a name without a tag means :latest"],
         )
-    names = [full for one in engine.image_names(image) if (full := archives.full_name(one))]
+    pinned = list(filter(None, map(archives.full_name, engine.image_digests(image))))
+    names = [*filter(None, map(archives.full_name, engine.image_names(image))), *pinned]
     if not name and not names:
         raise InvalidSpec(f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"])
     # Whoever types an ID gets the image's first name.
@@ -99,7 +117,9 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
                 sink.write(piece)
         with _converted(saved, name or (typed if typed in names else names[0]), trusted=True) as archive:
             saved.unlink()  # before the kernel writes it to the disk, on which etcd waits
-            yield archive
+            (only,) = archive.names
+            digests = [*archive.digests[only], *(other.partition("@")[2] for other in pinned)]
+            yield replace(archive, digests={only: digests})
 
 
 def archive(file: Path, nodes: Sequence[Node]) -> None:
@@ -120,7 +140,8 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
 def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterator[Archive]:
     with cache.workplace(paths.cache()) as folder:
         target = folder / "image.tar"
-        yield Archive(target, archives.convert(source, target, platform(), name, trusted=trusted))
+        digests = archives.convert_with_digests(source, target, platform(), name, trusted=trusted)
+        yield Archive(target, tuple(digests), digests)
 
 
 def distribute(
@@ -147,37 +168,50 @@ def distribute(
 
     targets = of_role(nodes, *KUBERNETES)
     is_shared = bool(targets) and shared_images.are_sharing(targets)
-    digests = shared_images.unpack(archive.file, targets[0]) if is_shared else {}
-    if digests:
-        link_into_each(digests, targets)
-    else:
-        import_into_each(archive, targets)
-
-
-def link_into_each(digests: Mapping[str, str], nodes: Sequence[Node]) -> None:
-    """Give nodes the images that are unpacked in their shared volume. `digests` has them by name."""
+    images = shared_images.unpack(archive.file, targets[0]) if is_shared else []
+    named_by = BY_DIGEST if any("@" in name for name in archive.names) else BY_TAG
 
     def give(node: Node) -> None:
-        for name, digest in digests.items():
-            shared_images.link(node, name, digest, platform())
+        if not (images and _try_links(node, images, named_by)):
+            _import(node, archive.file, named_by)
+        for name in archive.names:
+            if pinned := archive.pinned_names(name):
+                node.run([*CTR_IMAGES, "tag", "--local", "--force", name, *pinned], show=False)
 
-    _on_each(nodes, give, list(digests))
+    _on_each(targets, give, archive.all_names())
 
 
-def import_into_each(archive: Archive, nodes: Sequence[Node]) -> None:
-    """Let the containerd of each node unpack an archive."""
+def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_by: str) -> bool:
+    """Return whether a node took unpacked images. It may be pulling one of their layers just now."""
+    try:
+        for image in images:
+            shared_images.link(node, image, platform(), f"{LABEL}={named_by}")
+    except CommandFailed:
+        return False
+    return True
 
-    def give(node: Node) -> None:
-        path = f"/var/lib/kubedrill/load-{uuid.uuid4().hex}.tar"
-        try:
-            node.send(archive.file, path)
-            take = ["ctr", "--namespace", "k8s.io", "images", "import", "--local", "--platform", platform(), path]
-            node.run(take, timeout=600)
-        finally:
-            with contextlib.suppress(KubedrillError):  # the node may be gone
-                node.run(["rm", "-f", path], check=False, show=False)
 
-    _on_each(nodes, give, archive.names)
+def link_into_each(image: shared_images.LayeredImage, nodes: Sequence[Node], named_by: str) -> None:
+    """Give nodes an image that is unpacked in their shared volume."""
+    label = f"{LABEL}={named_by}"
+    _on_each(nodes, lambda node: shared_images.link(node, image, platform(), label), image.names)
+
+
+def import_into_each(archive: Archive, nodes: Sequence[Node], named_by: str = "") -> None:
+    """Let the containerd of each node unpack an archive. Its images get LABEL if it has a value."""
+    _on_each(nodes, lambda node: _import(node, archive.file, named_by), archive.names)
+
+
+def _import(node: Node, file: Path, named_by: str) -> None:
+    path = f"/var/lib/kubedrill/load-{uuid.uuid4().hex}.tar"
+    label = ["--label", f"{LABEL}={named_by}"] if named_by else []
+    try:
+        node.send(file, path)
+        command = [*CTR_IMAGES, "import", "--local", "--platform", platform(), *label, path]
+        node.run(command, timeout=600)
+    finally:
+        with contextlib.suppress(KubedrillError):  # the node may be gone
+            node.run(["rm", "-f", path], check=False, show=False)
 
 
 def _on_each(nodes: Sequence[Node], give: Callable[[Node], None], names: Sequence[str]) -> None:

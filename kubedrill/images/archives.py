@@ -55,6 +55,7 @@ class _Image:
         names: as the archive has them; may be empty.
         kind: media type of the manifest.
         files: {digest: name in the archive} of the configuration and the layers.
+        digests: those by which the archive refers to the image: of its index, and of its manifest.
     """
 
     names: tuple[str, ...]
@@ -62,9 +63,17 @@ class _Image:
     kind: str
     manifest: bytes
     files: Mapping[str, str]
+    digests: tuple[str, ...] = ()
 
 
 def convert(source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False) -> tuple[str, ...]:
+    """Return the full names of `convert_with_digests`."""
+    return tuple(convert_with_digests(source, target, platform, name, trusted=trusted))
+
+
+def convert_with_digests(
+    source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False
+) -> dict[str, tuple[str, ...]]:
     """Write the images of an archive or OCI layout to an OCI archive in which all have their full names.
 
     Args:
@@ -74,13 +83,13 @@ def convert(source: Path, target: Path, platform: str, name: str = "", *, truste
         trusted: whether Docker has just written the source, and so has checked its layers. They are not hashed again.
 
     Returns:
-        The full names.
+        The full names, each with the digests by which a pod may name that image.
 
     Raises:
         InvalidSpec: the source is no image archive, or has no image for the platform, or an image has no name.
         KubedrillError: the disk is full.
     """
-    wanted = str(Reference.of(name)) if name else ""
+    wanted = _full_name(name) if name else ""
     try:
         with _opened(source, target.parent) as read:
             images = _images(source, read, platform, trusted=trusted)
@@ -96,7 +105,7 @@ def convert(source: Path, target: Path, platform: str, name: str = "", *, truste
                 todo=["free some, or set XDG_CACHE_HOME to a directory on another disk"],
             ) from error
         raise _no_archive(source, str(error) or type(error).__name__) from error
-    return tuple(named)
+    return {full: (*image.digests, oci.digest(image.manifest)) for full, image in named.items()}
 
 
 @contextlib.contextmanager
@@ -136,6 +145,8 @@ def _images(source: Path, read: _Open, platform: str, *, trusted: bool) -> list[
     if not any(image.platform == platform for image in found):
         found += [image for entry in (index or {}).get("manifests") or () for image in _of_oci(read, entry, platform)]
         _verify(read, [image for image in found if image.platform == platform])
+    else:
+        found = [_with_digests(image, read, index, platform) for image in found]
     images = [image for image in found if image.platform == platform]
     if not images:
         platforms = ", ".join(sorted({image.platform for image in found})) or "none"
@@ -145,6 +156,17 @@ def _images(source: Path, read: _Open, platform: str, *, trusted: bool) -> list[
             todo=[f"build or save it for that platform: docker build --platform {platform}"],
         )
     return images
+
+
+def _with_digests(image: _Image, read: _Open, index: Any, platform: str) -> _Image:
+    """Return an image of manifest.json with the digests that index.json has for its configuration."""
+    config = next(iter(image.files))
+    with contextlib.suppress(*_BROKEN):  # the image is whole without that part
+        for entry in (index or {}).get("manifests") or ():
+            for other in _of_oci(read, entry, platform):
+                if config in other.files:
+                    return replace(image, digests=other.digests)
+    return image
 
 
 def _verify(read: _Open, images: Sequence[_Image]) -> None:
@@ -199,14 +221,18 @@ def _of_oci(read: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image
         if "manifests" in manifest:
             inner = [image for one in manifest["manifests"] for image in _of_oci(read, one, platform)]
             fitting = [image for image in inner if image.platform == platform]
-            return [replace(image, names=names or image.names) for image in fitting[:1]] or inner
+            if not fitting:
+                return inner
+            digests = (oci.digest(blob), *fitting[0].digests)
+            return [replace(fitting[0], names=names or fitting[0].names, digests=digests)]
         config = json.loads(read(_path(manifest["config"]["digest"])).read())
     except (LookupError, OSError):
         # An engine that stores images in containerd saves the index of all platforms, but the blobs of only one.
         return [_Image((), f"{_platform(entry.get('platform') or {})} without its files", "", b"", {})]
     parts = [manifest["config"], *manifest.get("layers", ())]
     files = {part["digest"]: _path(part["digest"]) for part in parts}
-    return [_Image(names, _platform(config), entry.get("mediaType") or oci.MANIFEST, blob, files)]
+    kind = entry.get("mediaType") or oci.MANIFEST
+    return [_Image(names, _platform(config), kind, blob, files, (oci.digest(blob),))]
 
 
 def _named(source: Path, images: Sequence[_Image], wanted: str) -> dict[str, _Image]:
@@ -232,11 +258,23 @@ def _named(source: Path, images: Sequence[_Image], wanted: str) -> dict[str, _Im
 
 
 def full_name(name: str) -> str:
-    """Return the full name of an image, as pods find it. '' if the text is no name with a tag, such as an ID."""
+    """Return the full name of an image, as pods find it. '' if the text is no name, such as an ID."""
     try:
-        return str(Reference.of(name))
+        return _full_name(name)
     except InvalidSpec:
         return ""
+
+
+def pinned_name(name: str, digest: str) -> str:
+    """Return a full name with a digest in place of its tag or its own digest."""
+    reference = Reference.of(name.partition("@")[0])
+    return f"{reference.host}/{reference.path}@{digest}"
+
+
+def _full_name(name: str) -> str:
+    """A digest replaces the tag, as it does for the container runtime."""
+    tagged, _, digest = name.partition("@")
+    return pinned_name(tagged, digest) if oci.is_sha256(digest) else str(Reference.of(name))
 
 
 def _copy(tar: tarfile.TarFile, read: _Open, images: Sequence[_Image]) -> None:

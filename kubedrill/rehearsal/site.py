@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from kubedrill.clusters import load
+from kubedrill.clusters import load, loaded_images
 from kubedrill.clusters.cluster import Cluster, lab
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images import archives
@@ -90,13 +90,18 @@ def prepare_site(plan: Plan, console: Console, *, name: str, keep: bool) -> Iter
             # These come first, so that a missing one costs no cluster.
             images = list(background.map(read, dict.fromkeys(plan.settings.image)))
             reading = [
-                background.submit(read, name) for name in _find_in_docker(plan, console, images)
+                background.submit(_try_to_read, read, console, name)
+                for name in _find_in_docker(plan, console, images)
             ]
             cluster = pool.cluster(needs)
             connections.enter_context(pool.kept_open())
             with only_one(cluster.spec.name):
-                arriving = chain(images, (future.result() for future in as_completed(reading)))
-                images = list(background.map(partial(_load, cluster, console), arriving))
+                found = filter(None, (future.result() for future in as_completed(reading)))
+                images = list(
+                    background.map(partial(_load, cluster, console), chain(images, found))
+                )
+                if borrowed and images:
+                    loaded_images.remove_replaced(lab(console).provider, cluster, console)
         yield Site(cluster, console, _names(images), borrowed, keep)
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
@@ -144,6 +149,17 @@ def _read_image(console: Console, open_files: contextlib.ExitStack, image: str) 
         return open_files.enter_context(load.found(lab(console).engine, image))
 
 
+def _try_to_read(
+    read: Callable[[str], load.Archive], console: Console, image: str
+) -> load.Archive | None:
+    """Docker may have an image without all its layers, or only for another processor."""
+    try:
+        return read(image)
+    except KubedrillError as error:
+        console.say(f"Docker could not export {image}, so the nodes will pull it: {error.what}")
+        return None
+
+
 def _find_in_docker(plan: Plan, console: Console, given: Sequence[load.Archive]) -> list[str]:
     """Return the images of the manifests that Docker has, and `--image` does not give."""
     engine = lab(console).engine
@@ -164,5 +180,5 @@ def _load(cluster: Cluster, console: Console, archive: load.Archive) -> load.Arc
 def _names(images: Sequence[load.Archive]) -> frozenset[str]:
     names: set[str] = set()
     for archive in images:
-        names.update(archive.names)
+        names.update(archive.all_names())
     return frozenset(names)

@@ -20,16 +20,17 @@ crictl exec
 crictl inspect --output= --template=
 crictl inspecti --quiet
 crictl pods --name= --namespace= --quiet --state=
-crictl ps --all --label= --name= --quiet --state=
+crictl ps --all --label= --name= --output= --quiet --state=
 crictl pull
 crictl rmi
 crictl stop --timeout=
 ctr --namespace=
 ctr images export --local --platform=
-ctr images import --local --platform=
+ctr images delete --sync
+ctr images import --label= --local --platform=
 ctr images list --quiet
 ctr images pull
-ctr images tag
+ctr images tag --force --local
 etcdctl --cacert= --cert= --command-timeout= --dial-timeout= --endpoints= --key= -w=
 etcdctl endpoint health --cluster
 etcdctl endpoint status --cluster

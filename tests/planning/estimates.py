@@ -68,6 +68,7 @@ TESTS: dict[str, float] = {
     "test_faults_on_nodes.py": 18,
     "test_first_light.py": 7,
     "test_loaded_cluster.py": 180,
+    "test_loaded_images.py": 25,
     "test_long_pause.py": 270,
     "test_lost_members.py": 210,
     "test_manual.py": 25,

@@ -13,6 +13,7 @@ from kubedrill.clusters import (
     cluster,
     fault_journals,
     lifecycle,
+    loaded_images,
     scaling,
     spare_images,
     surroundings,
@@ -190,6 +191,8 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
         with file as source, loading.found(place.engine, str(source), new_name) as archive:
             with console.step(f"loaded {', '.join(archive.names)} into {where}"):
                 loading.distribute(archive, there.nodes, into)
+            if not registry:
+                loaded_images.remove_replaced(place.provider, there, console)
             if not registry and any(one.endswith(":latest") for one in archive.names):
                 console.line("pods need imagePullPolicy: IfNotPresent, since Kubernetes pulls :latest each time")
 

@@ -39,6 +39,11 @@ class ImageCalls(Connection):
         with translated():
             return list(self._api.inspect_image(tag).get("RepoTags") or ())
 
+    def image_digests(self, tag: str) -> Sequence[str]:
+        """Return the names REPOSITORY@DIGEST that an image has in registries. `tag` may be an ID."""
+        with translated():
+            return list(self._api.inspect_image(tag).get("RepoDigests") or ())
+
     def pull(self, tag: str) -> None:
         """Pull an image by its tag or digest. The user's login is looked up only if the pull fails without it.
 

@@ -23,6 +23,7 @@ from kubedrill.system.shell import Result
 
 # {name: architecture and texts}
 Images = dict[str, tuple[str, tuple[str, ...]]]
+DIGEST = "sha256:" + 64 * "d"
 
 
 class FakeEngine:
@@ -31,7 +32,9 @@ class FakeEngine:
     images: Mapping[str, Sequence[str]] = {"5eed": ["app:0", "app:1"], "0dd": []}
 
     def _identity(self, tag: str) -> str | None:
-        return next((one for one, names in self.images.items() if tag in (one, f"sha256:{one}", *names)), None)
+        return next(
+            (one for one, names in self.images.items() if tag.partition("@")[0] in (one, f"sha256:{one}", *names)), None
+        )
 
     def has_image(self, tag: str) -> bool:
         """Whether it has that one, by name or ID."""
@@ -40,6 +43,10 @@ class FakeEngine:
     def image_names(self, tag: str) -> Sequence[str]:
         """All names."""
         return self.images[self._identity(tag) or ""]
+
+    def image_digests(self, tag: str) -> Sequence[str]:
+        """The first image came from a registry."""
+        return [f"app@{DIGEST}"] * (self._identity(tag) == "5eed")
 
     def export_image(self, tag: str) -> Iterator[bytes]:
         """Two pieces. Whatever was asked for, an archive has the first name."""
@@ -53,6 +60,7 @@ class Imports:
 
     def __init__(self) -> None:
         self.taken: dict[str, Images] = {}
+        self.pinned: set[str] = set()
         self.failing: set[str] = set()
         self.before: Callable[[FakeNode], object] = lambda _: None
         self.unseen = 1  # looks until the kubelet sees an image
@@ -62,7 +70,7 @@ class Imports:
     def __call__(self, node: FakeNode, call: Call) -> Result:
         """Answer ctr, crictl and rm."""
         path = call.argv[-1]
-        if call.argv[0] == "mountpoint":  # as VMs, these nodes share no volume
+        if "mountpoint" in call.line:  # as VMs, these nodes share no volume
             return Result(1, "", "")
         if call.argv[0] == "rm":
             node.disk.pop(path)
@@ -70,9 +78,12 @@ class Imports:
         if call.argv[0] == "crictl":
             assert call.argv[1:3] == ("inspecti", "--quiet")
             looks = sum(one.line == call.line for one in node.calls)
-            there = path in self.taken[node.name] and looks > self.unseen
+            there = path in (*self.taken[node.name], *self.pinned) and looks > self.unseen
             return Result(0 if there else 1, "", "" if there else "no such image")
-        assert call.line == f"ctr --namespace k8s.io images import --local --platform linux/amd64 {path}"
+        if "tag" in call.argv:
+            self.pinned.update(call.argv[8:])
+            return Result(0, "", "")
+        assert call.line.startswith("ctr --namespace k8s.io images import --local --platform linux/amd64 ")
         self.before(node)
         if node.name in self.failing:
             return Result(1, "", "ctr: no space left on device")
@@ -138,6 +149,7 @@ def test_a_file_or_a_folder(tmp_path: Path, nodes: list[FakeNode], imports: Impo
         ("sha256:5eed", "", "docker.io/library/app:0"),
         ("app:1", "quay.io/me/app", "quay.io/me/app:latest"),
         ("0dd", "odd:2", "docker.io/library/odd:2"),
+        (f"app:1@{DIGEST}", "", f"docker.io/library/app@{DIGEST}"),
     ],
 )
 def test_an_image_of_the_engine(
@@ -148,6 +160,28 @@ def test_an_image_of_the_engine(
         load.distribute(archive, cast("list[Node]", nodes))
     assert imports.taken == on_both(found)
     assert [path for path in (tmp_path / "cache").rglob("*") if path.is_file()] == []
+
+
+def test_an_image_keeps_the_digests_that_docker_knows(nodes: list[FakeNode], imports: Imports) -> None:
+    run("app:1", nodes)
+    assert f"docker.io/library/app@{DIGEST}" in imports.pinned
+
+
+@pytest.mark.parametrize("of_docker", [False, True])
+def test_an_image_keeps_the_digests_of_its_index_and_its_manifest(
+    tmp_path: Path, nodes: list[FakeNode], imports: Imports, of_docker: bool
+) -> None:
+    """With the containerd store, `docker save` writes both formats."""
+    files, index = saved.of_several(Built(architecture="arm64"), Built())
+    files |= saved.layout([saved.called(index, "me/app:1")])
+    if of_docker:
+        layers = [saved.blob(gzip.compress(layer, mtime=0)) for layer in Built().layers]
+        listed = {"Config": saved.blob(Built().config), "RepoTags": ["me/app:1"], "Layers": layers}
+        files["manifest.json"] = saved.dumped([listed])
+    (tmp_path / "app.tar").write_bytes(saved.tar(files))
+    run(tmp_path / "app.tar", nodes)
+    digests = (index["digest"], saved.oci(Built())[1]["digest"])
+    assert {f"docker.io/me/app@{digest}" for digest in digests} <= imports.pinned
 
 
 def test_an_image_of_the_engine_without_a_name(nodes: list[FakeNode]) -> None:

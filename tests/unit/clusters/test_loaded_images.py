@@ -22,12 +22,12 @@ def test_only_the_users_image_is_copied(monkeypatch: pytest.MonkeyPatch, in_new_
     have = {"lab-control-plane-1": {OF_STORE: "sha256:a", OF_USER: "sha256:a"}, "lab-worker-1": in_new_node}
 
     def listing(node: FakeNode, call: Call) -> Result:
-        if call.argv[0] == "test":  # the image is not in a shared volume
+        if call.argv[0] == "ls":  # the image is not in a shared volume
             return Result(1, "", "")
         return Result(0, "".join(f"{name} type {digest}\n" for name, digest in have[node.name].items()), "")
 
-    def copy(image: str, _: Node, targets: Sequence[Node]) -> None:
-        copied.append((image, names(targets)))
+    def copy(image: Sequence[str], _: Node, targets: Sequence[Node], __: str) -> None:
+        copied.extend((name, names(targets)) for name in image)
 
     copied: list[tuple[str, list[str]]] = []
     monkeypatch.setattr(loaded_images, "_copy", copy)

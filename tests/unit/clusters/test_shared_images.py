@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import saved_images as saved
+from random_layers import directory, entry
 from saved_images import Built
 from tars import tar_bytes
 
@@ -20,31 +21,29 @@ from kubedrill.images import archives, oci
 from kubedrill.system import shell
 
 
-def archive_of(directory: Path, *layers: bytes, kind: str = "", diff_ids: object = None) -> Path:
+def archive_of(place: Path, *layers: bytes, kind: str = "", diff_ids: object = None) -> Path:
     """Return an archive as `load` has it. With the kind '+gzip', its layers are compressed."""
     rootfs = {"diff_ids": diff_ids or [oci.digest(layer) for layer in layers]}
     config = json.dumps({"rootfs": rootfs}).encode()
     blobs = [gzip.compress(layer) if kind else layer for layer in layers]
     parts = [oci.descriptor(oci.LAYER + kind, blob) for blob in blobs]
     manifest = json.dumps({"config": oci.descriptor(oci.CONFIG, config), "layers": parts}).encode()
-    with tarfile.open(directory / "image.tar", "w") as tar:
+    with tarfile.open(place / "image.tar", "w") as tar:
         oci.begin(tar, [("docker.io/me/app:1", oci.descriptor(oci.MANIFEST, manifest))])
         for blob in (config, manifest, *blobs):
             oci.add(tar, oci.blob_path(oci.digest(blob)), blob)
-    return directory / "image.tar"
+    return place / "image.tar"
 
 
 def layer(*names: str) -> bytes:
-    return tar_bytes([(tarfile.TarInfo(name), b"") for name in names])
+    return tar_bytes(directory(name) if name.endswith("/") else entry(name) for name in names)
 
 
 def unpack(archive: Path) -> list[Path]:
     """Run the script on this machine, and return the directory of each layer."""
     (image,) = shared_images.read_images(archive)
-    prefix = archive.with_name("app")
-    shell.run(["bash", "-c", shared_images.UNPACK, "bash", str(archive), str(prefix), *image.layers], stdin="")
-    chains = prefix.with_suffix(".layers").read_text().split()
-    return [archive.parent / "layers" / chain for chain in chains]
+    shell.run(["bash", "-c", shared_images.UNPACK, "bash", str(archive), *map(str, image.layers)])
+    return [archive.parent / "layers" / layer.chain for layer in image.layers]
 
 
 needs_gnu_tar = pytest.mark.skipif(
@@ -66,7 +65,8 @@ def test_a_repeated_layer_gets_a_directory_of_its_own(tmp_path: Path, kind: str)
 @needs_gnu_tar
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may mark files for overlayfs")
 def test_deleted_files_are_marked(tmp_path: Path) -> None:
-    (top,) = unpack(archive_of(tmp_path, layer("etc/.wh.old file", "a\\b/.wh..wh..opq", "a\\b/new")))
+    marks = layer("etc/", "etc/.wh.old file", "a\\b/", "a\\b/.wh..wh..opq", "a\\b/new")
+    _, top = unpack(archive_of(tmp_path, layer("a"), marks))
     deleted = (top / "etc" / "old file").stat()
     assert (stat.S_ISCHR(deleted.st_mode), deleted.st_rdev) == (True, 0)
     assert os.getxattr(top / "a\\b", "trusted.overlay.opaque") == b"y"
@@ -81,10 +81,10 @@ def test_unusual_images_are_left_to_containerd(tmp_path: Path, flaw: dict[str, o
 
 
 def test_a_damaged_blob_is_refused(tmp_path: Path) -> None:
-    files, entry = saved.oci(Built())
+    files, descriptor = saved.oci(Built())
     name = next(name for name, data in files.items() if data.startswith(b"\x1f\x8b"))
     files[name] = gzip.compress(layer("other"))
-    source = saved.folder({**files, **saved.layout([saved.called(entry, "me/app:1")])}, tmp_path / "app")
+    source = saved.folder({**files, **saved.layout([saved.called(descriptor, "me/app:1")])}, tmp_path / "app")
     with pytest.raises(InvalidSpec) as caught:
         archives.convert(source, tmp_path / "image.tar", "linux/amd64")
     assert "is damaged" in str(caught.value)

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 import yaml
+from kubedrill.clusters import load
+from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal import reading, site
 from kubedrill.rehearsal.settings import Settings
 from kubedrill.scenario import Scenario
+from kubedrill.terminal.console import Console
 from scripted_cluster import application
 
 FAILOVER = Scenario("failover", "", "", lambda _: None, {"controlPlanes": 3})
@@ -27,3 +33,31 @@ def test_a_cluster_that_may_get_more_control_planes_elects_leaders(
     spec = site.cluster_needs(plan, borrowed=False, kept=kept).spec("lab")
     for component in ("controllerManager", "scheduler"):
         assert (spec.extra_args.get(component, {}).get("leader-elect") != "false") == elects
+
+
+def test_nodes_pull_what_docker_cannot_export_unless_the_user_named_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def found(_: object, image: str) -> contextlib.AbstractContextManager[load.Archive]:
+        if image == "web":
+            raise InvalidSpec("image.tar has no image for linux/arm64")
+        return contextlib.nullcontext(load.Archive(tmp_path, (image,)))
+
+    def loaded_images(*named: str) -> frozenset[str]:
+        plan = reading.read(Settings(filename=(str(file),), image=named), [])
+        with site.prepare_site(plan, Console(), name="", keep=False) as prepared:
+            return prepared.images
+
+    pool = mock.MagicMock()
+    pool.return_value.cluster.return_value.spec.name = "lab"
+    engine = SimpleNamespace(has_image=lambda _: True)
+    monkeypatch.setattr(site, "Pool", pool)
+    monkeypatch.setattr(site, "lab", lambda _: SimpleNamespace(engine=engine))
+    monkeypatch.setattr(load, "found", found)
+    monkeypatch.setattr(load, "distribute", lambda *_: None)
+    file = tmp_path / "web.yaml"
+    file.write_text(yaml.safe_dump_all([*application("web", 1), *application("db", 1)]))
+    assert loaded_images() == {"db"}
+    assert "Docker could not export web, so the nodes will pull it" in capsys.readouterr().out
+    with pytest.raises(InvalidSpec, match="no image for linux/arm64"):
+        loaded_images("web")

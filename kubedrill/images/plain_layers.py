@@ -1,0 +1,126 @@
+"""Tell whether GNU tar unpacks a layer exactly as containerd does.
+
+The two differ in many corners. For example, containerd copies a directory that a layer does not
+list from the layers below. So only the form that Docker's builder writes counts as plain.
+"""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import io
+import posixpath
+import tarfile
+import zlib
+from collections.abc import Iterable
+from typing import IO, cast
+
+_WHITEOUT, _OPAQUE = ".wh.", ".wh..wh..opq"
+_XATTR = "SCHILY.xattr."
+_KINDS = (
+    tarfile.REGTYPE,
+    tarfile.AREGTYPE,
+    tarfile.DIRTYPE,
+    tarfile.SYMTYPE,
+    tarfile.LNKTYPE,
+    tarfile.CHRTYPE,
+    tarfile.BLKTYPE,
+    tarfile.FIFOTYPE,
+)
+
+
+def is_plain(blob: IO[bytes], diff_id: str, *, is_gzip: bool, is_lowest: bool) -> bool:
+    """Return whether a layer is plain. A broken one is not.
+
+    Args:
+        diff_id: the digest that a compressed layer must have after decompression.
+    """
+    try:
+        if not is_gzip:
+            with tarfile.open(fileobj=blob, mode="r:") as tar:
+                return _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
+        content = _Hashed(gzip.GzipFile(fileobj=blob))
+        with tarfile.open(fileobj=cast("IO[bytes]", content), mode="r|") as tar:
+            is_sound = _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
+        return is_sound and content.digest() == diff_id
+    except (tarfile.TarError, OSError, EOFError, zlib.error):
+        return False
+
+
+class _Hashed:
+    """Stream that hashes all that is read from it."""
+
+    def __init__(self, stream: io.BufferedIOBase) -> None:
+        self._stream, self._hash = stream, hashlib.sha256()
+
+    def read(self, size: int) -> bytes:
+        """Return the next bytes."""
+        data = self._stream.read(size)
+        self._hash.update(data)
+        return data
+
+    def digest(self) -> str:
+        """Read the rest, and return the digest of the whole."""
+        for _ in iter(lambda: self.read(1 << 20), b""):
+            pass
+        return f"sha256:{self._hash.hexdigest()}"
+
+
+def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
+    """Return whether each path occurs once, and after the directory that holds it."""
+    seen: dict[str, tarfile.TarInfo] = {}
+    for entry in entries:
+        path = _path(entry.name)
+        if not _is_usual(entry):
+            return False
+        if not path:  # containerd ignores an entry for the root
+            if not entry.isdir() or _attributes(entry):
+                return False
+            continue
+        parent, name = posixpath.split(path)
+        if parent and not (parent in seen and seen[parent].isdir()):
+            return False
+        if name.startswith(_WHITEOUT):
+            deleted = name.removeprefix(_WHITEOUT)
+            is_odd = deleted in ("", ".", "..") or deleted.startswith(_WHITEOUT)
+            if is_lowest or not entry.isreg() or (is_odd and name != _OPAQUE):
+                return False
+            path = posixpath.join(parent, deleted)
+        if path in seen or (entry.islnk() and not _is_like(entry, seen.get(_path(entry.linkname)))):
+            return False
+        seen[path] = entry
+    return True
+
+
+def _path(name: str) -> str:
+    return posixpath.normpath(f"/{name.lstrip('/')}")[1:]
+
+
+def _is_usual(entry: tarfile.TarInfo) -> bool:
+    if entry.type not in _KINDS or entry.issparse() or ".." in entry.name.split("/"):
+        return False
+    if entry.name.endswith(("/", "/.")) and not entry.isdir():
+        return False
+    if entry.size and not entry.isreg():
+        return False
+    for key, value in _attributes(entry).items():
+        is_known = key == "security.capability" or key.startswith("user.")
+        # tar decodes % in the name of an attribute.
+        if not is_known or "%" in key or not value:
+            return False
+        if not (entry.isreg() or entry.isdir() or entry.islnk()):
+            return False
+    return True
+
+
+def _is_like(link: tarfile.TarInfo, target: tarfile.TarInfo | None) -> bool:
+    """containerd gives a file the owner, mode and attributes of its last hard link. tar does not."""
+    if target is None or not target.isreg() or ".." in link.linkname.split("/"):
+        return False
+    first, second = ((entry.uid, entry.gid, entry.mode, entry.mtime, _attributes(entry)) for entry in (link, target))
+    return first == second
+
+
+def _attributes(entry: tarfile.TarInfo) -> dict[str, str]:
+    records = entry.pax_headers.items()
+    return {key.removeprefix(_XATTR): value for key, value in records if key.startswith(_XATTR)}
