@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
 
@@ -27,9 +28,11 @@ from kubedrill.images import node_image as node
 from kubedrill.images.bundle import Bundle
 from kubedrill.images.failures import FAILURES
 from kubedrill.providers.docker.engine import Engine
+from kubedrill.system import background
 
 # Binary in a store of official parts, because official images of etcd before 3.6.5 lack it.
 _ETCDUTL = "etcdutl"
+_IN_NODE_IMAGE = (*node.BINARIES, parts.CNI)
 
 
 class Builder:
@@ -56,6 +59,7 @@ class Builder:
         # The parts that were not available, after a method has raised one of FAILURES.
         self.failed: dict[Part, Exception] = {}
         self._folders: dict[str, Path] = {}
+        self._base_layers: Mapping[str, bytes] = {}
 
     @property
     def node_name(self) -> str:
@@ -79,9 +83,7 @@ class Builder:
         """Return the name of the node image. Build the image if it is missing."""
         tag = self.node_name
         if not self.engine.has_image(tag):
-            base, folders = self._gather()
-            programs = [folders[name] for name in node.BINARIES if name in folders]
-            node.assemble(self.engine, tag, base, programs, folders[parts.CNI], self.say)
+            self._gather(assemble=True)
         return tag
 
     def image_store(self) -> store.Store:
@@ -102,7 +104,8 @@ class Builder:
     def contents(self) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
         """Return the store's record, the images that are made here, and the binaries of nodes."""
         base, folders = self._gather()
-        version, bases = versions.kubernetes_version(self.kubernetes), store.collect_bases(self.engine, base)
+        version = versions.kubernetes_version(self.kubernetes)
+        bases = self._base_layers or store.collect_bases(self.engine, base)
         kubernetes, etcd = parts.origin(self.parts, parts.KUBERNETES), parts.find(self.parts, parts.ETCD)
         if kubernetes == OFFICIAL:
             return self._official_contents(version, folders, bases)
@@ -160,47 +163,72 @@ class Builder:
     def _official_volumes(self) -> tuple[str, ...]:
         return essentials.volumes_images(self.parts) if parts.origin(self.parts, parts.VOLUMES) == OFFICIAL else ()
 
-    def _gather(self) -> tuple[str, Mapping[str, Path]]:
+    def _gather(self, *, assemble: bool = False) -> tuple[str, Mapping[str, Path]]:
         """Return the base image, and a directory with the binaries of each part that has any.
 
-        The base comes first, because every source needs it. Then all downloads run beside the compiler.
+        The compiler uses all cores, and all other steps run beside it. It begins with the parts of
+        the node image, so that this image, too, is built meanwhile if `assemble` asks for it.
         """
-        try:
-            base = node.ensure_rootfs(self.engine, self.suite, self.say)
-        except FAILURES as error:
-            self._blame(parts.BASE, error)
-            raise
-        todo = [part for part in self.parts if part.name not in self._folders]
-        with ThreadPoolExecutor(max_workers=len(self.parts)) as pool:
-            fetches = [pool.submit(self._get, part, base) for part in todo if part.origin != COMPILED]
-            for part in todo:
-                # After a failure, the next list may not need what is still to be compiled.
-                if part.origin == COMPILED and not self.failed:
-                    self._get(part, base)
-            for fetch in fetches:
-                fetch.result()
+        todo = [part for part in self.parts if part.name not in (*self._folders, parts.BASE)]
+        compiled = [part for part in todo if part.origin == COMPILED]
+        with background.workers(len(todo) + 3) as beside:
+            base = beside.start(self._ensure_base)
+            fetches = {part.name: beside.start(self._fetch, part, base) for part in todo if part.origin != COMPILED}
+            steps = [*fetches.values(), beside.start(self._collect_base_layers, base)]
+            self._compile([part for part in compiled if part.name in _IN_NODE_IMAGE])
+            if assemble:
+                needed = [fetches[name] for name in _IN_NODE_IMAGE if name in fetches]
+                steps.append(beside.start(self._assemble, base, needed))
+            self._compile([part for part in compiled if part.name not in _IN_NODE_IMAGE])
         if self.failed:
             raise next(self.failed[part] for part in self.parts if part in self.failed)
-        return base, self._folders
+        for step in steps:
+            step.result()
+        return base.result(), self._folders
 
-    def _get(self, part: Part, base: str) -> None:
+    def _ensure_base(self) -> str:
+        """Return the name of the base image; '' if it failed."""
         try:
-            if folder := self._binaries(part, base):
+            return node.ensure_rootfs(self.engine, self.suite, self.say)
+        except FAILURES as error:
+            self._blame(parts.BASE, error)
+            return ""
+
+    def _collect_base_layers(self, base: Future[str]) -> None:
+        if base.result() and not self._base_layers:
+            with contextlib.suppress(*FAILURES):  # `contents` tries again, and reports it
+                self._base_layers = store.collect_bases(self.engine, base.result())
+
+    def _assemble(self, base: Future[str], fetches: Sequence[Future[None]]) -> None:
+        for fetch in fetches:
+            fetch.result()
+        if base.result() and not self.failed:
+            programs = [self._folders[name] for name in node.BINARIES if name in self._folders]
+            plugins = self._folders[parts.CNI]
+            node.assemble(self.engine, self.node_name, base.result(), programs, plugins, self.say)
+
+    def _compile(self, compiled: Sequence[Part]) -> None:
+        for part in compiled:
+            if self.failed:  # the next list may not need what is still to be compiled
+                return
+            try:
+                folder = components.build(sources.component(part), self._go(), self.say)
+                self._folders[part.name] = folder
+            except FAILURES as error:
+                self.failed[part] = error
+
+    def _fetch(self, part: Part, base: Future[str]) -> None:
+        """Get the binaries of a part, unless it is an image or is in the base."""
+        try:
+            if part.origin == parts.CONDA_FORGE:
+                self._folders[part.name] = conda_forge.binaries(part.name, part.version, self.say)
+            elif part.origin == DEBIAN:
+                self._folders[part.name] = debian_programs.binaries(part.name, self.say)
+            elif part.origin == OFFICIAL and part.name in official_downloads.BINARIES and base.result():
+                folder = official_downloads.binaries(self.engine, base.result(), part, self.say)
                 self._folders[part.name] = folder
         except FAILURES as error:
             self.failed[part] = error
-
-    def _binaries(self, part: Part, base: str) -> Path | None:
-        """Return the directory with the binaries of a part. None if the part is an image, or is in the base."""
-        if part.origin == COMPILED:
-            return components.build(sources.component(part), self._go(), self.say)
-        if part.origin == parts.CONDA_FORGE:
-            return conda_forge.binaries(part.name, part.version, self.say)
-        if part.origin == DEBIAN:
-            return debian_programs.binaries(part.name, self.say)
-        if part.origin == OFFICIAL and part.name in official_downloads.BINARIES:
-            return official_downloads.binaries(self.engine, base, part, self.say)
-        return None
 
     def _go(self) -> str:
         """Return the result of components.go_version. Fetch Go if it is missing."""

@@ -25,6 +25,8 @@ _LEAST = 600
 _FEW_CORES = 4
 # Seconds until the estimate of the time left is good enough to show.
 _SETTLED = 60
+# MiB for the steps of a build that run beside the compilers.
+_FOR_OTHER_STEPS = 512
 
 
 def with_changes(
@@ -127,7 +129,7 @@ def memory_for_speed() -> dict[str, str]:
     """
     if not facts.is_linux():
         return {}
-    each = facts.memory().available // facts.cores()
+    each = (facts.memory().available - _FOR_OTHER_STEPS) // facts.cores()
     return {"GOGC": "off", "GOMEMLIMIT": f"{each * 3 // 4}MiB"} if each >= 1024 else {}
 
 

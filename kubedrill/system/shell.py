@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TextIO
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.system import endings, live_line
+from kubedrill.system import background, endings, live_line
 
 
 @dataclass(frozen=True)
@@ -74,30 +74,10 @@ def run(
     try:
         if log is not None:
             with log.open("w") as sink:
-                done = subprocess.run(
-                    list(argv),
-                    env=full_env,
-                    cwd=cwd,
-                    input=stdin,
-                    text=True,
-                    timeout=timeout,
-                    stdout=sink,
-                    stderr=subprocess.STDOUT,
-                    stdin=None if stdin is not None else subprocess.DEVNULL,
-                )
-            result = Result(done.returncode, log.read_text(errors="replace"), "")
+                status = _complete(argv, full_env, cwd, stdin, timeout, sink).status
+            result = Result(status, log.read_text(errors="replace"), "")
         else:
-            captured = subprocess.run(
-                list(argv),
-                env=full_env,
-                cwd=cwd,
-                input=stdin or "",
-                text=True,
-                timeout=timeout,
-                capture_output=True,
-                errors="replace",
-            )
-            result = Result(captured.returncode, captured.stdout, captured.stderr)
+            result = _complete(argv, full_env, cwd, stdin or "", timeout, None)
     except FileNotFoundError as error:
         if error.filename != argv[0]:  # cwd or the folder of log is missing
             raise
@@ -108,6 +88,40 @@ def run(
     if check and result.status != 0:
         raise CommandFailed(line, result.status, result.output, "this machine")
     return result
+
+
+def _complete(
+    argv: Sequence[str],
+    env: Mapping[str, str] | None,
+    cwd: Path | None,
+    stdin: str | None,
+    timeout: float | None,
+    sink: TextIO | None,
+) -> Result:
+    """Do what subprocess.run does. A command in the background can be stopped with its children."""
+    with subprocess.Popen(
+        list(argv),
+        env=env,
+        cwd=cwd,
+        text=True,
+        errors="replace",
+        stdin=subprocess.DEVNULL if stdin is None else subprocess.PIPE,
+        stdout=sink or subprocess.PIPE,
+        stderr=subprocess.STDOUT if sink else subprocess.PIPE,
+        process_group=0 if background.is_current() else None,
+    ) as process:
+
+        def stop() -> None:
+            with contextlib.suppress(OSError):  # it has ended
+                os.killpg(process.pid, signal.SIGTERM)
+
+        try:
+            with background.stoppable(stop):
+                stdout, stderr = process.communicate(stdin, timeout)
+        except BaseException:
+            process.kill()
+            raise
+    return Result(process.returncode, stdout or "", stderr or "")
 
 
 def pipe(

@@ -81,6 +81,7 @@ class Machine:
             (debian_programs, "binaries", lambda name, *_: self._get(f"debian {name}")),
             (official_downloads, "binaries", lambda _, __, part, ___: self._get(f"official {part.name}")),
             (node_image, "assemble", self._assemble),
+            (store, "collect_bases", lambda *_: {}),
             (store, "find", lambda _, volume: self.stores.get(volume)),
             (store, "adopt", lambda *_: None),
             (Builder, "_fill", lambda builder, _: self._fill(builder)),

@@ -22,6 +22,7 @@ from kubedrill.providers.docker.engine_connection import CALL_TIMEOUT
 from kubedrill.providers.docker.engine_errors import stopped_is_not_found, translated
 from kubedrill.providers.docker.engine_images import ImageCalls
 from kubedrill.providers.files import save_file
+from kubedrill.system import background
 from kubedrill.system.shell import Result
 
 # Label of containers that only build something.
@@ -204,7 +205,8 @@ class Engine(ImageCalls):
                     self._api.put_archive(made, folder, data)
                 self._api.start(made)
                 # No limit: a download may take an hour on a slow line. The programs notice stalled downloads.
-                status = self._api.wait(made, timeout=None)["StatusCode"]
+                with background.stoppable(lambda: self._kill_if_running(made)):
+                    status = self._api.wait(made, timeout=None)["StatusCode"]
                 out = self._api.logs(made, stdout=True, stderr=False).decode(errors="replace")
                 err = self._api.logs(made, stdout=False, stderr=True).decode(errors="replace")
                 stream = self._api.get_archive(made, fetch)[0] if fetch and status == 0 else ()
@@ -216,6 +218,10 @@ class Engine(ImageCalls):
             finally:
                 self._api.remove_container(made, force=True, v=True)
         return Result(int(status), out, err), fetched
+
+    def _kill_if_running(self, name: str) -> None:
+        with contextlib.suppress(KubedrillError):
+            self.act("kill", name)
 
     def remove_builders(self, volume: str = "") -> None:
         """Remove the containers that killed builds left: all of them, or those that use a volume."""

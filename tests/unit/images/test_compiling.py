@@ -63,8 +63,9 @@ def test_nothing_to_compile_is_nothing_to_say(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("available", "cores", "settings"),
     [
-        (8192, 2, {"GOGC": "off", "GOMEMLIMIT": "3072MiB"}),
-        (2048, 2, {"GOGC": "off", "GOMEMLIMIT": "768MiB"}),
+        (8192, 2, {"GOGC": "off", "GOMEMLIMIT": "2880MiB"}),
+        (2560, 2, {"GOGC": "off", "GOMEMLIMIT": "768MiB"}),
+        (2048, 2, {}),
         (4096, 8, {}),
     ],
 )

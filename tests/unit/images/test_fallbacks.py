@@ -97,7 +97,7 @@ def test_a_failure_of_this_machine_ends_the_build(machine: Machine, error: Excep
     machine.fails, machine.error = {"base on ubuntu"}, lambda _: error
     with pytest.raises(type(error)):
         machine.ensure(DEFAULT, sites=True)
-    assert machine.got == ["base"]
+    assert machine.got.count("base") == 1
     assert failures.ends_all(error)
 
 

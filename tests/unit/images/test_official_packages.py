@@ -168,7 +168,7 @@ def test_node_image() -> None:
     engine = FakeEngine()
     tag = source(engine).node_image()
     releases = {name: components.load(name).version for name in ("containerd", "cri-tools", "cni-plugins")}
-    assert sorted(engine.runs) == sorted(
+    assert sorted(run for run in engine.runs if "/collect.sh" not in run[1]) == sorted(
         (node_image.rootfs_image(SUITE), ["/bin/sh", "/fetch.sh", "/fetched", "", *release])
         for release in {**releases, "runc": "v1.5.2", "kubernetes": version()}.items()
     )
