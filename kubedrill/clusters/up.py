@@ -177,11 +177,13 @@ def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSp
 def _with_suitable_default(spec: ClusterSpec) -> ClusterSpec:
     """Return a spec whose version suits the workers that have their own. Raise if none does."""
     wanted = spec.wanted_kubernetes()
-    if wanted != versions.DEFAULT:
+    if wanted not in versions.FIXED:
         require_supported_skew(spec, wanted)
-    elif any(node.kubernetes for node in spec.nodes.values()):
-        # The default differs from source to source, and may not suit these workers.
-        for version in (versions.FIXED[wanted], *reversed(versions.kubernetes_minors())):
+    elif any(node.kubernetes not in ("", versions.PREVIOUS) for node in spec.nodes.values()):
+        # The version differs from source to source, and may not suit these workers.
+        is_default = wanted == versions.DEFAULT
+        minors = versions.kubernetes_minors() if is_default else versions.previous_minors()
+        for version in (versions.FIXED[wanted], *reversed(minors)):
             if not skew_problems(spec.nodes, version):
                 return spec.model_copy(update={"kubernetes": version})
         require_supported_skew(spec, wanted)
@@ -210,11 +212,12 @@ def _node_images(
 ) -> NodeImages:
     """Return the images for new nodes. Those of an existing cluster get the image store of its other nodes."""
     images = ensure_node_images(place, spec, console, source=source)
-    kubelets = {
-        key: own_kubelet(place, key, one.kubernetes, console, prefer=images.source)
-        for key, one in spec.nodes.items()
-        if one.kubernetes and f"{spec.name}-{key}" not in existing
-    }
+    version = next(iter(images.stores))
+    kubelets = {}
+    for key, settings in spec.nodes.items():
+        if settings.kubernetes and f"{spec.name}-{key}" not in existing:
+            wanted = versions.of_worker(settings.kubernetes, version)
+            kubelets[key] = own_kubelet(place, key, wanted, console, prefer=images.source)
     images = replace(images, kubelets=kubelets)
     if existing and isinstance(place.provider, ProviderHooks):
         return node_specs.with_store(images, place.provider.stores(spec.name), spec.version())

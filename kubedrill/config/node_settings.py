@@ -308,7 +308,7 @@ def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
     return [
         f"{key}: kubernetes: {one.kubernetes}; Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
         for key, one in nodes.items()
-        if one.kubernetes and not oldest <= minor(one.kubernetes) <= newest
+        if one.kubernetes and not oldest <= minor(versions.of_worker(one.kubernetes, cluster)) <= newest
     ]
 
 

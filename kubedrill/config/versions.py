@@ -26,8 +26,8 @@ PREFIX = "kubernetes-"
 # The oldest Kubernetes version that kubedrill can run.
 OLDEST_MINOR = "1.32"
 DEFAULT, PREVIOUS = "default", "previous"
-# The versions whose packages images/pinned.toml has. DEFAULT is the default only if a source has none of the minor
-# versions in images/components.
+# The versions whose packages images/pinned.toml has. They stand for DEFAULT and PREVIOUS only if a source has
+# none that suits among the minor versions in images/components.
 FIXED = {DEFAULT: "1.34.3", PREVIOUS: "1.33.4"}
 # The last day on which each minor version gets patches: https://kubernetes.io/releases/
 END_OF_SUPPORT = {
@@ -54,6 +54,11 @@ def kubernetes_minors() -> tuple[str, ...]:
     """Return the available Kubernetes minor versions, oldest first: ('1.36', '1.37')."""
     found = [path.name.removeprefix(PREFIX) for path in components_dir().glob(f"{PREFIX}*")]
     return tuple(sorted(found, key=lambda minor: [int(part) for part in minor.split(".")]))
+
+
+def previous_minors() -> tuple[str, ...]:
+    """Return the minor versions that PREVIOUS may stand for, oldest first: each has a next one."""
+    return kubernetes_minors()[:-1]
 
 
 def newest_minor() -> str:
@@ -118,6 +123,8 @@ def fits(wanted: str, version: str) -> bool:
     """Return whether a build of an exact version, such as '1.34.3', serves a user who wants this one."""
     if wanted == DEFAULT and minor_of(version) in kubernetes_minors():
         return True
+    if wanted == PREVIOUS and minor_of(version) in previous_minors():
+        return True
     return covers(FIXED.get(wanted, wanted).removeprefix(ABOUT), version)
 
 
@@ -167,6 +174,17 @@ def covers(wanted: str, version: str) -> bool:
     if wanted.startswith(ABOUT):
         wanted = minor_of(wanted)
     return number(wanted) == number(version)[: len(number(wanted))]
+
+
+def of_worker(wanted: str, cluster: str) -> str:
+    """Return the version of a worker's kubelet. PREVIOUS is the minor version before the cluster's."""
+    return minor_before(FIXED.get(cluster, cluster)) if wanted == PREVIOUS else wanted
+
+
+def minor_before(version: str) -> str:
+    """Return the minor version before that of a version: '1.37.2' gives '1.36'."""
+    major, last = number(minor_of(version))
+    return f"{major}.{last - 1}"
 
 
 def next_minor(minor: str) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field, replace
 
 from kubedrill.config import versions
-from kubedrill.config.versions import DEFAULT
+from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import KubedrillError
 from kubedrill.host import go_toolchain
 from kubedrill.images import bases, official_packages, releases, rootfs, sources, store
@@ -99,8 +99,8 @@ class Sources:
         candidates = []
         for name in names:
             candidates += [Choice(name, BUILT, versions.parse(version)) for version in fitting]
-        # The default follows the source, so that compiling another version does not change it.
-        if wanted != DEFAULT:
+        # These two follow the source, so that compiling another version does not change them.
+        if wanted not in (DEFAULT, PREVIOUS):
             candidates.sort(key=lambda choice: versions.number(choice.version()), reverse=True)
         return next(filter(self.finished, candidates), None)
 
@@ -140,7 +140,7 @@ class Sources:
         if source == AUTO and prefer in sources.NAMES:
             yield from self._of_cluster(wanted, prefer)
         found = self.built(wanted, source)
-        if found and not self._is_outdated_default(wanted, found):
+        if found and not self._is_outdated(wanted, found):
             yield found
         if source == PACKAGES or (source == AUTO and self.reachable()):
             yield from _with_versions(choose(source, True, ()), [releases.of_packages(wanted)])
@@ -160,11 +160,14 @@ class Sources:
             for choice in self._choices(wanted, source):
                 yield replace(choice, why="as the cluster's nodes")
 
-    def _is_outdated_default(self, wanted: str, found: Choice) -> bool:
-        """Return whether an official build is out of support, and the sites have a better default."""
-        if wanted != DEFAULT or found.name != PACKAGES or not versions.support_ended(found.version()):
+    def _is_outdated(self, wanted: str, found: Choice) -> bool:
+        """Return whether an official build is out of support, and the sites have a better one for that word."""
+        if wanted not in (DEFAULT, PREVIOUS) or found.name != PACKAGES:
             return False
-        offered = releases.default_of_packages()
+        if not versions.support_ended(found.version()):
+            return False
+        ask = releases.default_of_packages if wanted == DEFAULT else releases.previous_of_packages
+        offered = ask()
         return offered is not None and not versions.support_ended(offered)
 
 

@@ -17,7 +17,8 @@ def of_packages(wanted: str) -> str | None:
     """Return the version that the official sites have. They have every exact version."""
     if wanted == DEFAULT:
         return default_of_packages() or versions.FIXED[DEFAULT]
-    wanted = versions.FIXED.get(wanted, wanted)
+    if wanted == PREVIOUS:
+        return previous_of_packages() or versions.FIXED[PREVIOUS]
     if versions.is_exact(wanted):
         return wanted
     patch = official_packages.newest_patch(wanted)
@@ -35,19 +36,31 @@ def default_of_packages() -> str | None:
     return None
 
 
+def previous_of_packages() -> str | None:
+    """Return the newest release that the official sites have of the minor version before their default."""
+    default = default_of_packages()
+    minor = versions.minor_before(default) if default else ""
+    patch = official_packages.newest_patch(minor) if minor in versions.previous_minors() else None
+    return versions.parse(patch) if patch else None
+
+
 def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
     """Return the version that conda-forge has. `ask` as for `ready_made`; a pinned version needs no request."""
     if wanted == DEFAULT:
         return _last(version for version in ready_made(ask=ask) if versions.fits(DEFAULT, version))
-    wanted = versions.FIXED.get(wanted, wanted)
+    if wanted == PREVIOUS:
+        listed = ready_made(ask=ask)
+        before = set(map(versions.minor_before, listed))
+        usable = [version for version in listed if versions.minor_of(version) in before]
+        return _last(version for version in usable if versions.fits(PREVIOUS, version))
     return wanted if wanted in conda_forge.pinned_releases() else newest(wanted, ready_made(ask=ask))
 
 
 def all_of_conda_forge(wanted: str) -> list[str]:
-    """Return the versions to try from conda-forge. The last default is the pinned one, which the tests run."""
+    """Return the versions to try from conda-forge. For DEFAULT and PREVIOUS, the last is the pinned one."""
     found = [of_conda_forge(wanted)]
-    if wanted == DEFAULT and versions.FIXED[DEFAULT] in conda_forge.pinned_releases():
-        found.append(versions.FIXED[DEFAULT])
+    if versions.FIXED.get(wanted) in conda_forge.pinned_releases():
+        found.append(versions.FIXED[wanted])
     return [version for version in dict.fromkeys(found) if version]
 
 
@@ -64,8 +77,8 @@ def of_modules(wanted: str) -> str | None:
     """Return the version that can be compiled from Go modules. An exact version may turn out to be missing."""
     if wanted == DEFAULT:
         return versions.newest_minor()
-    if wanted == PREVIOUS:  # its own version is older than all that can be compiled
-        wanted = versions.FIXED[DEFAULT]
+    if wanted == PREVIOUS:
+        return versions.previous_minors()[-1]
     if known := versions.in_components(wanted):
         return known if number(known) >= number(kubernetes_modules.OLDEST) else None
     found = newest(wanted, kubernetes_modules.releases())

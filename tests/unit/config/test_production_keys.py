@@ -123,7 +123,14 @@ def test_what_cannot_work_is_refused(keys: dict[str, Any], reason: str) -> None:
 
 @pytest.mark.parametrize(
     ("cluster", "kubelet", "allowed"),
-    [("1.37", "1.34.3", True), ("1.37", "1.33", False), ("default", "1.32", True), ("default", "1.35", False)],
+    [
+        ("1.37", "1.34.3", True),
+        ("1.37", "1.33", False),
+        ("default", "1.32", True),
+        ("default", "1.35", False),
+        ("1.37", "previous", True),
+        ("1.32", "previous", False),
+    ],
 )
 def test_a_kubelet_is_never_newer_and_at_most_three_versions_older(cluster: str, kubelet: str, allowed: bool) -> None:
     spec = spec_of(nodes={"worker-2": {"kubernetes": kubelet}})

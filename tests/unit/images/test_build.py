@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import threading
+from collections.abc import Callable, Collection
 from types import SimpleNamespace
 
 import pytest
@@ -14,6 +15,7 @@ from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import go_toolchain
 from kubedrill.images import build, components, node_image, rootfs
+from kubedrill.images.builder import Builder
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -67,7 +69,7 @@ def test_unknown_source_is_an_error_before_anything_is_looked_at(
         (DEFAULT, "modules", None, "modules", versions.kubernetes_version("1.37")),
         (PREVIOUS, "auto", True, "packages", "v1.33.4"),
         (PREVIOUS, "auto", False, "conda-forge", "v1.33.4"),
-        (PREVIOUS, "modules", None, "modules", "v1.34.3"),
+        (PREVIOUS, "modules", None, "modules", versions.kubernetes_version("1.36")),
         ("1.34", "auto", False, "conda-forge", "v1.34.9"),
         ("1.34.0", "auto", False, "conda-forge", "v1.34.0"),
         ("~1.33.9", "auto", False, "conda-forge", "v1.33.4"),
@@ -119,16 +121,62 @@ def test_an_existing_cluster_keeps_its_source(machine: Machine) -> None:
     assert machine.ensure("1.37", prefer="conda-forge", sites=True).source == "packages", "conda-forge lacks it"
 
 
-def test_the_base_comes_first_and_the_compiler_begins_with_kubernetes(machine: Machine) -> None:
-    machine.ensure("1.37", "modules")
-    assert [one for one in machine.got if one != "conda-forge runc"][:2] == ["base", "compiled kubernetes-1.37"]
+@pytest.mark.parametrize("source", ["packages", "conda-forge", "modules"])
+def test_the_base_and_the_node_image_are_built_while_the_compiler_works(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch, source: str
+) -> None:
+    """Two steps that meet here can only end if they run at the same time."""
+
+    def meet(owner: object, name: str, place: threading.Barrier, only: str = "") -> None:
+        step: Callable[..., object] = getattr(owner, name)
+
+        def waiting(first: object, *others: object) -> object:
+            if only in ("", first):
+                place.wait(timeout=20)
+            return step(first, *others)
+
+        monkeypatch.setattr(owner, name, waiting)
+
+    early, late = threading.Barrier(2), threading.Barrier(2)
+    meet(node_image, "ensure_rootfs", early)
+    meet(components, "build", early, only="entrance")
+    meet(node_image, "assemble", late)
+    meet(components, "build", late, only="kubedrill")
+    monkeypatch.setattr(Builder, "image_store", lambda builder: record(builder.store_name))
+    assert machine.ensure("1.34.3", source).node_image in machine.images
+
+
+@pytest.mark.parametrize(
+    ("official", "conda", "version"),
+    [
+        ({"1.36": "1.36.8", "1.37": "1.37.3"}, [], "v1.36.8"),
+        ({"1.35": "1.35.12", "1.36": "1.36.8"}, [], "v1.35.12"),
+        ({}, ["1.35.1", "1.36.1", "1.37.1"], "v1.36.1"),
+        ({}, ["1.35.1", "1.36.1"], "v1.35.1"),
+        ({}, ["1.35.1"], "v1.33.4"),
+    ],
+)
+def test_previous_is_supported_if_the_source_has_such_a_version_and_its_next(
+    machine: Machine, official: dict[str, str], conda: list[str], version: str
+) -> None:
+    machine.official, machine.conda = official, conda
+    built = machine.ensure(PREVIOUS, sites=bool(official))
+    assert built.store.kubernetes == version
+    assert machine.ensure(PREVIOUS) == built
+
+
+def test_an_official_previous_that_is_out_of_support_is_replaced(machine: Machine) -> None:
+    machine.ensure("1.33.4", "packages")
+    machine.official = {"1.36": "1.36.8", "1.37": "1.37.3"}
+    assert machine.ensure(PREVIOUS, sites=True).store.kubernetes == "v1.36.8"
 
 
 def test_if_the_only_base_fails_no_source_is_tried(machine: Machine) -> None:
     machine.fails = {"base"}
     with pytest.raises(BuildFailed, match="base failed"):
         machine.ensure(DEFAULT, sites=True)
-    assert machine.got == ["base"]
+    assert machine.got.count("base") == 1
+    assert not [step for step in machine.got if step.startswith(("official", "conda-forge"))]
 
 
 @pytest.mark.parametrize("failing", ["official containerd", "store of official"])
@@ -152,7 +200,8 @@ def test_a_part_that_all_sources_share_fails_once(machine: Machine) -> None:
     machine.fails = {"compiled coredns"}
     with pytest.raises(BuildFailed, match="coredns failed"):
         machine.ensure(DEFAULT, sites=False)
-    assert [one for one in machine.got if one.startswith("compiled")] == ["compiled coredns"]
+    compiled = [step for step in machine.got if step.startswith("compiled")]
+    assert compiled[compiled.index("compiled coredns") :] == ["compiled coredns"]
 
 
 def test_a_package_that_debian_has_removed_is_compiled(machine: Machine) -> None:
