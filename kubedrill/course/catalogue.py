@@ -118,6 +118,8 @@ class Repair(_Strict):
     then: Sequence[str] = ()
     ask: Sequence[Question] = Field(min_length=1)
     find: Sequence[tuple[str, str]] = ()
+    promised: Sequence[tuple[str, str]] = ()
+    promised_later: Sequence[tuple[str, str]] = ()
     solution: Sequence[str] = Field(min_length=1)
     other: Sequence[str] = ()
     wrong: Sequence[str] = ()

@@ -12,6 +12,8 @@ import pytest
 
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import catalogue, exam, practice, steps
 from kubedrill.course.catalogue import Cheat, Question, Repair
 from kubedrill.errors import KubedrillError
@@ -64,6 +66,14 @@ def as_before(place: Platform, name: str, repair: Repair) -> None:
     assert not steps.run(lab, name, left, check=False).stdout
 
 
+def spec_like(lab: Cluster, repair: Repair, name: str) -> ClusterSpec:
+    """The cluster that a lab needs, on the version of the module's cluster. An upgrade leads to that version."""
+    wanted = practice.spec_of(repair, name)
+    is_older = wanted.wanted_kubernetes() == versions.PREVIOUS
+    version = versions.minor_before(lab.spec.version()) if is_older else lab.spec.kubernetes
+    return wanted.model_copy(update={"kubernetes": version})
+
+
 @contextlib.contextmanager
 def begun(lab: Cluster, place: Platform, console: Console, repair: Repair) -> Iterator[Cluster]:
     """A cluster as the lab needs it, with the lab open. Afterwards it must be as before."""
@@ -71,7 +81,7 @@ def begun(lab: Cluster, place: Platform, console: Console, repair: Repair) -> It
         if practice.needs_another(repair, lab.spec) or repair.checkpoint:  # a restore would outdate the fixture
             name = f"lab-{os.getpid()}"
             stack.callback(down.down, place.provider, name, console)
-            lab = up.up(place, practice.spec_of(repair, name), console)
+            lab = up.up(place, spec_like(lab, repair, name), console)
         assert practice.begin(lab, repair) == practice.current(lab.spec.name)
         yield lab
         as_before(place, lab.spec.name, repair)
@@ -91,12 +101,14 @@ def solution(lab: Cluster, repair: Repair) -> None:
     untouched = practice.check(lab, repair)
     assert not all(good for _, (good, _) in untouched)
     assert not [question.says["en"] for question, (good, _) in untouched if question.part and good]
-    for command, text in repair.find:
+    for command, text in (*repair.find, *repair.promised):
         shows(lab, command, text)
     for line in repair.wrong:
         practice.typed(lab, line)
     assert wrong(lab, repair), "the wrong repair was accepted"
     repaired(lab, repair, repair.solution)
+    for command, text in repair.promised_later:
+        shows(lab, command, text)
     now = practice.current(lab.spec.name)
     assert now is not None
     gaps = practice.outages(lab, repair, now)

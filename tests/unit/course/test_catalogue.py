@@ -35,6 +35,18 @@ def test_a_lab(repair: Repair) -> None:
     assert not re.search(r"{(worker|control)", shown)
 
 
+@pytest.mark.parametrize("repair", REPAIRS, ids=lambda one: one.name)
+def test_the_test_of_a_lab_runs_each_command_that_a_hint_names(repair: Repair) -> None:
+    """A hint names a command in backticks, or after a colon."""
+    checked = [command for command, _ in (*repair.find, *repair.promised, *repair.promised_later)]
+    programs = "(?:kubectl|kubeadm|crictl|etcdctl|helm|systemctl|sysctl)"
+    for hint in repair.hints:
+        for quoted, plain in re.findall(rf"`({programs} [^`]+)`|: ({programs} .+?)(?:\. |\.?$)", hint["en"]):
+            words = [re.escape(word) for word in (quoted or plain).split() if word != "NAME"]
+            in_order = r"(?<!\S)" + r"(?: \S+)*? ".join(words) + r"(?![\w.-])"
+            assert any(re.search(in_order, line) for line in (*checked, *repair.solution)), quoted or plain
+
+
 def test_names_are_those_of_no_lesson() -> None:
     names = [*(one.name for one in (*REPAIRS, *lessons())), *curriculum.domains(), overview.LESSONS, exam.NAME]
     assert len(names) == len(set(names))
