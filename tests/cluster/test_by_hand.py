@@ -40,7 +40,8 @@ PLAIN = "sed '/^apiVersion: kubeproxy/,$d' /root/kubeadm.yaml >/root/plain.yaml"
 ON_A_STOCK_KERNEL = """set -e
 mkdir -p /run/real-proc; mount --rbind /proc /run/real-proc; mount -t tmpfs none /proc
 ln -s /run/real-proc/* /proc/; rm -f /proc/config.gz
-/usr/bin/kubeadm init phase preflight --kubernetes-version $(kubeadm version -o short) --dry-run 2>&1 || true"""
+sed /ignorePreflightErrors/d /root/kubeadm.yaml >/run/strict.yaml
+/usr/bin/kubeadm init phase preflight --config /run/strict.yaml 2>&1 || true"""
 
 
 @pytest.fixture
@@ -69,9 +70,10 @@ def test_the_lines_of_guides_and_a_second_installation(console: Console, nodes: 
     # The value is the present one, so the host stays as it is even if the write gets through.
     write = "cat /proc/sys/vm/swappiness | sudo tee /proc/sys/vm/swappiness 2>&1 || true"
     assert "Read-only file system" in typed("worker-1", write)
-    checked = nodes.node("control-plane-1").run(["unshare", "--mount", "sh", "-c", ON_A_STOCK_KERNEL]).stdout
-    assert "Running pre-flight checks" in checked
-    assert "kernel config" not in checked
+    for hidden, fails in (("/mnt", False), ("/boot", True)):
+        script = f"mount -t tmpfs none {hidden}; {ON_A_STOCK_KERNEL}"
+        said = nodes.node("control-plane-1").run(["unshare", "--mount", "sh", "-c", script]).stdout
+        assert ("kernel config" in said) == fails, said
     install("/root/kubeadm.yaml")
     for node in SMALL.node_keys():
         typed(node, RESET)

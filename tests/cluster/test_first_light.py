@@ -12,8 +12,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import random_layers
 import yaml
 from operator_login import operator
+from random_layers import directory, entry
 from workload import bootstrap_list, bootstrapped, in_pod, kubectl, manifest, running
 
 from kubedrill.clusters import load, logs, registry, up
@@ -227,14 +229,13 @@ def test_an_image_of_the_engine_is_loaded_into_every_node(
 
 
 def test_layers_are_unpacked_once_and_hide_what_they_delete(lab: Cluster, place: Platform, tmp_path: Path) -> None:
-    base = tar_of({"kept": (b"", 0o644), "deleted": (b"", 0o644), "emptied/old": (b"", 0o644)})
-    (empty := tmp_path / "empty").touch()
-    files = dict.fromkeys(("/.wh.deleted", "/emptied/.wh..wh..opq", "/emptied/new"), empty)
-    image = oci.Image("kubedrill.local/layers:1", files, base=base)
-    oci.archive(image, platform.machine(), tmp_path / "image.tar")
+    name = "kubedrill.local/layers:1"
+    base = [entry("kept"), entry("deleted"), directory("emptied"), entry("emptied/old")]
+    top = [entry(".wh.deleted"), directory("emptied"), entry("emptied/.wh..wh..opq"), entry("emptied/new")]
+    random_layers.write(tmp_path / "image.tar", name, [base, top])
     for _ in range(2):
         load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes)
-    script = f"""set -e; mkdir /run/layers; ctr -n k8s.io images mount {image.name} /run/layers >/dev/null
+    script = f"""set -e; mkdir /run/layers; ctr -n k8s.io images mount {name} /run/layers >/dev/null
         find /run/layers -type f -printf '%P\\n' | sort; ctr -n k8s.io images unmount --rm /run/layers >/dev/null
         find /var/lib/containerd -name emptied"""
     assert lab.node("worker-2").run(["sh", "-c", script]).stdout.split() == ["emptied/new", "kept"]
