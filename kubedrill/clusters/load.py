@@ -75,6 +75,11 @@ class Archive:
         pinned = [archives.pinned_name(name, digest) for digest in self.digests.get(name, ())]
         return [other for other in dict.fromkeys(pinned) if other not in self.names]
 
+    def unproven_names(self) -> list[str]:
+        """Return the names with a digest that neither the archive nor Docker has for that image."""
+        pinned = [name for name in self.names if "@" in name]
+        return [name for name in pinned if name.partition("@")[2] not in self.digests.get(name, ())]
+
     def all_names(self) -> list[str]:
         """Return each name under which pods find the images."""
         return [other for name in self.names for other in (name, *self.pinned_names(name))]

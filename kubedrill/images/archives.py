@@ -273,8 +273,11 @@ def pinned_name(name: str, digest: str) -> str:
 
 def _full_name(name: str) -> str:
     """A digest replaces the tag, as it does for the container runtime."""
-    tagged, _, digest = name.partition("@")
-    return pinned_name(tagged, digest) if oci.is_sha256(digest) else str(Reference.of(name))
+    tagged, is_pinned, digest = name.partition("@")
+    if oci.is_sha256(name) or (is_pinned and not oci.is_sha256(digest)):
+        todo = ["write NAME:TAG, or NAME@sha256: and 64 lower-case hex digits"]
+        raise InvalidSpec(f"'{name}' is not the name of an image", todo=todo)
+    return pinned_name(tagged, digest) if is_pinned else str(Reference.of(name))
 
 
 def _copy(tar: tarfile.TarFile, read: _Open, images: Sequence[_Image]) -> None:

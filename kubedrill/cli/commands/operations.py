@@ -191,6 +191,8 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
         with file as source, loading.found(place.engine, str(source), new_name) as archive:
             with console.step(f"loaded {', '.join(archive.names)} into {where}"):
                 loading.distribute(archive, there.nodes, into)
+            for unproven in archive.unproven_names():
+                console.line(f"{image} does not have the digest of {unproven}; pods get it under that name anyway")
             if not registry:
                 loaded_images.remove_replaced(place.provider, there, console)
             if not registry and any(one.endswith(":latest") for one in archive.names):

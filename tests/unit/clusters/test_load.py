@@ -184,6 +184,18 @@ def test_an_image_keeps_the_digests_of_its_index_and_its_manifest(
     assert {f"docker.io/me/app@{digest}" for digest in digests} <= imports.pinned
 
 
+@pytest.mark.parametrize(("digest", "is_proven"), [(DIGEST, True), ("sha256:" + 64 * "e", False)])
+def test_a_digest_that_only_the_user_gives_is_unproven(imports: Imports, digest: str, is_proven: bool) -> None:
+    with load.found(cast(Engine, FakeEngine()), "app:1", f"me/app@{digest}") as archive:
+        assert archive.unproven_names() == ([] if is_proven else [f"docker.io/me/app@{digest}"])
+
+
+@pytest.mark.parametrize("name", [DIGEST, "app@sha256:abc", f"app@{DIGEST.upper()}"])
+def test_a_wrong_digest_gets_a_hint(imports: Imports, name: str) -> None:
+    with pytest.raises(InvalidSpec, match="NAME@sha256"), load.found(cast(Engine, FakeEngine()), "app:1", name):
+        pass
+
+
 def test_an_image_of_the_engine_without_a_name(nodes: list[FakeNode]) -> None:
     with pytest.raises(InvalidSpec, match="the image 0dd has no name") as caught:
         run("0dd", nodes)

@@ -65,7 +65,9 @@ def test_the_lowest_layer_deletes_nothing() -> None:
     assert not is_plain(entry(".wh.x"), is_lowest=True)
 
 
-@pytest.mark.parametrize("blob", [gzip.compress(tar_bytes([entry("other")])), b"\x1f\x8b broken"])
+@pytest.mark.parametrize(
+    "blob", [gzip.compress(tar_bytes([entry("other")])), b"\x1f\x8b broken"], ids=["other", "broken"]
+)
 def test_a_compressed_layer_must_have_its_digest(blob: bytes) -> None:
     wanted = oci.digest(tar_bytes([entry("x")]))
     assert not plain_layers.is_plain(io.BytesIO(blob), wanted, is_gzip=True, is_lowest=True)
