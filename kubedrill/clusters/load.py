@@ -23,7 +23,7 @@ from kubedrill.terminal.console import several
 
 # Seconds until the kubelet sees an image that containerd has. containerd tells it in an event.
 _SEEN = 30
-# Label in containerd of each name that `distribute` gives. The value says how the user named the image.
+# Label in containerd of each name that `distribute` gives. Its value is how the user named it.
 LABEL, BY_TAG, BY_DIGEST = "kubedrill.loaded", "tag", "digest"
 CTR_IMAGES = ("ctr", "--namespace", "k8s.io", "images")
 
@@ -187,7 +187,7 @@ def distribute(
 
 
 def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_by: str) -> bool:
-    """Return whether a node took unpacked images. It may be pulling one of their layers just now."""
+    """Return whether a node took unpacked images. A pull of the same layer may be in the way."""
     try:
         for image in images:
             shared_images.link(node, image, platform(), f"{LABEL}={named_by}")

@@ -171,9 +171,10 @@ class Builder:
         """
         todo = [part for part in self.parts if part.name not in (*self._folders, parts.BASE)]
         compiled = [part for part in todo if part.origin == COMPILED]
+        prebuilt = [part for part in todo if part.origin != COMPILED]
         with background.workers(len(todo) + 3) as beside:
             base = beside.start(self._ensure_base)
-            fetches = {part.name: beside.start(self._fetch, part, base) for part in todo if part.origin != COMPILED}
+            fetches = {part.name: beside.start(self._fetch, part, base) for part in prebuilt}
             steps = [*fetches.values(), beside.start(self._collect_base_layers, base)]
             self._compile([part for part in compiled if part.name in _IN_NODE_IMAGE])
             if assemble:
@@ -219,12 +220,13 @@ class Builder:
 
     def _fetch(self, part: Part, base: Future[str]) -> None:
         """Get the binaries of a part, unless it is an image or is in the base."""
+        is_official = part.origin == OFFICIAL and part.name in official_downloads.BINARIES
         try:
             if part.origin == parts.CONDA_FORGE:
                 self._folders[part.name] = conda_forge.binaries(part.name, part.version, self.say)
             elif part.origin == DEBIAN:
                 self._folders[part.name] = debian_programs.binaries(part.name, self.say)
-            elif part.origin == OFFICIAL and part.name in official_downloads.BINARIES and base.result():
+            elif is_official and base.result():
                 folder = official_downloads.binaries(self.engine, base.result(), part, self.say)
                 self._folders[part.name] = folder
         except FAILURES as error:

@@ -37,7 +37,7 @@ def default_of_packages() -> str | None:
 
 
 def previous_of_packages() -> str | None:
-    """Return the newest release that the official sites have of the minor version before their default."""
+    """Return the official sites' newest release of the minor version before their default."""
     default = default_of_packages()
     minor = versions.minor_before(default) if default else ""
     patch = official_packages.newest_patch(minor) if minor in versions.previous_minors() else None
@@ -57,7 +57,7 @@ def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
 
 
 def all_of_conda_forge(wanted: str) -> list[str]:
-    """Return the versions to try from conda-forge. For DEFAULT and PREVIOUS, the last is the pinned one."""
+    """Return the versions to try. For DEFAULT and PREVIOUS, the last is the pinned one."""
     found = [of_conda_forge(wanted)]
     if versions.FIXED.get(wanted) in conda_forge.pinned_releases():
         found.append(versions.FIXED[wanted])
