@@ -63,6 +63,9 @@ _LAB = "test_repairs.py*[{}: "
 # test file asks for its own tests, after all these.
 CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/faults/": ("test_faults_on_nodes.py",),
+    "kubedrill/clusters/load": ("test_loaded_images.py",),
+    "kubedrill/clusters/shared_images.py": ("test_loaded_images.py",),
+    "kubedrill/images/plain_layers.py": ("test_loaded_images.py",),
     "kubedrill/providers/docker/node.py": ("contract/*[docker",),
     "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
     "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
@@ -80,9 +83,6 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/cli/": ("test_manual.py", "test_transcripts.py"),
     "kubedrill/images/": ("test_broken_first_run.py", "test_saved_builds.py", "test_base_image.py"),
     "images/": ("test_broken_first_run.py", "test_official_packages.py"),
-    "kubedrill/clusters/load": ("test_loaded_images.py",),
-    "kubedrill/clusters/shared_images.py": ("test_loaded_images.py",),
-    "kubedrill/images/plain_layers.py": ("test_loaded_images.py",),
     "kubedrill/clusters/upgrade": ("test_upgrade_drill.py",),
     "kubedrill/clusters/scaling.py": ("test_scale_drill.py", "test_lost_members.py"),
     "kubedrill/clusters/hollow_": ("test_many_nodes_drill.py",),
