@@ -151,11 +151,14 @@ def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterat
 
 def distribute(
     archive: Archive, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
-) -> None:
+) -> str:
     """Import an archive into the container runtime of nodes, and wait until pods there find its images.
 
     Args:
         nodes: load balancers and computers of an external etcd are skipped.
+
+    Returns:
+        A line on why nodes that can share layers did not; '' if they did.
 
     Raises:
         InvalidSpec: `into` is given, and the archive has several names.
@@ -169,31 +172,42 @@ def distribute(
                 todo=["choose one: invoke load IMAGE --registry --as NAME"],
             )
         into(nodes, archive.file)
-        return
+        return ""
 
     targets = of_role(nodes, *KUBERNETES)
-    is_shared = bool(targets) and shared_images.are_sharing(targets)
-    images = shared_images.unpack(archive.file, targets[0]) if is_shared else []
+    images = []
+    reasons: list[str] = []
+    if targets and shared_images.are_sharing(targets):
+        try:
+            images = shared_images.unpack(archive.file, targets[0])
+        except shared_images.NotShared as error:
+            reasons.append(error.what)
     named_by = BY_DIGEST if any("@" in name for name in archive.names) else BY_TAG
 
     def give(node: Node) -> None:
-        if not (images and _try_links(node, images, named_by)):
+        problem = _try_links(node, images, named_by)
+        if problem:
+            reasons.append(problem)
+        if problem or not images:
             _import(node, archive.file, named_by)
         for name in archive.names:
             if pinned := archive.pinned_names(name):
                 node.run([*CTR_IMAGES, "tag", "--local", "--force", name, *pinned], show=False)
 
     _on_each(targets, give, archive.all_names())
+    if not reasons:
+        return ""
+    return f"containerd unpacked {archive.names[0]} itself, which is slower: {reasons[0]}"
 
 
-def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_by: str) -> bool:
-    """Return whether a node took unpacked images. A pull of the same layer may be in the way."""
+def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_by: str) -> str:
+    """Return why a node did not take unpacked images, or ''. A pull of the same layer may be in the way."""
     try:
         for image in images:
             shared_images.link(node, image, platform(), f"{LABEL}={named_by}")
-    except CommandFailed:
-        return False
-    return True
+    except CommandFailed as error:
+        return shared_images.NotShared.after(f"linking its layers on {node.name}", error).what
+    return ""
 
 
 def link_into_each(image: shared_images.LayeredImage, nodes: Sequence[Node], named_by: str) -> None:

@@ -113,6 +113,16 @@ find layers -mindepth 1 -maxdepth 1 -newermt "$1 seconds ago" -printf '%f\n' | s
 _READERS = {".tar": "cat", "gzip": "zcat"}
 
 
+class NotShared(KubedrillError):
+    """The nodes cannot share the layers of an image, so the containerd of each unpacks them."""
+
+    @classmethod
+    def after(cls, step: str, error: CommandFailed) -> NotShared:
+        """Return the error for a step that failed, with the last line of its output."""
+        last_line = error.output.strip().rpartition("\n")[2]
+        return cls(f"{step} failed ({last_line or f'status {error.status}'})")
+
+
 @dataclass(frozen=True)
 class Layer:
     """A layer of an image.
@@ -158,11 +168,14 @@ def are_sharing(nodes: Sequence[Node]) -> bool:
 def unpack(archive: Path, node: Node) -> list[LayeredImage]:
     """Unpack the images of an OCI archive, and return them.
 
-    The result is empty if only containerd unpacks them right. It also has the better words for a
-    broken layer.
+    Raises:
+        NotShared: only containerd unpacks them right. It also has the better words for a broken
+            layer.
     """
     there = _list_unpacked(node)
     images = read_images(archive, there)
+    if not images:
+        raise NotShared("a layer is not in the form that Docker writes")
     layers = {layer.chain: str(layer) for image in images for layer in image.layers}
     missing = [layer for chain, layer in layers.items() if chain not in there]
     if not missing:
@@ -171,8 +184,8 @@ def unpack(archive: Path, node: Node) -> list[LayeredImage]:
     try:
         node.send(archive, sent)
         node.run(["bash", "-c", UNPACK, "bash", sent, *missing], timeout=_TIMEOUT, show=False)
-    except CommandFailed:
-        return []
+    except CommandFailed as error:
+        raise NotShared.after("unpacking it once for all nodes", error) from error
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone
             node.run(["rm", "-f", sent], check=False, show=False)

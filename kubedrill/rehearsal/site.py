@@ -173,7 +173,9 @@ def _find_in_docker(plan: Plan, console: Console, given: Sequence[load.Archive])
 
 def _load(cluster: Cluster, console: Console, archive: load.Archive) -> load.Archive:
     with console.step(f"loaded {', '.join(archive.names)}"):
-        load.distribute(archive, cluster.nodes)
+        fallback = load.distribute(archive, cluster.nodes)
+    if fallback:
+        console.say(fallback)
     return archive
 
 

@@ -24,6 +24,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.config.node_paths import LOADED_IMAGES
 from kubedrill.images import store
 from kubedrill.providers.base import Node
+from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
@@ -148,6 +149,37 @@ def test_owners_are_mapped_for_a_user_namespace(
     loaded(lab, console, tmp_path / "a.tar", name, *([shell_layer + own] if layers == 1 else several))
     assert shared_images.list_linked(lab.node("worker-1")) - before
     assert output_of(lab, name, "cat /secret; [ ! -e /deleted ]", hostUsers=False) == "mine\n"
+
+
+def test_a_user_namespace_gets_no_pod_if_the_layers_cannot_be_copied(
+    lab: Cluster, console: Console, tmp_path: Path, shell_layer: list[Entry]
+) -> None:
+    node, script = lab.node("worker-1"), "/usr/local/sbin/kubedrill-own-layers"
+    name = "kubedrill.local/users:refused"
+    loaded(lab, console, tmp_path / "a.tar", name, shell_layer)
+    overrides = json.dumps({"spec": {"nodeName": node.name, "hostUsers": False}})
+    node.run(["sed", "-i", "1a echo no space left >&2; exit 1", script])
+    try:
+        kubectl(lab, "run", "refused", f"--image={name}", f"--overrides={overrides}", "--command", "--", "sleep", "60")
+        until(
+            lambda: kubectl(lab, "events", "--for=pod/refused").stdout,
+            lambda events: ("for hostUsers: false: no space left" in events, events),
+            within=60,
+            what="the refusal",
+        )
+        assert output_of(lab, name, "echo ok") == "ok\n", "other pods need no copy"
+    finally:
+        node.run(["sed", "-i", "2d", script])
+        kubectl(lab, "delete", "pod", "refused", "--now")
+
+
+def test_a_line_says_why_containerd_unpacks_an_image(lab: Cluster, place: Platform, tmp_path: Path) -> None:
+    lines = []
+    for path in ("word", "implied/word"):
+        random_layers.write(tmp_path / "a.tar", "kubedrill.local/way:1", [[entry("salt")], [entry(path)]])
+        with load.found(place.engine, str(tmp_path / "a.tar")) as archive:
+            lines.append(load.distribute(archive, lab.nodes))
+    assert [line.rpartition(": ")[2] for line in lines] == ["", "a layer is not in the form that Docker writes"]
 
 
 def test_old_builds_of_a_tag_go_unless_a_checkpoint_or_a_container_has_them(

@@ -190,7 +190,9 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
         where = f"the registry of {name}, which its nodes try first" if registry else f"every node of {name}"
         with file as source, loading.found(place.engine, str(source), new_name) as archive:
             with console.step(f"loaded {', '.join(archive.names)} into {where}"):
-                loading.distribute(archive, there.nodes, into)
+                fallback = loading.distribute(archive, there.nodes, into)
+            if fallback:
+                console.line(fallback)
             for unproven in archive.unproven_names():
                 console.line(f"{image} does not have the digest of {unproven}; pods get it under that name anyway")
             if not registry:
