@@ -1,4 +1,4 @@
-"""What judging needs to know of an event. The events are declared in `events.py`."""
+"""What judging needs to know of an event. The events are declared in `play/events.py`."""
 
 from __future__ import annotations
 

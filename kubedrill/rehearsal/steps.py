@@ -1,6 +1,6 @@
-"""A rehearsal in five steps: read, install, play, judge, report.
+"""A rehearsal in five steps: plan, install, play, judge, report.
 
-Each step has a module of its name, and hands values to the next.
+Each step has a package of its name, and hands values to the next.
 """
 
 from __future__ import annotations
@@ -9,20 +9,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.rehearsal import (
-    adjustments,
-    installing,
-    judging,
-    playing,
-    reading,
-    reporting,
-    upgrade,
-)
-from kubedrill.rehearsal.reading import Plan
-from kubedrill.rehearsal.record import Played, Record
-from kubedrill.rehearsal.reporting import Result
-from kubedrill.rehearsal.settings import Settings
-from kubedrill.rehearsal.site import Site, prepare_site
+from kubedrill.rehearsal.evidence import Evidence, Played
+from kubedrill.rehearsal.install import adjustments, installation
+from kubedrill.rehearsal.install.site import Site, prepare_site
+from kubedrill.rehearsal.judge import verdict
+from kubedrill.rehearsal.plan import new_version, rehearsal_plan
+from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
+from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.rehearsal.play import player
+from kubedrill.rehearsal.report import result_files
+from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import notes
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
@@ -37,10 +33,10 @@ def rehearse(
     name: str,
     keep: bool,
     out: Path | None,
-) -> Result:
+) -> RehearsalResult:
     """Rehearse on the cluster of that name, or on a new one, which `keep` leaves running."""
-    plan = reading.read(settings, drills)  # 1. read
-    with reporting.reserve(out):
+    plan = rehearsal_plan.read(settings, drills)  # 1. plan
+    with result_files.reserve(out):
         with prepare_site(plan, console, name=name, keep=keep) as site:
             twice = settings.with_fixes and plan.manifests.has_fixes
             result = _rehearse_once(plan, site, is_last=not twice)
@@ -48,10 +44,10 @@ def rehearse(
             if twice and result.run.cells:
                 console.say("the same events again, with the fixes")
                 fixed = _rehearse_once(plan.with_fixes(), site, is_last=True)
-        return reporting.finish(plan, result, fixed, out)
+        return result_files.finish(plan, result, fixed, out)
 
 
-def _rehearse_once(plan: Plan, site: Site, *, is_last: bool) -> Result:
+def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> RehearsalResult:
     """Run the release, the other events, and each drill. Return the first, with all cells."""
     results = []
     remarks = []
@@ -60,7 +56,7 @@ def _rehearse_once(plan: Plan, site: Site, *, is_last: bool) -> Result:
         result = _run(part, site, drill, stays=stays)
         reason = notes.bare(result.run)
         # A pull request that repairs the application must be able to pass.
-        if part.upgrade and upgrade.OLD_FAILED in reason and not plan.settings.event:
+        if part.upgrade and new_version.OLD_FAILED in reason and not plan.settings.event:
             remarks.append(reason)
             continue
         results.append(result)
@@ -68,30 +64,32 @@ def _rehearse_once(plan: Plan, site: Site, *, is_last: bool) -> Result:
             break  # the application does not even start
     first, *later = results
     first = replace(first, run=notes.add_notes(first.run, remarks))
-    record = replace(first.record, later_runs=tuple(judging.outcome_of(item.run) for item in later))
-    run = judging.judge(first.run, first.samples, record)
-    return reporting.join(replace(first, run=run, record=record), later)
+    record = replace(first.record, later_runs=tuple(verdict.outcome_of(item.run) for item in later))
+    run = verdict.judge(first.run, first.samples, record)
+    return result_files.join(replace(first, run=run, record=record), later)
 
 
-def _run(plan: Plan, site: Site, drill: Scenario | None, *, stays: bool) -> Result:
+def _run(
+    plan: RehearsalPlan, site: Site, drill: Scenario | None, *, stays: bool
+) -> RehearsalResult:
     """Run the events, or one drill. If `stays`, the application is not removed afterwards."""
     played = Played()
-    more_samples: playing.MoreSamples = {}
+    more_samples: player.MoreSamples = {}
 
     def body(lab: Lab) -> None:
         nonlocal plan, played, more_samples
-        with installing.install(lab, plan, site, stays=stays) as installed:  # 2. install
+        with installation.install(lab, plan, site, stays=stays) as installed:  # 2. install
             plan = installed.plan
-            played, more_samples = playing.play(lab, installed, drill)  # 3. play
+            played, more_samples = player.play(lab, installed, drill)  # 3. play
             if drill is None and not stays:
                 adjustments.begin_clean_up(lab)
 
-    scenario = playing.as_drill(body, drill)
-    parts = playing.runner_parts(drill, cluster_goes=stays and not site.kept)
+    scenario = player.as_drill(body, drill)
+    parts = player.runner_parts(drill, cluster_goes=stays and not site.kept)
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
-        measured = playing.add_samples(measured, more_samples)
-        record = Record(
+        measured = player.add_samples(measured, more_samples)
+        record = Evidence(
             plan.rows.all, plan.limits, plan.advice, played, measured.ending, measured.doubts
         )
-        run = judging.judge(measured.run, measured.samples, record)  # 4. judge
-        return reporting.keep(measured, run, record, site.console)  # 5. report
+        run = verdict.judge(measured.run, measured.samples, record)  # 4. judge
+        return result_files.keep(measured, run, record, site.console)  # 5. report

@@ -13,8 +13,10 @@ from verdicts import demand
 from workload import kubectl
 
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.rehearsal import again, reading, site
-from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal.install import site
+from kubedrill.rehearsal.plan import rehearsal_plan
+from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.rehearsal.report import again
 from kubedrill.results import run as results
 from kubedrill.scenario import runner
 from kubedrill.terminal.console import Console
@@ -118,7 +120,7 @@ def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(lab: Cluster,
 
 
 def test_a_new_cluster_is_adjusted_before_the_application_comes() -> None:
-    plan = reading.read(Settings(filename=(str(SAMPLES / "weak.yaml"),), workers="2"), [])
+    plan = rehearsal_plan.read(Settings(filename=(str(SAMPLES / "weak.yaml"),), workers="2"), [])
     with site.prepare_site(plan, Console(), name="", keep=False) as prepared:
         cluster = prepared.cluster
         kubelet = [f"--as=system:node:{cluster.node('worker-1').name}", "--as-group=system:nodes"]

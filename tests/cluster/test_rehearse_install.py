@@ -9,7 +9,7 @@ from rehearsing import SAMPLES, list_traces, rehearse, row, with_etcd_of
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.rehearsal import again
+from kubedrill.rehearsal.report import again
 from kubedrill.scenario import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -11,7 +11,7 @@ from repositories import commit, write
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.rehearsal import again
+from kubedrill.rehearsal.report import again
 from kubedrill.scenario import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -13,8 +13,8 @@ from verdicts import demand
 from workload import kubectl
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.rehearsal import again
-from kubedrill.rehearsal.site import TUNED
+from kubedrill.rehearsal.install.site import TUNED
+from kubedrill.rehearsal.report import again
 from kubedrill.scenario import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]

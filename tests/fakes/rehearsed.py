@@ -11,13 +11,13 @@ from shop_objects import BARE, SERVICE, deployment
 from kubedrill.application.files import Manifest
 from kubedrill.application.objects import objects
 from kubedrill.probes import own_service
-from kubedrill.rehearsal import judging, limits
 from kubedrill.rehearsal.event_kinds import EventKind
-from kubedrill.rehearsal.events import EVENTS
-from kubedrill.rehearsal.limits import Limits
-from kubedrill.rehearsal.manifests import Manifests
-from kubedrill.rehearsal.record import Conditions, Part, Played, PlayedEvent, Record, Row, RowKind
-from kubedrill.rehearsal.rows import Rows
+from kubedrill.rehearsal.evidence import Conditions, EventPart, Evidence, Played, PlayedEvent, RowKind, TableRow
+from kubedrill.rehearsal.judge import limits, verdict
+from kubedrill.rehearsal.judge.limits import UserLimits
+from kubedrill.rehearsal.plan.manifests import Manifests
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.results import availability
 from kubedrill.results.run import Cell, Lane, Run, Sample
 from kubedrill.scenario.run_verdict import Ending
@@ -26,7 +26,7 @@ CART = "shop/cart"
 DB = "shop/db"
 PROBES = {name: own_service.of_service(f"{name}:80/") for name in (CART, DB)}
 DRILL = "pod-network"
-HIT = Part("it happens", 10, (CART,), end=50)
+HIT = EventPart("it happens", 10, (CART,), end=50)
 Samples = Sequence[Sample]
 
 
@@ -62,7 +62,7 @@ def kind_of(name: str) -> EventKind:
     return EVENTS[name].kind if name in EVENTS else EventKind.of_drill(name)
 
 
-def event(name: str, *parts: Part, **more: Any) -> PlayedEvent:
+def event(name: str, *parts: EventPart, **more: Any) -> PlayedEvent:
     """Return an event that hits the cart from second 10 to 50, unless parts are given."""
     return PlayedEvent(kind_of(name), parts or (HIT,), **more)
 
@@ -92,13 +92,13 @@ def record_of(
     application: Manifests = WEAK,
     kind: RowKind = RowKind.REQUEST,
     **more: Any,
-) -> Record:
-    described = {name: Row(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()}
+) -> Evidence:
+    described = {name: TableRow(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()}
     names = Rows(tuple(described.values()), PROBES).by_name()
     given = limits.parse_within(within, names, [*EVENTS, DRILL])
-    return Record(
+    return Evidence(
         rows=tuple(described[row] for row in rows),
-        limits=Limits(given, tuple(baseline)),
+        limits=UserLimits(given, tuple(baseline)),
         advice=application.advice,
         played=Played(events, conditions or Conditions()),
         **{"ending": Ending(), **more},
@@ -108,7 +108,7 @@ def record_of(
 def judge(samples: Samples | Mapping[str, Samples], *events: PlayedEvent, **more: Any) -> Run:
     """Judge the samples of the cart, or of several rows."""
     by_row = samples if isinstance(samples, Mapping) else {CART: samples}
-    return judging.judge(measured(by_row), by_lane(by_row), record_of(by_row, *events, **more))
+    return verdict.judge(measured(by_row), by_lane(by_row), record_of(by_row, *events, **more))
 
 
 def cell(samples: Samples, played: str | PlayedEvent, **more: Any) -> Cell:

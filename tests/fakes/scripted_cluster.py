@@ -19,11 +19,13 @@ from kubedrill.api import Drain, KillNode, NodeSnapshot, Partition
 from kubedrill.errors import TimedOut
 from kubedrill.faults.changes import Script
 from kubedrill.host.cpu import CpuLog
-from kubedrill.rehearsal import adjustments, events, front_door, installer, installing, node_loss, steps
-from kubedrill.rehearsal.fitting import CONTROL_PLANE
-from kubedrill.rehearsal.reporting import Result
-from kubedrill.rehearsal.settings import Settings
-from kubedrill.rehearsal.site import Site
+from kubedrill.rehearsal import steps
+from kubedrill.rehearsal.install import adjustments, applier, front_door, installation
+from kubedrill.rehearsal.install.fitting import CONTROL_PLANE
+from kubedrill.rehearsal.install.site import Site
+from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.rehearsal.play import events, node_loss
+from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import availability
 from kubedrill.results import run as runs
 from kubedrill.results.run import Lane, Requirement, Run, Sample
@@ -128,7 +130,7 @@ class ScriptedCluster:
         drills: Sequence[Scenario] = (),
         out: Path | None = None,
         **settings: Any,
-    ) -> Result:
+    ) -> RehearsalResult:
         file = self.directory / "a.yaml"
         file.write_text(yaml.safe_dump_all(items))
         wanted = Settings((str(file),), **settings)
@@ -151,9 +153,9 @@ class ScriptedCluster:
         monkeypatch.setattr(steps, "prepare_site", prepare_site)
         monkeypatch.setattr(runner, "measure", self._measure)
         monkeypatch.setattr(adjustments, "journalled", self._journalled)
-        monkeypatch.setattr(installer, "UserManifests", self._apply)
+        monkeypatch.setattr(applier, "UserManifests", self._apply)
         monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
-        monkeypatch.setattr(installing.user_data, "evicted", at_risk)
+        monkeypatch.setattr(installation.user_data, "evicted", at_risk)
         monkeypatch.setattr(events, "require_drainable", lambda *_: None)
         monkeypatch.setattr(events, "ServiceDown", service_fault("down"))
         monkeypatch.setattr(events, "SlowService", service_fault("slow"))

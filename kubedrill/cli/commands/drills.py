@@ -238,7 +238,7 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
 
 def _judge_again(directory: Path) -> tuple[Run, Run]:
     # Imported late: it needs all of the check-up.
-    from kubedrill.rehearsal import again
+    from kubedrill.rehearsal.report import again
 
     if again.has_record(directory):
         return again.judge_again(directory)

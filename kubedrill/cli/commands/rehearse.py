@@ -10,11 +10,13 @@ from kubedrill.cli.commands import drills
 from kubedrill.cli.commands.remote import STATUS
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal import reading, result_screen, steps
-from kubedrill.rehearsal.events import EVENTS
-from kubedrill.rehearsal.preview import describe
-from kubedrill.rehearsal.settings import KEYS, Settings, find_file, load
-from kubedrill.rehearsal.upgrade import NothingToRelease
+from kubedrill.rehearsal import steps
+from kubedrill.rehearsal.plan import rehearsal_plan
+from kubedrill.rehearsal.plan.new_version import NothingToRelease
+from kubedrill.rehearsal.plan.preview import describe
+from kubedrill.rehearsal.plan.settings import KEYS, Settings, find_file, load
+from kubedrill.rehearsal.play.events import EVENTS
+from kubedrill.rehearsal.report import result_screen
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
@@ -49,7 +51,7 @@ def preview(console: Console, flags: Mapping[str, Any]) -> None:
     if not (flags["filename"] or flags["chart"] or find_file(flags["config"], flags)):
         return
     settings = load(flags["config"], {key: flags[key] for key in KEYS if key in flags})
-    plan = reading.read(settings, _drills(settings.event))
+    plan = rehearsal_plan.read(settings, _drills(settings.event))
     for heading, lines in describe(plan).items():
         console.line(f"{heading}:")
         for line in lines:

@@ -36,7 +36,7 @@ _DRILLED = "run drills that break {cluster}"
 
 def _explain_event() -> str:
     """Return the help of `rehearse --event`. The events are slow to import."""
-    from kubedrill.rehearsal.events import EVENTS
+    from kubedrill.rehearsal.play.events import EVENTS
 
     return f"play only this: {', '.join(EVENTS)}, or any drill; repeatable"
 
@@ -312,7 +312,7 @@ def rehearse(
         invoke rehearse --chart ./chart --from origin/main --event release --event rollback
     """
     from kubedrill.cli.commands import rehearse as command
-    from kubedrill.rehearsal import settings
+    from kubedrill.rehearsal.plan import settings
 
     lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}

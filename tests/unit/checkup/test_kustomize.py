@@ -16,7 +16,7 @@ from kubedrill.application.files import Manifest
 from kubedrill.checkup import component
 from kubedrill.errors import CommandFailed
 from kubedrill.kube.network import to_yaml
-from kubedrill.rehearsal.manifests import Manifests
+from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.system import shell
 
 pytestmark = pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal.limits import Limits, read_baseline
+from kubedrill.rehearsal.judge.limits import UserLimits, read_baseline
 from kubedrill.results.run import Cell
 from rehearsed import CART, DB, cell, event, judge, kind_of, requests
 
@@ -48,7 +48,7 @@ def test_a_known_cell_keeps_its_findings_and_serves_as_the_next_baseline() -> No
     ],
 )
 def test_how_far_a_limit_is_widened(name: str, kind: str, wanted: float, allowed: float) -> None:
-    limits = Limits(baseline=(replace(BAD, event=name),))
+    limits = UserLimits(baseline=(replace(BAD, event=name),))
     assert limits.allowed(CART, kind_of(name), kind, wanted) == pytest.approx(allowed, abs=0.011)
 
 

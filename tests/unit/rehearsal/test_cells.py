@@ -6,8 +6,15 @@ from dataclasses import replace
 
 import pytest
 from kubedrill.host.cpu import CpuTime
-from kubedrill.rehearsal import causes, judging
-from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, Part, PlayedEvent, RowKind
+from kubedrill.rehearsal.evidence import (
+    Conditions,
+    Dependency,
+    EventPart,
+    Eviction,
+    PlayedEvent,
+    RowKind,
+)
+from kubedrill.rehearsal.judge import causes, verdict
 from kubedrill.report import cells
 from kubedrill.results.run import Cell
 from kubedrill.scenario.run_verdict import Excuse
@@ -31,11 +38,13 @@ from shop_objects import BUDGET, SERVICE, deployment
 TWO_SECONDS = range(200, 220)
 CRASH = replace(HIT, wiped=(CART,), eviction=Eviction(25, 40, {CART: 332}))
 NO_FINDINGS = manifests()
-DB_DOWN = Part("shop/db is down", 10, (CART,), end=20, held=(10, 15), dependency=Dependency(DB, 0))
-DB_SLOW = Part(
+DB_DOWN = EventPart(
+    "shop/db is down", 10, (CART,), end=20, held=(10, 15), dependency=Dependency(DB, 0)
+)
+DB_SLOW = EventPart(
     "shop/db is slow", 20, (CART,), end=30, held=(20, 25), dependency=Dependency(DB, 0.25)
 )
-CART_DOWN = Part(
+CART_DOWN = EventPart(
     "shop/cart is down", 30, (DB,), end=40, held=(30, 35), dependency=Dependency(CART, 0)
 )
 DEPENDENCY = event("dependency", DB_DOWN, DB_SLOW, CART_DOWN)
@@ -191,7 +200,7 @@ class TestExcuses:
         record = record_of(samples, event("drain"), conditions=BUSY)
         route = replace(record.rows[0], kind=RowKind.ROUTE, service=service)
         record = replace(record, rows=(route, record.rows[1]))
-        run = judging.judge(measured(samples), by_lane(samples), record)
+        run = verdict.judge(measured(samples), by_lane(samples), record)
         assert run.cells[0].state == state
 
     @pytest.mark.parametrize(

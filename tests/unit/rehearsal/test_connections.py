@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes.in_pod import Comfort
-from kubedrill.rehearsal import causes, judging
-from kubedrill.rehearsal.record import Conditions, Eviction, Part, RowKind
+from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, RowKind
+from kubedrill.rehearsal.judge import causes, verdict
 from kubedrill.results.run import Cell, Run, Sample
 from rehearsed import CART, DB, PROBES, by_lane, cell, event, measured, record_of, requests
 from scripted_cluster import ScriptedCluster, application
@@ -21,7 +21,7 @@ def judge_both(new: list[Sample], kept: list[Sample], name: str = "rollout", **m
     samples = {CART: new, DB: kept}
     record = record_of([CART], event(name), **more)
     rows = (replace(record.rows[0], kept_lane=PROBES[DB].lane),)
-    return judging.judge(measured(samples), by_lane(samples), replace(record, rows=rows))
+    return verdict.judge(measured(samples), by_lane(samples), replace(record, rows=rows))
 
 
 def test_a_reset_of_a_kept_connection_fails_a_rollout() -> None:
@@ -39,11 +39,11 @@ def test_the_figures_are_those_of_new_connections_unless_kept_ones_fare_worse() 
 
 def judge_crash(new: set[int], kept: set[int]) -> Cell:
     """The node is NotReady at 15 s, and back at 22 s. Kept connections send half as often."""
-    crash = Part("it dies", 10, (CART,), end=50, eviction=Eviction(17, 22, {CART: 0}, (), 15))
+    crash = EventPart("it dies", 10, (CART,), end=50, eviction=Eviction(17, 22, {CART: 0}, (), 15))
     samples = {CART: requests(new)[::2], DB: requests(kept)[::4]}
     record = record_of([CART], event("node-failure", crash))
     record = replace(record, rows=(replace(record.rows[0], kept_lane=PROBES[DB].lane),), advice=())
-    return judging.judge(measured(samples), by_lane(samples), record).cells[0]
+    return verdict.judge(measured(samples), by_lane(samples), record).cells[0]
 
 
 def test_a_stall_after_the_recovery_fails_neither_kind_of_connection() -> None:
@@ -97,7 +97,7 @@ def test_a_crash_may_cut_off_slow_requests() -> None:
 
 def test_a_slow_row_that_no_fault_reached_does_not_pass() -> None:
     samples = [Sample(start, start + 4, "ok") for start in range(56)]
-    elsewhere = event("drain", Part("it happens", 10, (DB,), end=50))
+    elsewhere = event("drain", EventPart("it happens", 10, (DB,), end=50))
     assert cell(samples, elsewhere, kind=RowKind.SLOW).state == "not hit"
 
 
@@ -126,7 +126,9 @@ def test_mistakes(cluster: ScriptedCluster, settings: dict[str, object], reason:
 def test_a_few_unlucky_requests_before_the_eviction_are_no_outage(evicted: int, state: str) -> None:
     """Two requests a second, of which those from 11 s to 18 s fail."""
     samples = requests(range(110, 180))[::5]
-    crash = Part("it dies", 10, (CART,), end=50, eviction=Eviction(evicted, 40, {CART: 0}, (), 15))
+    crash = EventPart(
+        "it dies", 10, (CART,), end=50, eviction=Eviction(evicted, 40, {CART: 0}, (), 15)
+    )
     assert cell(samples, event("node-failure", crash)).state == state
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from kubedrill.rehearsal import causes
-from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, RowKind
+from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, RowKind
+from kubedrill.rehearsal.judge import causes
 from kubedrill.report import cells
 from kubedrill.results import sentences
 from kubedrill.results.run import Cell

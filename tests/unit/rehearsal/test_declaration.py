@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from kubedrill.checkup.findings import Disruption
 from kubedrill.rehearsal.event_kinds import Nature
-from kubedrill.rehearsal.events import event
+from kubedrill.rehearsal.play.events import event
 
 VALID = {"name": "a", "nature": Nature.CRASH, "default_limit": 1, "disruption": Disruption.OTHER}
 

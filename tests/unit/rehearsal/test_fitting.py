@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from kubedrill.rehearsal import fitting
-from kubedrill.rehearsal.fitting import CONTROL_PLANE, Fit, Offer
+from kubedrill.rehearsal.install import fitting
+from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Fit, Offer
 from rehearsed import manifests
 from scripted_cluster import Item, application
 

@@ -12,9 +12,10 @@ from kubedrill.application import objects as manifest_objects
 from kubedrill.application.files import Manifest
 from kubedrill.cli.main import program
 from kubedrill.probes import own_service
-from kubedrill.rehearsal import probes, settings, steps
-from kubedrill.rehearsal.manifests import Manifests
-from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal import steps
+from kubedrill.rehearsal.plan import service_probes, settings
+from kubedrill.rehearsal.plan.manifests import Manifests
+from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.system import locks
 from shop_objects import SERVER, SERVICE, deployment, marked
 
@@ -47,13 +48,13 @@ def test_a_service_is_probed_as_the_kubelet_probes_its_port(
     there = manifests(
         deployment(containers=[{**SERVER, "readinessProbe": probe}]), SERVICE
     ).inventory
-    found, _ = probes.of(there, Settings(("-",)), operators=False)
+    found, _ = service_probes.of(there, Settings(("-",)), operators=False)
     assert own_service.located(found["shop/cart"], SERVICE).url == url
 
 
 def test_named_probes_replace_the_found_one_and_what_is_left_out_is_said() -> None:
     there = manifests(deployment(), SERVICE, marked(SERVICE, name="cart-metrics")).inventory
-    found, notes = probes.of(
+    found, notes = service_probes.of(
         there, Settings(("-",), service=("shop/cart:80/a", "shop/cart:80/b")), operators=False
     )
     assert (list(found), notes) == (

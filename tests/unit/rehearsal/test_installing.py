@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from kubedrill.errors import KubedrillError
-from kubedrill.rehearsal import adjustments, installer
+from kubedrill.rehearsal.install import adjustments, applier
 from kubedrill.results.run import Run
 from kubedrill.system import shell
 from scripted_cluster import Item, ScriptedCluster, application
@@ -150,7 +150,7 @@ def test_a_refused_object_fails_the_run_and_the_rest_is_removed(
     def refuse(*_: object) -> None:
         raise KubedrillError("apply failed", evidence=["bad port", "bad name"])
 
-    monkeypatch.setattr(installer, "UserManifests", refuse)
+    monkeypatch.setattr(applier, "UserManifests", refuse)
     run = rehearse(cluster, *WEB)
     assert (run.verdict, run.cells) == ("failed", ())
     assert run.reason == "the API refuses the manifests: bad port; bad name"

@@ -9,10 +9,10 @@ import pytest
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.rehearsal import events, readiness
 from kubedrill.rehearsal.event_kinds import Nature
-from kubedrill.rehearsal.record import Dependency
-from kubedrill.rehearsal.reporting import Result
+from kubedrill.rehearsal.evidence import Dependency
+from kubedrill.rehearsal.play import events, readiness
+from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import run as runs
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.caretaker import Caretaker
@@ -30,11 +30,11 @@ BUDGET = {
 TWO_EVENTS = ("rollout", "drain")
 
 
-def states(result: Result, row: str = "shop/web") -> dict[str, str]:
+def states(result: RehearsalResult, row: str = "shop/web") -> dict[str, str]:
     return {cell.event: cell.state for cell in result.run.cells if cell.service == row}
 
 
-def notes_of(result: Result, row: str) -> list[str]:
+def notes_of(result: RehearsalResult, row: str) -> list[str]:
     return [note for cell in result.run.cells if cell.service == row for note in cell.notes]
 
 

@@ -13,11 +13,13 @@ import pytest
 import yaml
 from kubedrill.application import workloads
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal import readiness, reading, refusals, upgrade
-from kubedrill.rehearsal.helm import Helm
-from kubedrill.rehearsal.reading import Plan
-from kubedrill.rehearsal.reporting import Result
-from kubedrill.rehearsal.settings import Settings, load
+from kubedrill.rehearsal.install import refusals
+from kubedrill.rehearsal.install.helm import Helm
+from kubedrill.rehearsal.plan import new_version, rehearsal_plan
+from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
+from kubedrill.rehearsal.plan.settings import Settings, load
+from kubedrill.rehearsal.play import readiness
+from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import sentences
 from kubedrill.system import locks, shell
 from kubedrill.system.wait import until
@@ -43,16 +45,20 @@ def save(file: Path, items: list[Item]) -> tuple[str]:
     return (str(file),)
 
 
-def plan_of(directory: Path, old: list[Item], new: list[Item], **settings: Any) -> Plan:
+def plan_of(directory: Path, old: list[Item], new: list[Item], **settings: Any) -> RehearsalPlan:
     files = save(directory / "new.yaml", new)
-    return reading.read(Settings(files, from_=save(directory / "old.yaml", old), **settings), ())
+    return rehearsal_plan.read(
+        Settings(files, from_=save(directory / "old.yaml", old), **settings), ()
+    )
 
 
-def release(cluster: ScriptedCluster, old: list[Item], new: list[Item], **settings: Any) -> Result:
+def release(
+    cluster: ScriptedCluster, old: list[Item], new: list[Item], **settings: Any
+) -> RehearsalResult:
     return cluster.rehearse(*new, from_=save(cluster.directory / "old.yaml", old), **settings)
 
 
-def states(result: Result) -> list[tuple[str, str, str]]:
+def states(result: RehearsalResult) -> list[tuple[str, str, str]]:
     return [(cell.event, cell.service, cell.state) for cell in result.run.cells]
 
 
@@ -115,20 +121,20 @@ def test_an_old_version_that_does_not_run_blames_nobody(
     cluster.statuses["cache"] = NEVER_READY
     run = release(cluster, [*WEB, *CACHE], WEB, event=events, timeout="20s").run
     assert run.verdict == verdict
-    assert upgrade.OLD_FAILED in " ".join([run.reason, *run.notes])
+    assert new_version.OLD_FAILED in " ".join([run.reason, *run.notes])
     assert not [cell for cell in run.cells if cell.event in BOTH]
 
 
 def test_the_same_manifests_and_tags_are_no_release(tmp_path: Path) -> None:
     plan = plan_of(tmp_path, WEB, WEB[::-1])
-    assert (plan.release, plan.omissions) == (None, [upgrade.UNCHANGED])
-    with pytest.raises(upgrade.NothingToRelease):
+    assert (plan.release, plan.omissions) == (None, [new_version.UNCHANGED])
+    with pytest.raises(new_version.NothingToRelease):
         plan_of(tmp_path, WEB, WEB, event=BOTH)
 
 
 @pytest.mark.parametrize(("new", "is_told"), [(NEW_WEB, False), (application("web", 3), True)])
 def test_one_tag_for_both_versions_is_told(tmp_path: Path, new: list[Item], is_told: bool) -> None:
-    assert (upgrade.SAME_IMAGES in plan_of(tmp_path, WEB, new).release.omissions) == is_told
+    assert (new_version.SAME_IMAGES in plan_of(tmp_path, WEB, new).release.omissions) == is_told
 
 
 def test_a_renamed_service_keeps_its_row_but_is_not_awaited(tmp_path: Path) -> None:
@@ -208,7 +214,7 @@ def test_helm_ends_when_kubedrill_is_killed(
     (tmp_path / "helm").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     program = (
-        "import pathlib, sys; from kubedrill.rehearsal.helm import Helm\n"
+        "import pathlib, sys; from kubedrill.rehearsal.install.helm import Helm\n"
         "with Helm('a', 'a', '', pathlib.Path(sys.argv[1]), 60).running(['rollback']) as helm:\n"
         "    helm.result()"
     )

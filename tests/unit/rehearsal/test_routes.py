@@ -9,10 +9,11 @@ from kubedrill.application.routes import Rule
 from kubedrill.errors import BuildFailed, InvalidSpec
 from kubedrill.kube import rbac
 from kubedrill.probes import own_service
-from kubedrill.rehearsal import front_door, routing
-from kubedrill.rehearsal.front_door import Statuses
-from kubedrill.rehearsal.routing import Doors
-from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal.install import front_door
+from kubedrill.rehearsal.install.front_door import Statuses
+from kubedrill.rehearsal.plan import routing
+from kubedrill.rehearsal.plan.routing import Doors
+from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.scenario.run_verdict import Unmet
 from rehearsed import manifests
 from scripted_cluster import Item, ScriptedCluster, application

@@ -10,16 +10,18 @@ import pytest
 import yaml
 from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal import clients, preview, reading, rows, settings, steps
-from kubedrill.rehearsal.record import RowKind
-from kubedrill.rehearsal.rows import Rows
-from kubedrill.rehearsal.settings import Client, Settings
+from kubedrill.rehearsal import steps
+from kubedrill.rehearsal.evidence import RowKind
+from kubedrill.rehearsal.plan import preview, rehearsal_plan, rows, settings
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.rehearsal.plan.settings import Settings, UserClient
+from kubedrill.rehearsal.play import clients
 from kubedrill.results.run import Sample
 from rehearsed import manifests
 from scripted_cluster import Item, application
 
 WEB = application("web", 2)
-CLIENT = Client("shop/web", "curl", ("sh", "-c", "echo $(date) $$"))
+CLIENT = UserClient("shop/web", "curl", ("sh", "-c", "echo $(date) $$"))
 
 
 def rows_of(*items: Item, **wanted: Any) -> Rows:
@@ -144,8 +146,8 @@ def test_a_file_has_a_chart_needs_and_clients(tmp_path: Path) -> None:
     paths = [found.chart, *found.values, *found.needs]
     assert paths == [str(tmp_path / name) for name in ("c", "v.yaml", "n")]
     assert found.clients == (
-        Client("a/b", "c", ("sh", "-c", "run it"), "d"),
-        Client("a/c", "c", ("go",)),
+        UserClient("a/b", "c", ("sh", "-c", "run it"), "d"),
+        UserClient("a/c", "c", ("go",)),
     )
 
 
@@ -192,7 +194,7 @@ def test_dry_says_that_a_row_sends_no_request(tmp_path: Path) -> None:
     del items[0]["spec"]["template"]["spec"]["containers"][0]["livenessProbe"]
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all(items))
-    plan = preview.describe(reading.read(Settings((str(file),)), []))
+    plan = preview.describe(rehearsal_plan.read(Settings((str(file),)), []))
     assert plan["what is tested"] == [
         "shop/web: only a TCP connection, since no HTTP path is known"
     ]
@@ -212,7 +214,9 @@ def test_dry_tells_what_would_stop_the_rehearsal(tmp_path: Path) -> None:
     rollout = {**application("cart", 1, "Rollout")[0], "apiVersion": "argoproj.io/v1alpha1"}
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all([*WEB, {**WEB[0], "kind": "Deploymnet"}, rollout]))
-    refused, left_out = preview.describe(reading.read(Settings((str(file),)), []))["would stop it"]
+    refused, left_out = preview.describe(rehearsal_plan.read(Settings((str(file),)), []))[
+        "would stop it"
+    ]
     assert refused.startswith("the API would refuse the Deploymnet web: ")
     assert left_out.startswith("these objects have pods, but no CRD: Rollout cart")
 
@@ -223,20 +227,20 @@ def test_dry_names_a_secret_that_the_files_lack(tmp_path: Path) -> None:
     objects[0]["spec"]["template"]["spec"]["containers"][0]["envFrom"] = sources
     file, needs = tmp_path / "a.yaml", tmp_path / "needs.yaml"
     file.write_text(yaml.safe_dump_all(objects))
-    (line,) = preview.describe(reading.read(Settings((str(file),)), []))["would stop it"]
+    (line,) = preview.describe(rehearsal_plan.read(Settings((str(file),)), []))["would stop it"]
     assert line.startswith("your files have no Secret db, which the Deployment shop/web needs")
 
     metadata = {"name": "db", "namespace": "shop"}
     needs.write_text(yaml.safe_dump({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}))
-    plan = reading.read(Settings((str(file),), needs=(str(needs),)), [])
+    plan = rehearsal_plan.read(Settings((str(file),), needs=(str(needs),)), [])
     assert "would stop it" not in preview.describe(plan)
 
 
 def test_dry_names_a_secret_that_a_client_lacks(tmp_path: Path) -> None:
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all(WEB))
-    client = Client("shop/web", "curl", ("true",), secret="login")
-    plan = reading.read(Settings((str(file),), clients=(client,)), [])
+    client = UserClient("shop/web", "curl", ("true",), secret="login")
+    plan = rehearsal_plan.read(Settings((str(file),), clients=(client,)), [])
     (line,) = preview.describe(plan)["would stop it"]
     assert line.startswith("your files have no Secret login, which the client of shop/web needs")
 
@@ -245,4 +249,4 @@ def test_an_object_is_either_needed_or_judged(tmp_path: Path) -> None:
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all(WEB))
     with pytest.raises(InvalidSpec, match="the Deployment web is in --needs, too"):
-        reading.read(Settings((str(file),), needs=(str(file),)), [])
+        rehearsal_plan.read(Settings((str(file),), needs=(str(file),)), [])

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from kubedrill.rehearsal import result_screen
+from kubedrill.rehearsal.report import result_screen
 from kubedrill.report import cells
 from kubedrill.results.run import Run
 from kubedrill.terminal import terminal_text

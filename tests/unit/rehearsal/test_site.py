@@ -11,8 +11,9 @@ import pytest
 import yaml
 from kubedrill.clusters import load
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal import reading, site
-from kubedrill.rehearsal.settings import Settings
+from kubedrill.rehearsal.install import site
+from kubedrill.rehearsal.plan import rehearsal_plan
+from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Console
 from scripted_cluster import application
@@ -29,7 +30,7 @@ def test_a_cluster_that_may_get_more_control_planes_elects_leaders(
     file = tmp_path / "web.yaml"
     file.write_text(yaml.safe_dump_all(application("web", 1)))
     events = ("rollout", *(drill.name for drill in drills))
-    plan = reading.read(Settings(filename=(str(file),), event=events), drills)
+    plan = rehearsal_plan.read(Settings(filename=(str(file),), event=events), drills)
     spec = site.cluster_needs(plan, borrowed=False, kept=kept).spec("lab")
     for component in ("controllerManager", "scheduler"):
         assert (spec.extra_args.get(component, {}).get("leader-elect") != "false") == elects
@@ -44,7 +45,7 @@ def test_nodes_pull_what_docker_cannot_export_unless_the_user_named_it(
         return contextlib.nullcontext(load.Archive(tmp_path, (image,)))
 
     def loaded_images(*named: str) -> frozenset[str]:
-        plan = reading.read(Settings(filename=(str(file),), image=named), [])
+        plan = rehearsal_plan.read(Settings(filename=(str(file),), image=named), [])
         with site.prepare_site(plan, Console(), name="", keep=False) as prepared:
             return prepared.images
 

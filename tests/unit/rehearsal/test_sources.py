@@ -8,16 +8,16 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from kubedrill.rehearsal import clients, sources
-from kubedrill.rehearsal.record import Row
-from kubedrill.rehearsal.settings import Client
+from kubedrill.rehearsal.evidence import TableRow
+from kubedrill.rehearsal.plan.settings import UserClient
+from kubedrill.rehearsal.play import clients, sources
 from kubedrill.results import run as runs
 from kubedrill.results.run import Lane, Sample
 from scripted_cluster import ScriptedCluster, application
 
 WEB = application("web", 2)
 WORKER, _ = application("worker", 1)
-CLIENT = Client("shop/web", "curl", ("go",))
+CLIENT = UserClient("shop/web", "curl", ("go",))
 Fails = Callable[[float], bool]
 
 
@@ -27,7 +27,7 @@ def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[s
     by_row: dict[str, Fails] = {}
 
     @contextlib.contextmanager
-    def sample(lab: ScriptedCluster, row: Row, what: str) -> Iterator[Any]:
+    def sample(lab: ScriptedCluster, row: TableRow, what: str) -> Iterator[Any]:
         fails = by_row.get(row.name, lambda _: False)
 
         def collect() -> list[Sample]:
@@ -39,11 +39,11 @@ def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[s
         yield SimpleNamespace(lane=lane, collect=collect, is_failing=lambda: fails(lab.now()))
         lab.did.append(f"stop {what}")
 
-    def run(lab: Any, site: Any, client: Client, row: Row, number: int) -> Any:
+    def run(lab: Any, site: Any, client: UserClient, row: TableRow, number: int) -> Any:
         assert site.cluster is cluster
         return sample(lab, row, f"{client.image} {number}")
 
-    def watch(lab: Any, row: Row, workload: Any) -> Any:
+    def watch(lab: Any, row: TableRow, workload: Any) -> Any:
         return sample(lab, row, workload.name)
 
     monkeypatch.setattr(clients, "run", run)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 import yaml
-from kubedrill.rehearsal import hindrances, stages
+from kubedrill.rehearsal.install import hindrances, stages
 from kubedrill.results.run import Run
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive
 from rehearsed import manifests
@@ -359,7 +359,7 @@ def test_a_job_has_the_log_of_its_newest_attempt() -> None:
     items = [new, old, running, pod("4", ("Job", "other"), {"phase": "Failed"}, "4")]
     retried = {**job("migrate"), "status": {}}
     assert list(hindrances.find_crashes([retried, *items])) == [
-        hindrances.Crash("the Job shop/migrate", 2, new)
+        hindrances.StartupCrash("the Job shop/migrate", 2, new)
     ]
     complete = {**retried, "status": {"conditions": [{"type": "Complete", "status": "True"}]}}
     assert list(hindrances.find_crashes([complete, *items])) == []

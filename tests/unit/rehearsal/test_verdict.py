@@ -12,8 +12,10 @@ from kubedrill import report
 from kubedrill.cli.commands import drills
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import CpuTime
-from kubedrill.rehearsal import again, judging, record, reporting
-from kubedrill.rehearsal.record import Conditions, Dependency, Eviction, Outcome, Record
+from kubedrill.rehearsal import evidence
+from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, Evidence, RunOutcome
+from kubedrill.rehearsal.judge import verdict
+from kubedrill.rehearsal.report import again, result_files
 from kubedrill.report import cells, junit
 from kubedrill.results import notes
 from kubedrill.results import run as runs
@@ -26,9 +28,9 @@ from rehearsed import CART, DB, DRILL, HIT, by_lane, event, judge, measured, rec
 OUTAGE = requests(range(200, 220))
 LATE = requests(unsent=range(200, 250))
 DRAIN = event("drain")
-PASSED = Outcome("passed", "", "3 requirements met", (Cell(CART, DRILL, "ok"),))
-FAILED = Outcome("failed", "", "not met: DNS works", (Cell(CART, DRILL, "ok"),))
-UNSURE = Outcome("inconclusive", "other", "the heal failed", ())
+PASSED = RunOutcome("passed", "", "3 requirements met", (Cell(CART, DRILL, "ok"),))
+FAILED = RunOutcome("failed", "", "not met: DNS works", (Cell(CART, DRILL, "ok"),))
+UNSURE = RunOutcome("inconclusive", "other", "the heal failed", ())
 
 
 @pytest.mark.parametrize(
@@ -75,14 +77,14 @@ def test_without_a_table_a_note_tells_of_failed_requests() -> None:
 def test_a_drill_fails_by_its_own_requirements() -> None:
     samples = {CART: requests()}
     run = measured(samples, requirements=(Requirement("DNS works", "no", False),))
-    judged = judging.judge(run, by_lane(samples), record_of(samples, event(DRILL)))
-    assert judging.outcome_of(judged) == Outcome(
+    judged = verdict.judge(run, by_lane(samples), record_of(samples, event(DRILL)))
+    assert verdict.outcome_of(judged) == RunOutcome(
         "failed", "", "not met: DNS works: no", judged.cells
     )
 
 
 def test_the_outcome_of_a_run_has_its_cause_but_not_its_notes() -> None:
-    outcome = judging.outcome_of(notes.add_notes(judge(LATE, DRAIN), ["a note"]))
+    outcome = verdict.outcome_of(notes.add_notes(judge(LATE, DRAIN), ["a note"]))
     assert (outcome.cause, outcome.reason) == ("busy", "1 undecided of 1 cells")
 
 
@@ -90,11 +92,11 @@ def test_judging_twice_changes_nothing() -> None:
     samples = {CART: requests(range(200, 220), slow=range(600))}
     stored = record_of(samples, DRAIN, later_runs=(PASSED,))
     run = measured(samples, notes=("a note",))
-    once = judging.judge(run, by_lane(samples), stored)
+    once = verdict.judge(run, by_lane(samples), stored)
     assert once.reason.startswith(
         "1 failed, 1 ok of 2 cells; a note; the probes' requests are slow"
     )
-    assert judging.judge(once, by_lane(samples), stored) == once
+    assert verdict.judge(once, by_lane(samples), stored) == once
 
 
 @pytest.mark.parametrize(("latency", "warns"), [(0.04, False), (0.06, True)])
@@ -119,8 +121,8 @@ def test_a_record_is_read_as_it_was_written(tmp_path: Path) -> None:
         conditions=conditions,
         later_runs=(FAILED,),
     )
-    record.save(written, tmp_path)
-    assert record.load(tmp_path) == written
+    evidence.save(written, tmp_path)
+    assert evidence.load(tmp_path) == written
 
 
 class TestAgain:
@@ -133,12 +135,12 @@ class TestAgain:
         directory.mkdir(parents=True)
         return directory
 
-    def save(self, directory: Path, samples: list, stored: Record, **more: Any) -> Run:
+    def save(self, directory: Path, samples: list, stored: Evidence, **more: Any) -> Run:
         lanes = by_lane({CART: samples})
         for lane, of_lane in lanes.items():
             runs.write_samples(of_lane, directory, lane)
-        run = judging.judge(measured({CART: samples}, **more), lanes, stored)
-        reporting.write(reporting.Result(run, lanes, stored, directory))
+        run = verdict.judge(measured({CART: samples}, **more), lanes, stored)
+        result_files.write(result_files.RehearsalResult(run, lanes, stored, directory))
         return run
 
     def test_the_same_files_give_the_same_run(self, directory: Path) -> None:
@@ -161,7 +163,7 @@ class TestAgain:
     def test_a_failed_later_drill_still_fails(self, directory: Path, release: str) -> None:
         self.save(directory, requests(), record_of([CART], DRAIN, later_runs=(FAILED,)))
         if release == "e010544":
-            (directory / record.FILE).unlink()
+            (directory / evidence.FILE).unlink()
         drills.report(Console(), "rehearse", index=False, again=True)
         run = runs.load(directory)
         assert (run.verdict, notes.bare(run), len(run.cells)) == ("failed", FAILED.reason, 2)
@@ -179,7 +181,7 @@ class TestAgain:
         self.save(directory, OUTAGE, record_of([CART], DRAIN))
         before = (directory / "report.json").read_text()
         file = next(directory.glob(broken))
-        if file.name == record.FILE:
+        if file.name == evidence.FILE:
             file.write_text("{}")
         else:
             file.unlink()

@@ -12,7 +12,7 @@ from documented import DOCS
 
 from kubedrill import api
 from kubedrill.checkup.rules import RULES
-from kubedrill.rehearsal.events import EVENTS
+from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 from kubedrill.terminal import program_name

@@ -139,7 +139,7 @@ def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
     ("path", "changed"),
     [
         ("kubedrill/addons/fault.py", ["addon_drill"]),
-        ("kubedrill/rehearsal/events.py", ["rehearse"]),
+        ("kubedrill/rehearsal/play/events.py", ["rehearse"]),
         ("tests/cluster/test_long_pause.py", ["long_pause"]),
         ("tests/cluster/test_rehearse.py", ["rehearse"]),
         ("tests/cluster/test_deleted.py", []),

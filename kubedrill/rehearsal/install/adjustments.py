@@ -1,0 +1,290 @@
+"""Temporary changes of the cluster, so that the probes measure the application alone."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import shlex
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+from typing import Any
+
+from kubedrill.application import ports
+from kubedrill.application.metadata import labels_of, named
+from kubedrill.application.pods import all_containers
+from kubedrill.bootstrap import init_phases, kubeadm_config
+from kubedrill.config.quantities import parse_quantity
+from kubedrill.faults.changes import Objects, Script
+from kubedrill.faults.injection import inject
+from kubedrill.faults.journal import Journal
+from kubedrill.faults.model import Fault, Map, Plan
+from kubedrill.kube import rbac, unreachable
+from kubedrill.kube.network import to_yaml
+from kubedrill.kube.objects import Object
+from kubedrill.kube.selectors import Labels
+from kubedrill.kube.storage import CLASSES
+from kubedrill.probes import manifest
+from kubedrill.probes.in_pod import Comfort
+from kubedrill.providers.base import File, Node, names
+from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Offer
+from kubedrill.rehearsal.install.guards import ObjectKey
+from kubedrill.rehearsal.plan.manifests import stub
+from kubedrill.scenario.diagnosis import PROBES, pods_of
+from kubedrill.scenario.lab import Lab
+from kubedrill.system.wait import CheckResult
+from kubedrill.terminal.console import Console
+
+_SYN_SENT = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent"
+_SAVED_SYN_SENT = "/run/kubedrill-syn-sent"
+# Twice the request of the API server, which shares its node.
+_PROBE_MILLICORES = 500
+
+
+def journalled(lab: Lab, change: Fault) -> AbstractContextManager[object]:
+    """Make a change for the time of a block. After `kill -9`, `invoke heal` undoes it."""
+    return inject(change, lab.cluster, Journal.of(lab.cluster.spec.name))
+
+
+@dataclass(frozen=True)
+class _Removal(Objects):
+    """Deletes objects when it is undone. The journal has only their names: they may be Secrets."""
+
+    sentence = "apply the application of a rehearsal"
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        return tuple(replace(plan, inject=()) for plan in super().plans(cluster, mark))
+
+
+def remove_afterwards(lab: Lab, stubs: Sequence[Object]) -> AbstractContextManager[object]:
+    """Delete objects at the end of a block. The block is refused if one exists before it."""
+    return journalled(lab, _Removal(as_yaml(stubs)))
+
+
+@contextlib.contextmanager
+def add_objects(lab: Lab, console: Console, objects: Sequence[Object]) -> Iterator[None]:
+    """Add objects of kubedrill's own for the time of a block."""
+    with remove_afterwards(
+        lab, [stub(item["apiVersion"], *ObjectKey.of(item)) for item in objects]
+    ):
+        with console.keeping_no_commands():  # one may be a Secret
+            lab.kubectl_retrying("apply", "--filename=-", stdin=as_yaml(objects))
+        yield
+
+
+def begin_clean_up(lab: Lab) -> None:
+    """Start to delete the probes' namespace, unless an administrator has created it.
+
+    That takes at least 5 s, which the removal of the application needs anyway.
+    """
+    ours = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
+    which = (f"--selector={ours}", f"--field-selector=metadata.name={manifest.NAMESPACE}")
+    lab.kubectl("delete", "namespaces", *which, "--wait=false", check=False)
+
+
+def as_yaml(objects: Sequence[Object]) -> str:
+    """Return objects as one manifest."""
+    return to_yaml([dict(item) for item in objects])
+
+
+def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
+    """Return a pod on a control plane, which network policies admit as they do the probe pod."""
+    labels = {**PROBES.labels, "kubedrill/pod": name}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "namespace": PROBES.namespace, "labels": labels},
+        "spec": {
+            "nodeName": node,
+            "automountServiceAccountToken": False,
+            "terminationGracePeriodSeconds": 0,
+            "tolerations": [{"operator": "Exists"}],
+            # Without a request, the pod would be the last on its node to get CPU.
+            "containers": [{**container, "resources": {"requests": {"cpu": "50m"}}}],
+        },
+    }
+
+
+def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
+    """Keep the probe pod on time while the application's pods start and take the host's CPU.
+
+    Each request would cost four queries of DNS, which no event is about.
+
+    Args:
+        services: those that keep their addresses during the run.
+    """
+    addresses = {}
+    for service in services:
+        address = service["spec"].get("clusterIP")
+        if address and not ports.is_headless(service):
+            metadata = service["metadata"]
+            addresses[f"{metadata['name']}.{metadata['namespace']}"] = address
+    free = find_free_millicores(lab, lab.control_planes()[0].name)
+    lab.monitor.comfort = Comfort(max(Comfort.millicores, min(free, _PROBE_MILLICORES)), addresses)
+
+
+def find_free_millicores(lab: Lab, name: str) -> int:
+    """Return what a node has left for requests. Its kubelet refuses a pod that wants more."""
+    nodes = lab.read(lambda: lab.api.items("/api/v1/nodes"))
+    (node,) = [node for node in nodes if node["metadata"]["name"] == name]
+    free = parse_quantity(node["status"]["allocatable"]["cpu"])
+    selector = f"spec.nodeName={name}"
+    for pod in lab.read(lambda: lab.api.items("/api/v1/pods", fieldSelector=selector)):
+        for container in all_containers(pod["spec"]):
+            free -= parse_quantity(container.get("resources", {}).get("requests", {}).get("cpu", 0))
+    return int(1000 * free)
+
+
+def read_offer(lab: Lab) -> Offer:
+    """Return what the cluster has for pods."""
+
+    def list_items(path: str) -> list[dict[str, Any]]:
+        return lab.read(lambda: lab.api.items(path))
+
+    nodes = {node["metadata"]["name"]: node for node in list_items("/api/v1/nodes")}
+    workers = [nodes[name] for name in names(lab.workers())]
+    room = {}
+    for resource in ("cpu", "memory"):
+        room[resource] = min(
+            parse_quantity(node["status"]["allocatable"][resource]) for node in workers
+        )
+    storage_classes = list_items("/apis/storage.k8s.io/v1/storageclasses")
+    priority_classes = list_items("/apis/scheduling.k8s.io/v1/priorityclasses")
+    return Offer(
+        workers=[labels_of(node) for node in workers],
+        control_planes=[labels_of(nodes[name]) for name in names(lab.control_planes())],
+        room=room,
+        storage_classes=[*CLASSES, *(item["metadata"]["name"] for item in storage_classes)],
+        priority_classes=[item["metadata"]["name"] for item in priority_classes],
+    )
+
+
+@contextlib.contextmanager
+def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
+    """Give all workers labels that no node has, for the time of a block unless they stay."""
+    command = ["kubectl", "label", "nodes", "--", *names(lab.workers())]
+    add = [*command, *(f"{key}={value}" for key, value in labels.items())]
+    node = lab.control_planes()[0]
+    if stays:
+        node.run(add)
+        yield
+        return
+    remove = [*command, *(f"{key}-" for key in labels)]
+    with journalled(lab, Script(node.name, shlex.join(add), shlex.join(remove))):
+        yield
+
+
+@contextlib.contextmanager
+def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
+    """Move CoreDNS to the control plane. If events hit it, every probe would fail."""
+    control_planes = [node.name for node in lab.control_planes()]
+    pods = lab.read(lambda: lab.api.pods("kube-system", "k8s-app=kube-dns"))
+    with contextlib.ExitStack() as undo:
+        if any(pod.node not in control_planes for pod in pods):
+            node = control_planes[0]
+            if move_back:
+                undo.enter_context(journalled(lab, Script(node, _patch_dns(""), _patch_dns(None))))
+            else:
+                lab.node(node).run(["sh", "-c", _patch_dns("")])
+            lab.say("CoreDNS moves to the control plane, so that events hit only your pods")
+        yield
+
+
+def place_dns_early(control_plane: Node) -> None:
+    """Let kubeadm put CoreDNS on the control plane, if it has yet to install CoreDNS."""
+    path = f"{kubeadm_config.PATCHES}/corednsdeployment-rehearsal+strategic.json"
+    control_plane.write([File(path, _select_dns_node(""))])
+
+
+def let_nodes_read_volumes(control_plane: Node) -> None:
+    """Let each kubelet read all PersistentVolumes and their claims.
+
+    A kubelet may read only those of its own pods, and a busy API server learns of a new pod after
+    the kubelet does. The refused kubelet then waits 10 to 15 s, which would count as downtime.
+    """
+    name = "kubedrill-nodes-read-volumes"
+    rules = [rbac.rule("", "persistentvolumeclaims persistentvolumes", "get")]
+    permission = rbac.grant(name, rules, {"kind": "Group", "name": "system:nodes"})
+    command = ["kubectl", f"--kubeconfig={init_phases.SUPER_ADMIN_CONF}", "create"]
+    control_plane.run([*command, "--validate=false", "--filename=-"], stdin=as_yaml(permission))
+
+
+def await_system_pods(lab: Lab) -> None:
+    """Wait until CoreDNS has moved, and kube-proxy runs with its CPU request."""
+
+    def are_ready() -> CheckResult:
+        proxies = lab.api.pods("kube-system", "k8s-app=kube-proxy")
+        if any(pod.deleting or not pod.ready for pod in proxies):
+            return False, "kube-proxy is still starting"
+        workers = names(lab.workers())
+        pods = lab.api.pods("kube-system", "k8s-app=kube-dns")
+        living = [pod for pod in pods if not pod.deleting]
+        moved = all(pod.ready and pod.node not in workers for pod in living)
+        return moved, "CoreDNS is still moving"
+
+    lab.expect_quietly(are_ready, lambda result: result, within=60)
+
+
+def _patch_dns(label_value: str | None) -> str:
+    """Return the command that ties CoreDNS to the control plane; with None, that frees it."""
+    patch = _select_dns_node(label_value)
+    return f"kubectl --namespace kube-system patch deployment coredns --patch '{patch}'"
+
+
+def _select_dns_node(label_value: str | None) -> str:
+    """Return the patch of CoreDNS's nodeSelector, as JSON."""
+    pod = {"spec": {"nodeSelector": {CONTROL_PLANE: label_value}}}
+    return json.dumps({"spec": {"template": pod}})
+
+
+def shorten_conntrack(lab: Lab) -> AbstractContextManager[object]:
+    """Lower conntrack's SYN_SENT timeout to 3 s on the probes' node.
+
+    Otherwise each new connection from the same port would go to the same dead pod for two
+    minutes, and so fail in later events.
+    """
+    lower = f"cat {_SYN_SENT} >{_SAVED_SYN_SENT}; echo 3 >{_SYN_SENT}"
+    undo = f"! [ -s {_SAVED_SYN_SENT} ] || cat {_SAVED_SYN_SENT} >{_SYN_SENT}"
+    node = lab.control_planes()[0].name
+    return journalled(lab, Script(node, lower, f"{undo}; rm -f {_SAVED_SYN_SENT}"))
+
+
+@contextlib.contextmanager
+def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterator[None]:
+    """Let the probe pod, and nobody else, through the user's network policies.
+
+    Args:
+        called: NAMESPACE/NAME of each Service with a port; None stands for all its ports.
+    """
+    policies = lab.read(lambda: lab.api.items("/apis/networking.k8s.io/v1/networkpolicies"))
+    services = lab.read(lambda: lab.api.items("/api/v1/services")) if policies else []
+    admissions = {}
+    for service in services:
+        for port in ports.tcp(service["spec"]):
+            if {(named(service), port["port"]), (named(service), None)}.isdisjoint(called):
+                continue
+            for policy in _admissions(lab, service, port, policies):
+                admissions[ObjectKey.of(policy)] = dict(policy)
+    if not admissions:
+        yield
+        return
+    lab.say(f"network policies admit the probe pod: {', '.join(key.name for key in admissions)}")
+    with journalled(lab, Objects(to_yaml(list(admissions.values())))):
+        yield
+
+
+def _admissions(
+    lab: Lab, service: Object, service_port: Object, policies: Sequence[Object]
+) -> Iterator[Object]:
+    """Yield a policy for each pod of a Service that the probe pod may not reach."""
+    if not service["spec"].get("selector"):
+        return
+    namespace = service["metadata"]["namespace"]
+    nearby = [policy for policy in policies if policy["metadata"]["namespace"] == namespace]
+    for pod in pods_of(lab.api, service):
+        pod_port = unreachable.target(service_port, pod)
+        if not pod_port:
+            continue
+        denying = unreachable.denying_ingress(nearby, PROBES, pod, pod_port)
+        if denying:
+            yield unreachable.admission(denying[0], service, PROBES, pod_port)

@@ -1,0 +1,216 @@
+"""Open the doors of an application: start Traefik if it has no controller, and try each route."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from kubedrill.course import tools, traefik
+from kubedrill.errors import BuildFailed, TimedOut
+from kubedrill.images.store import HELLO
+from kubedrill.kube import rbac
+from kubedrill.probes import manifest
+from kubedrill.rehearsal.install import adjustments
+from kubedrill.rehearsal.install.site import Site
+from kubedrill.rehearsal.plan import routing
+from kubedrill.rehearsal.plan.routing import TRAEFIK, Door
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Unmet
+from kubedrill.system.wait import CheckResult
+
+_PORT = 8000
+_ARGUMENTS = (
+    f"--entryPoints.web.address=:{_PORT}",
+    f"--providers.kubernetesIngress.ingressClass={TRAEFIK}",
+    # A Service without pods must give 503. Traefik's 404 could pass for the application's own.
+    "--providers.kubernetesIngress.allowEmptyServices",
+    "--providers.providersThrottleDuration=200ms",
+    "--serversTransport.insecureSkipVerify",
+    "--global.checkNewVersion=false",
+    "--log.level=ERROR",
+)
+# Seconds in which a controller must start, and learn the routes.
+_OPENS = 30
+_NOT_FOUND = 404
+_SERVER_ERROR = 500
+
+
+class Statuses(NamedTuple):
+    """The status of a route's request through its controller, and at its Service; 0 for none."""
+
+    door: int
+    direct: int
+
+
+@contextlib.contextmanager
+def open_doors(
+    lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings, *, has_rules: bool
+) -> Iterator[Rows]:
+    """Yield the rows of the doors that work, with a note for each other one.
+
+    Args:
+        has_rules: whether the cluster has the objects of `copy_rule` already.
+
+    Raises:
+        Unmet: the application responds to a route with an error of its own.
+    """
+    node = lab.control_planes()[0]
+    notes = []
+    of_traefik = [door for door in doors if door.needs_traefik]
+    try:
+        if of_traefik:
+            tools.send("traefik", traefik.BINARY, [node], site.console)
+            notes.append("Traefik serves your routes, without their annotations and filters")
+    except BuildFailed as error:
+        notes.append(f"routes without a controller are not measured: {error.what}")
+        doors = [door for door in doors if not door.needs_traefik]
+        of_traefik = []
+    if not doors:
+        yield Rows(notes=tuple(notes))
+        return
+    objects = objects_for(of_traefik, node.name)
+    if has_rules:
+        objects = [item for item in objects if item["kind"] != "Ingress"]
+    with adjustments.add_objects(lab, site.console, objects):
+        rows = judge_doors(doors, _try_doors(lab, site, doors, wanted), wanted)
+        yield replace(rows, notes=(*notes, *rows.notes))
+
+
+def objects_for(doors: Sequence[Door], node: str) -> list[dict[str, Any]]:
+    """Return the pod that tries the routes. If there are doors, it is their Traefik, too."""
+    if not doors:
+        return [adjustments.outside_events(TRAEFIK, node, {"name": "idle", "image": HELLO})]
+    container = {
+        "name": "traefik",
+        "image": HELLO,
+        "command": ["/traefik", *_ARGUMENTS],
+        "volumeMounts": [{"name": "binary", "mountPath": "/traefik", "readOnly": True}],
+    }
+    pod = adjustments.outside_events(TRAEFIK, node, container)
+    pod["spec"] |= {
+        "serviceAccountName": f"kubedrill-{TRAEFIK}",
+        "automountServiceAccountToken": True,
+        "volumes": [{"name": "binary", "hostPath": {"path": traefik.BINARY, "type": "File"}}],
+    }
+    service = {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": TRAEFIK, "namespace": manifest.NAMESPACE},
+        "spec": {
+            "selector": pod["metadata"]["labels"],
+            "ports": [{"port": 80, "targetPort": _PORT}],
+        },
+    }
+    identity = rbac.identity(f"kubedrill-{TRAEFIK}", manifest.NAMESPACE, traefik.FOR_INGRESSES)
+    copies = [copy_rule(door, number) for number, door in enumerate(doors, 1)]
+    return [*identity, *copies, service, pod]
+
+
+def copy_rule(door: Door, number: int) -> dict[str, Any]:
+    """Return an Ingress with only this rule. The user's own is meant for another controller."""
+    backend = door.rule.backend
+    service = {"name": backend.name, "port": {"number": door.backend_port}}
+    path = {"path": door.rule.path, "pathType": "Prefix", "backend": {"service": service}}
+    rule: dict[str, Any] = {"http": {"paths": [path]}}
+    if door.rule.host:
+        rule["host"] = door.rule.host
+    metadata = {
+        "name": f"kubedrill-{TRAEFIK}-{number}",
+        "namespace": backend.namespace,
+        "annotations": {"kubernetes.io/ingress.class": TRAEFIK},
+    }
+    about = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata}
+    return {**about, "spec": {"rules": [rule]}}
+
+
+def _try_doors(lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings) -> list[Statuses]:
+    """Return the statuses of the doors once all work, or else the last ones."""
+    statuses = [Statuses(0, 0)] * len(doors)
+    requests = []
+    for door in doors:
+        requests.append(_request(door, door.controller, door.port, wanted))
+        requests.append(_request(door, door.backend, door.backend_port, wanted))
+    curl = (
+        "exec",
+        "--stdin",
+        f"--namespace={manifest.NAMESPACE}",
+        TRAEFIK,
+        "--",
+        "curl",
+        "-K",
+        "-",
+    )
+
+    def send() -> list[Statuses]:
+        with site.console.keeping_no_commands():  # a header may hold a token
+            lines = lab.kubectl(*curl, stdin="next\n".join(requests), check=False).stdout.split()
+        codes = [int(line) for line in lines if line.isdecimal()]
+        if len(codes) == len(requests):
+            statuses[:] = map(Statuses, codes[::2], codes[1::2])
+        return statuses
+
+    def all_work(found: Sequence[Statuses]) -> CheckResult:
+        return all(_works(door, seen, wanted) for door, seen in zip(doors, found, strict=True)), ""
+
+    with contextlib.suppress(TimedOut):  # `judge_doors` tells of each door that does not work
+        lab.expect_quietly(send, all_work, within=_OPENS, every=0.1)
+    return statuses
+
+
+def _request(door: Door, service: str, port: int, wanted: Settings) -> str:
+    """Return the lines of curl's configuration for one request."""
+    namespace, _, name = service.partition("/")
+    scheme = "https" if port == 443 else "http"
+    address = f"{name}.{namespace}"
+    host = door.rule.host or address
+    options = [
+        ("url", f"{scheme}://{host}:{port}{door.rule.path}"),
+        ("connect-to", f"::{address}:"),
+        ("header", f"Host: {host}"),
+        *(("header", header) for header in wanted.header),
+        ("output", "/dev/null"),
+        ("max-time", "2"),
+        ("write-out", "%{http_code}\n"),
+    ]
+    lines = [f"{option} = {json.dumps(value, ensure_ascii=False)}\n" for option, value in options]
+    return "".join([*lines, "silent\ninsecure\ngloboff\n"])
+
+
+def _works(door: Door, statuses: Statuses, wanted: Settings) -> bool:
+    return routing.probe_of(door, wanted).is_good(statuses.door) or _is_own_refusal(door, statuses)
+
+
+def _is_own_refusal(door: Door, statuses: Statuses) -> bool:
+    """Return whether the application itself refuses the request, as it does without a login."""
+    # Other controllers may give 404 for a Service without pods, too.
+    is_ambiguous = statuses.door == _NOT_FOUND and not door.needs_traefik
+    return statuses.door == statuses.direct and 400 <= statuses.door < 500 and not is_ambiguous
+
+
+def judge_doors(doors: Sequence[Door], statuses: Sequence[Statuses], wanted: Settings) -> Rows:
+    """Return the rows of the doors that work, with a note for each other one.
+
+    Raises:
+        Unmet: the application responds to a route with an error of its own.
+    """
+    working = []
+    expected = []
+    notes = []
+    for door, seen in zip(doors, statuses, strict=True):
+        if _works(door, seen, wanted):
+            working.append(door)
+            expected.append(0 if routing.probe_of(door, wanted).is_good(seen.door) else seen.door)
+        elif min(seen) >= _SERVER_ERROR:
+            raise Unmet(
+                f"before any fault, {door.backend} responds to {door.name} with {seen.direct}"
+            )
+        else:
+            at_door, direct = (status or "no response" for status in seen)
+            why = f"its controller gives {at_door}, and {door.backend} itself {direct}"
+            notes.append(f"the route {door.name} is not measured: before any fault, {why}")
+    return replace(routing.rows_of(working, wanted, expected), notes=tuple(notes))

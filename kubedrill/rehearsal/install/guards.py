@@ -1,0 +1,112 @@
+"""Decide what a rehearsal applies and later deletes, and which clusters it refuses. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from kubedrill.application.metadata import api_group
+from kubedrill.application.objects import Located
+from kubedrill.application.pods import find_containers
+from kubedrill.kube.objects import Object
+from kubedrill.rehearsal.plan.manifests import stub
+from kubedrill.scenario.run_verdict import Inconclusive
+
+_NEW_CLUSTER = "without --name, a rehearsal has a cluster of its own"
+_NAMED_AT_MOST = 5
+
+
+class ObjectKey(NamedTuple):
+    """What identifies an object. The API returns cluster-wide objects without a namespace."""
+
+    kind: str
+    name: str
+    namespace: str = ""
+
+    @classmethod
+    def of(cls, item: Object) -> ObjectKey:
+        """Return the key of an object."""
+        metadata = item["metadata"]
+        return cls(item["kind"], metadata["name"], metadata.get("namespace", ""))
+
+
+def lacking_crds(objects: Sequence[Located], served_groups: Collection[str]) -> list[Located]:
+    """Return the custom objects whose CRD neither the cluster nor the files have."""
+    groups = set(served_groups)
+    for item in objects:
+        if item["kind"] == "CustomResourceDefinition":
+            groups.add(str(item.get("spec", {}).get("group")))
+    # A group without a dot is one of Kubernetes. If it is wrong, the API has to refuse it.
+    return [item for item in objects if "." in api_group(item) and api_group(item) not in groups]
+
+
+def describe_left_out(left_out: Sequence[Located]) -> str:
+    """Return the note on the objects of `lacking_crds`."""
+    kinds = sorted({item["kind"] for item in left_out})
+    return f"left out, since the cluster lacks their CRDs: {', '.join(kinds)}"
+
+
+def require_no_pods(left_out: Sequence[Located]) -> str:
+    """Return why the other objects are not to blame if they fail without those that are left out.
+
+    Raises:
+        Inconclusive: one of them has pods, so a part of the application would be missing.
+    """
+    advice = "to install their operators first: --needs PATH"
+    with_pods = [item for item in left_out if any(find_containers(item))]
+    if with_pods:
+        names = ", ".join(f"{item['kind']} {item.name}" for item in with_pods[:_NAMED_AT_MOST])
+        raise Inconclusive(f"these objects have pods, but no CRD: {names}; {advice}")
+    return f"it may need the objects that were left out; {advice}"
+
+
+def with_namespaces(objects: Sequence[Located]) -> list[Located]:
+    """Return objects after the Namespaces that they need and do not include."""
+    included = {item["metadata"]["name"] for item in objects if item["kind"] == "Namespace"}
+    missing = {}
+    for item in objects:
+        name = item["metadata"]["namespace"]
+        if name not in included:
+            missing[name] = item.like(dict(stub("v1", "Namespace", name)))
+    return [*missing.values(), *objects]
+
+
+def stubs_of(objects: Sequence[Located], served_groups: Collection[str]) -> list[Object]:
+    """Return the names of the objects that the cluster may have already.
+
+    The others are of the application's own CRDs, and are deleted with them.
+    """
+    served = [item for item in objects if api_group(item) in served_groups]
+    return [stub(item["apiVersion"], *ObjectKey.of(item)) for item in served]
+
+
+def exists(item: Object, existing: Collection[ObjectKey]) -> bool:
+    """Return whether the cluster had an object before the rehearsal, which must not delete it."""
+    key = ObjectKey.of(item)
+    return key in existing or ObjectKey(key.kind, key.name) in existing
+
+
+def require_no_conflict(existing: Collection[ObjectKey]) -> None:
+    """Refuse a user's cluster that has objects of the application. Namespaces may be shared.
+
+    Raises:
+        Inconclusive: a rehearsal would replace one of the user's objects.
+    """
+    conflicts = sorted(key for key in existing if key.kind != "Namespace")
+    if conflicts:
+        names = ", ".join(f"{key.kind} {key.name}" for key in conflicts[:_NAMED_AT_MOST])
+        raise Inconclusive(
+            f"the cluster has {names} already, which a rehearsal would replace and delete; "
+            f"{_NEW_CLUSTER}"
+        )
+
+
+def require_no_data_loss(lost_in_a_drain: Sequence[str]) -> None:
+    """Refuse a user's cluster in which the events would delete data.
+
+    Raises:
+        Inconclusive: other pods have data that a drain deletes.
+    """
+    if lost_in_a_drain:
+        data = "; ".join(lost_in_a_drain)
+        raise Inconclusive(f"a drain would delete data of other pods: {data}; {_NEW_CLUSTER}")

@@ -1,0 +1,129 @@
+"""Step 2, second half: install the user's objects for the time of one run, and aim the probes."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from kubedrill.application.metadata import named
+from kubedrill.errors import InvalidSpec
+from kubedrill.faults import user_data
+from kubedrill.host import cache
+from kubedrill.probes.own_service import OwnService
+from kubedrill.rehearsal.evidence import RowKind
+from kubedrill.rehearsal.install import adjustments, front_door, guards, kube_proxy
+from kubedrill.rehearsal.install.applier import Applier
+from kubedrill.rehearsal.install.release import Release
+from kubedrill.rehearsal.install.site import Site
+from kubedrill.rehearsal.install.startup import Startup
+from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
+from kubedrill.rehearsal.plan.service_probes import service_of
+from kubedrill.rehearsal.play import clients, sources
+from kubedrill.rehearsal.play.application import Application
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.measure import duration
+from kubedrill.scenario.run_verdict import Inconclusive, Unmet
+from kubedrill.system import paths
+
+
+@dataclass(frozen=True)
+class Installed:
+    """An application that is ready, and its plan with the rows that the cluster has shown."""
+
+    application: Application
+    start: Startup
+    plan: RehearsalPlan
+
+
+@contextlib.contextmanager
+def install(lab: Lab, plan: RehearsalPlan, site: Site, *, stays: bool) -> Iterator[Installed]:
+    """Yield the application once it is ready, and remove it afterwards unless it `stays`.
+
+    Raises:
+        Inconclusive: the cluster is refused, lacks something, or the time ran out.
+        Unmet: the API refuses an object, a Job fails, a pod crashes, or a route is broken.
+    """
+    for note in plan.omissions:
+        lab.note(note)
+    if plan.doors.broken:
+        raise Unmet("; ".join(plan.doors.broken))
+    if site.borrowed:
+        guards.require_no_data_loss(_lost_in_a_drain(lab))
+    with contextlib.ExitStack() as undo, _acknowledging_ctrl_c(lab, stays=stays):
+        if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
+            undo.callback(kube_proxy.await_restart, lab)
+        installer = Applier(lab, site, undo, duration(plan.settings.timeout), stays=stays)
+        if plan.needs.objects:
+            installer.install(plan.needs, is_judged=False)
+        if plan.upgrade:
+            directory = undo.enter_context(cache.workplace(paths.cache()))
+            release = Release(lab, installer, plan, directory)
+            application, start = release.install_old()
+            application.release = release
+        else:
+            application, start = installer.install(plan.manifests, is_judged=True)
+        adjustments.await_system_pods(lab)
+        try:
+            plan = plan.as_installed(application.with_services())
+        except InvalidSpec as error:
+            raise Inconclusive(f"with all that operators have created, {error.what}") from error
+        with start.blaming():
+            plan = _aim(lab, plan, site, application, undo)
+        yield Installed(application, start, plan)
+
+
+@contextlib.contextmanager
+def _acknowledging_ctrl_c(lab: Lab, *, stays: bool) -> Iterator[None]:
+    """The removal takes many seconds, in which a user might resort to `kill -9`."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        if not stays:
+            lab.say("interrupted: removing what the rehearsal has installed")
+        raise
+
+
+def _aim(
+    lab: Lab, plan: RehearsalPlan, site: Site, application: Application, undo: contextlib.ExitStack
+) -> RehearsalPlan:
+    """Start all that measures the application. Return the plan with the routes that work."""
+    if plan.doors.broken:
+        raise Unmet("; ".join(plan.doors.broken))
+    undo.enter_context(adjustments.admit_probes(lab, plan.called_ports()))
+    opening = front_door.open_doors(
+        lab, site, plan.doors.all, plan.settings, has_rules=plan.upgrade is not None
+    )
+    plan = plan.with_routes(undo.enter_context(opening))
+    for note in (*plan.doors.notes, *plan.rows.notes):
+        lab.note(note)
+    inventory = application.with_services()
+    services = {named(service): service for service in inventory.services}
+
+    def add(probe: OwnService) -> str:
+        return lab.services.add(probe, services.get(service_of(probe)))
+
+    for probe in plan.rows.in_probe_pod.values():
+        add(probe)
+    kept = {row: add(probe) for row, probe in plan.rows.list_kept_probes().items()}
+    plan = replace(plan, rows=plan.rows.with_kept_lanes(kept))
+
+    workloads = {str(workload): workload for workload in inventory.workloads}
+    started = {}
+    with_rows = zip(plan.settings.clients, plan.rows.of_kind(RowKind.CLIENT), strict=True)
+    for number, (client, row) in enumerate(with_rows, 1):
+        lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
+        started[row.name] = undo.enter_context(clients.run(lab, site, client, row, number))
+    for row in plan.rows.of_kind(RowKind.PODS):
+        watching = sources.watch_ready_pods(lab, row, workloads[row.service])
+        started[row.name] = undo.enter_context(watching)
+    application.watch(plan.rows, started)
+    lab.say(f"probes: {'; '.join(f'{row.name} ({row.request})' for row in plan.rows.all)}")
+    return plan
+
+
+def _lost_in_a_drain(lab: Lab) -> list[str]:
+    lost: list[str] = []
+    for node in lab.workers():
+        lost += user_data.evicted(lab.cluster, node.name)
+    return lost

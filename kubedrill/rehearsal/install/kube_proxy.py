@@ -1,0 +1,96 @@
+"""Keep kube-proxy as prompt as it is in production, where nodes do not share their cores."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Iterator, Sequence
+
+from kubedrill.application.metadata import named
+from kubedrill.bootstrap import init_phases
+from kubedrill.errors import KubedrillError
+from kubedrill.faults.changes import Script
+from kubedrill.kube.objects import Object
+from kubedrill.providers.base import Node, names
+from kubedrill.rehearsal.install import adjustments
+from kubedrill.scenario.lab import Lab
+
+# What the clouds' clusters request for kube-proxy. kubeadm requests nothing.
+_MILLICORES = 100
+_REQUESTS = {"cpu": f"{_MILLICORES}m"}
+_KUBECTL = "kubectl --namespace kube-system"
+_RECONNECT = """\
+crictl ps --quiet --name '^kube-proxy$' | xargs --no-run-if-empty crictl stop
+systemctl restart kubelet
+"""
+
+
+@contextlib.contextmanager
+def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
+    """Give kube-proxy a CPU request, for the time of a block unless it `stays`.
+
+    Without one, it gets no CPU while the application's pods start. It then sends requests to pods
+    that ended seconds ago, and a sound application fails.
+    """
+    with contextlib.ExitStack() as undo:
+        if _lacks_request(lab) and _has_room(lab):
+            node = lab.control_planes()[0]
+            add = _set_requests(_REQUESTS)
+            if stays:
+                node.run(["sh", "-ec", add])
+            else:
+                remove = _set_requests({"cpu": None})
+                undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
+        yield
+
+
+def await_restart(lab: Lab) -> None:
+    """Wait until kube-proxy runs again after `request_cpu`, so that the next command can start."""
+    wait = f"{_KUBECTL} rollout status daemonset kube-proxy --timeout=30s"
+    with contextlib.suppress(KubedrillError):  # the check of the cluster's health follows
+        lab.control_planes()[0].run(["sh", "-c", wait])
+
+
+def request_cpu_early(control_plane: Node) -> None:
+    """Give kube-proxy its CPU request as soon as kubeadm has created its DaemonSet."""
+    script = [
+        f"export KUBECONFIG={init_phases.SUPER_ADMIN_CONF}",
+        f"{_KUBECTL} wait --for=create daemonset kube-proxy --timeout=10s",
+        _set_requests(_REQUESTS),
+    ]
+    control_plane.run(["sh", "-ec", "\n".join(script)])
+
+
+def _lacks_request(lab: Lab) -> bool:
+    for daemon_set in lab.read(lambda: lab.api.items("/apis/apps/v1/daemonsets")):
+        if named(daemon_set) == "kube-system/kube-proxy":
+            container = daemon_set["spec"]["template"]["spec"]["containers"][0]
+            return not container.get("resources")
+    return False
+
+
+def _has_room(lab: Lab) -> bool:
+    """On a full node, kube-proxy's priority would evict a pod of the user's."""
+    nodes = names([*lab.control_planes(), *lab.workers()])
+    return all(adjustments.find_free_millicores(lab, node) >= 2 * _MILLICORES for node in nodes)
+
+
+def _set_requests(requests: Object) -> str:
+    """Return a script that replaces all pods at once. Their rules stay in the kernel meanwhile."""
+    container = {"name": "kube-proxy", "resources": {"requests": requests}}
+    patch = json.dumps({"spec": {"template": {"spec": {"containers": [container]}}}})
+    return (
+        f"{_KUBECTL} patch daemonset kube-proxy --patch '{patch}'\n"
+        f"{_KUBECTL} delete pods --selector k8s-app=kube-proxy --wait=false"
+    )
+
+
+def reconnect(lab: Lab, nodes: Sequence[str]) -> None:
+    """Restart the kubelet and kube-proxy of workers that were cut off.
+
+    Both would wait for up to half a minute before they try the API again, and that time would
+    count as the application's outage. Pods keep running.
+    """
+    for node in lab.workers():
+        if node.name in nodes:
+            node.run(["sh", "-c", _RECONNECT])

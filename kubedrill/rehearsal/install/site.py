@@ -1,0 +1,188 @@
+"""Step 2, first half: get a cluster that has the application's images."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import chain
+
+from kubedrill.clusters import load, loaded_images
+from kubedrill.clusters.cluster import Cluster, lab
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.images import archives
+from kubedrill.providers.base import Node
+from kubedrill.rehearsal.install import adjustments, kube_proxy
+from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
+from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.pool import Pool
+from kubedrill.system.locks import only_one
+from kubedrill.terminal.console import Console
+
+MAX_ZONES = 3
+# Images that are read or loaded at the same time: Docker and tar use one core for each.
+_AT_ONCE = 4
+# A kubelet renews its lease after a quarter of its duration, so it may stall for 6 s before its
+# node is NotReady. An autoscaler would need 15 s to give a new workload its minimum.
+TUNED = {
+    "controllerManager": {
+        "node-monitor-grace-period": "7s",
+        "node-monitor-period": "500ms",
+        "horizontal-pod-autoscaler-sync-period": "2s",
+    },
+    "kubeletConfig": {
+        "nodeLeaseDurationSeconds": "4",
+        "nodeStatusUpdateFrequency": "3s",
+        # The default, unless the frequency above is set. Each report wakes all nodes' daemons.
+        "nodeStatusReportFrequency": "5m",
+    },
+}
+# For a cluster that never gets a second control plane. Leaders would write four leases a second.
+_WITHOUT_ELECTIONS = {
+    **TUNED,
+    "controllerManager": {**TUNED["controllerManager"], "leader-elect": "false"},
+    "scheduler": {"leader-elect": "false"},
+}
+
+
+@dataclass(frozen=True)
+class Site:
+    """The cluster of a rehearsal.
+
+    Args:
+        images: the full names of the images that the nodes were given.
+        borrowed: whether the user named the cluster. Nothing in it may be lost then.
+        kept: whether the new cluster stays after the rehearsal.
+    """
+
+    cluster: Cluster
+    console: Console
+    images: frozenset[str]
+    borrowed: bool
+    kept: bool
+
+
+@contextlib.contextmanager
+def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool) -> Iterator[Site]:
+    """Yield the cluster of that name, or a new one that is deleted afterwards unless `keep`.
+
+    Raises:
+        KubedrillError: an image is missing, or there is no usable cluster.
+    """
+    borrowed = bool(name)
+    needs = cluster_needs(plan, borrowed=borrowed, kept=keep)
+    for drill in plan.drills:
+        runner.build(drill, console)
+    instead = "to rehearse on a new cluster, leave out --name"
+    pool = Pool(
+        name=name,
+        fresh=not borrowed,
+        keep=keep,
+        merge=False,
+        instead=instead,
+        once_serving=_adjust_early,
+    )
+    with contextlib.closing(pool), contextlib.ExitStack() as connections:
+        with contextlib.ExitStack() as open_files, ThreadPoolExecutor(_AT_ONCE) as background:
+            read = partial(_read_image, console, open_files)
+            # These come first, so that a missing one costs no cluster.
+            images = list(background.map(read, dict.fromkeys(plan.settings.image)))
+            reading = [
+                background.submit(_try_to_read, read, console, name)
+                for name in _find_in_docker(plan, console, images)
+            ]
+            cluster = pool.cluster(needs)
+            connections.enter_context(pool.kept_open())
+            with only_one(cluster.spec.name):
+                found = filter(None, (future.result() for future in as_completed(reading)))
+                images = list(
+                    background.map(partial(_load, cluster, console), chain(images, found))
+                )
+                if borrowed and images:
+                    loaded_images.remove_replaced(lab(console).provider, cluster, console)
+        yield Site(cluster, console, _names(images), borrowed, keep)
+        if keep:
+            command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
+            console.say(f"the cluster stays; to use it: {command}")
+
+
+def _adjust_early(control_plane: Node) -> None:
+    """Adjust a new cluster as soon as its API serves.
+
+    CoreDNS and kube-proxy are spared a second start. If their changes fail or come too late, the
+    installation makes them.
+    """
+    with contextlib.suppress(KubedrillError):
+        adjustments.place_dns_early(control_plane)
+        kube_proxy.request_cpu_early(control_plane)
+    with contextlib.suppress(KubedrillError):  # without it, a pod may start a few seconds later
+        adjustments.let_nodes_read_volumes(control_plane)
+
+
+def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenario:
+    """Return the cluster requirements of all events, as a drill without a body.
+
+    Raises:
+        InvalidSpec: no new cluster fits all drills.
+    """
+    workers = int(plan.settings.workers)
+    arguments = TUNED if kept or plan.drills else _WITHOUT_ELECTIONS
+    settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": arguments}
+    needs = Scenario(NAME, "", "", lambda _: None, {"workers": 2} if borrowed else settings)
+    for drill in plan.drills:
+        wanted = drill.lenient() if borrowed else drill
+        needs = replace(needs, needs=wanted.within(needs.needs).needs)
+    if borrowed:
+        return needs
+    for drill in plan.drills:
+        misfits = drill.lenient().misfits(needs.spec("rehearsal"))
+        if misfits:
+            what = f"{drill.name} needs another cluster than the other events"
+            raise InvalidSpec(what, evidence=misfits)
+    return needs
+
+
+def _read_image(console: Console, open_files: contextlib.ExitStack, image: str) -> load.Archive:
+    with console.step(f"read {image}"):
+        return open_files.enter_context(load.found(lab(console).engine, image))
+
+
+def _try_to_read(
+    read: Callable[[str], load.Archive], console: Console, image: str
+) -> load.Archive | None:
+    """Docker may have an image without all its layers, or only for another processor."""
+    try:
+        return read(image)
+    except KubedrillError as error:
+        console.say(f"Docker could not export {image}, so the nodes will pull it: {error.what}")
+        return None
+
+
+def _find_in_docker(
+    plan: RehearsalPlan, console: Console, given: Sequence[load.Archive]
+) -> list[str]:
+    """Return the images of the manifests that Docker has, and `--image` does not give."""
+    engine = lab(console).engine
+    images = []
+    for image in plan.images():
+        full_name = archives.full_name(image)
+        if full_name and full_name not in _names(given) and engine.has_image(image):
+            images.append(image)
+    return images
+
+
+def _load(cluster: Cluster, console: Console, archive: load.Archive) -> load.Archive:
+    with console.step(f"loaded {', '.join(archive.names)}"):
+        fallback = load.distribute(archive, cluster.nodes)
+    if fallback:
+        console.say(fallback)
+    return archive
+
+
+def _names(images: Sequence[load.Archive]) -> frozenset[str]:
+    names: set[str] = set()
+    for archive in images:
+        names.update(archive.all_names())
+    return frozenset(names)

@@ -1,0 +1,303 @@
+"""Wait for an application's first start. Give up early on what cannot start, and say why."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from kubedrill.application import operators, workloads
+from kubedrill.application.metadata import key_of, named
+from kubedrill.errors import TimedOut
+from kubedrill.kube import objects
+from kubedrill.kube.network import to_yaml
+from kubedrill.kube.objects import Object
+from kubedrill.rehearsal.install import hindrances
+from kubedrill.rehearsal.install.hindrances import Reference, StartupCrash
+from kubedrill.rehearsal.plan.manifests import stub
+from kubedrill.rehearsal.play import readiness
+from kubedrill.rehearsal.play.application import Application
+from kubedrill.rehearsal.play.sources import BrokenSource
+from kubedrill.rehearsal.play.user_check import one_line
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Inconclusive, Unmet
+from kubedrill.system.wait import CheckResult
+
+# Crashes after which a pod is given up if nothing else runs that it could wait for.
+_CRASHES_ALONE = 2
+# The same beside other pods, counted since one of those got ready. This takes over a minute.
+_CRASHES_BESIDE_OTHERS = 4
+# Seconds for which an operator must have created nothing new.
+_SETTLED = 8
+# Seconds for which a Job that is no hook is awaited. It may never end, as a load generator.
+_JOBS = 30
+_Items = Sequence[Object]
+
+
+class _GivenUp(Exception):
+    """Carries a verdict past the handlers of timeouts."""
+
+    def __init__(self, text: str, *, is_own_fault: bool) -> None:
+        super().__init__(text)
+        self.is_own_fault = is_own_fault
+
+
+class Startup:
+    """The start of some objects.
+
+    Args:
+        excuse: why the objects are not to blame if they fail; '' if nothing excuses them.
+        witness: gets the application's objects at each look, if they replace another version. That
+            version has run here, so the objects are to blame if they do not get ready in time.
+    """
+
+    def __init__(
+        self,
+        lab: Lab,
+        application: Application,
+        applied: _Items,
+        excuse: str,
+        witness: Callable[[_Items], object] | None = None,
+    ) -> None:
+        self._witness = witness
+        self._lab = lab
+        self._application = application
+        self._excuse = excuse
+        self._custom = [item for item in applied if operators.may_create_pods(item)]
+        creators = ("Job", "Role", "ClusterRole")
+        has_creator = any(item["kind"] in creators for item in applied)
+        self._may_be_created = has_creator or any(
+            "." in item["apiVersion"] for item in self._custom
+        )
+        self._hindered_since: dict[str, float] = {}
+        # The pods and Jobs that have worked, and the count of each crash when the last one did.
+        self._worked: set[str] = set()
+        self._crashes_before: dict[str, int] = {}
+        self._crashed: set[str] = set()
+        self._newest_objects: tuple[set[str], float] = (set(), 0.0)
+
+    def await_hook(self, hook: Object) -> None:
+        """Wait for the end of a Job or a Pod. Raise Unmet or Inconclusive unless it succeeds."""
+        title = f"the hook {hook['kind']} {named(hook)}"
+
+        def has_ended(items: _Items) -> CheckResult:
+            for item in items:
+                if key_of(item) != key_of(hook):
+                    continue
+                if item.get("status", {}).get("phase") == "Failed":
+                    raise _GivenUp(self._with_logs(f"{title} failed", [item]), is_own_fault=True)
+                return _has_succeeded(item), "it is running"
+            return False, "it is not created"
+
+        self._await(f"{title} ends", has_ended)
+
+    def await_task(self, command: str, has_ended: Callable[[], bool]) -> None:
+        """Wait for a program that creates the objects. Raise if one of them cannot start."""
+        self._await(f"{command} ends", lambda _: (has_ended(), f"{command} is still running"))
+        with self.blaming():  # a Job that has failed just now has the better words
+            self._lab.read(self._look)
+
+    def await_workloads(self, *, needs_pods: bool) -> None:
+        """Wait until all workloads are ready, also those of operators, and until Jobs have ended.
+
+        Args:
+            needs_pods: whether to wait for an operator that has created no pod at all.
+
+        Raises:
+            Unmet: the application itself is at fault.
+            Inconclusive: the cluster lacks something, or the time ran out.
+        """
+        self._await("all workloads are ready", partial(self._are_ready, needs_pods=needs_pods))
+        with self.blaming():
+            try:
+                self._lab.expect_quietly(self._look, _have_jobs_ended, within=_JOBS)
+            except TimedOut as error:
+                self._lab.note(f"not judged, since they go on running: {error.evidence[0]}")
+
+    @contextlib.contextmanager
+    def blaming(self) -> Iterator[None]:
+        """Give a failure in the block its verdict. With an excuse, that is never Unmet."""
+        try:
+            yield
+        except (_GivenUp, Unmet) as error:
+            is_own_fault = isinstance(error, Unmet) or error.is_own_fault
+            if is_own_fault and not self._excuse:
+                raise Unmet(str(error)) from error
+            raise Inconclusive("; ".join(filter(None, [str(error), self._excuse]))) from error
+
+    @contextlib.contextmanager
+    def responding(self) -> Iterator[None]:
+        """Blame the application if its Services do not respond in the block, and quote its logs."""
+        with self.blaming():
+            try:
+                yield
+            except BrokenSource:
+                raise
+            except (Inconclusive, Unmet) as error:
+                if isinstance(error, Inconclusive) and error.cause == "busy":
+                    raise
+                raise Unmet(self._with_logs(str(error), self._list_suspects())) from error
+
+    def _await(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
+        seen = [what]
+
+        def check_and_note(items: _Items) -> CheckResult:
+            holds, seen[0] = check(items)
+            return holds, seen[0]
+
+        timeout = self._application.timeout
+        with self.blaming():
+            try:
+                self._lab.expect(what, self._look, check_and_note, within=timeout, every=0.5)
+            except BrokenSource:
+                raise
+            except (Inconclusive, Unmet) as error:
+                if isinstance(error, Inconclusive) and error.cause == "busy":
+                    raise
+                items = self._lab.read(self._application.list_own)
+                crashes = list(hindrances.find_crashes(items))
+                pods = [crash.pod for crash in crashes] or self._list_suspects()
+                text = f"after {timeout:g} s, {seen[0]}" if self._witness else str(error)
+                text = "; ".join([text, *self._list_failed_probes(pods)])
+                text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
+                raise _GivenUp(text, is_own_fault=bool(crashes or self._witness)) from error
+
+    def _look(self) -> _Items:
+        """Return the application's objects. Raise if waiting cannot help."""
+        items = self._application.list_own()
+        if self._witness:
+            self._witness(items)
+        self._give_up_on_hindrances(items)
+        self._give_up_on_crashes(items)
+        return items
+
+    def _give_up_on_hindrances(self, items: _Items) -> None:
+        refusals = self._lab.api.items("/api/v1/events", fieldSelector="reason=FailedCreate")
+        missing = self._find_missing(items)
+        now = self._lab.now()
+        lasting = {}
+        for hindrance in hindrances.find(
+            items, refusals, missing, may_be_created=self._may_be_created
+        ):
+            since = self._hindered_since.get(hindrance.subject, now)
+            lasting[hindrance.subject] = since
+            if now - since >= self._lab.cluster.limit(hindrance.patience):
+                text = self._with_logs(hindrance.text, hindrance.pods)
+                raise _GivenUp(text, is_own_fault=hindrance.is_own_fault)
+        self._hindered_since = lasting
+
+    def _find_missing(self, items: _Items) -> set[Reference]:
+        wanted: set[Reference] = set()
+        for item in items:
+            if item["kind"] == "Pod" and item.get("status", {}).get("phase") == "Pending":
+                wanted.update(hindrances.list_references(item))
+        missing = set()
+        for kind, namespace, name in wanted:
+            path = f"/api/v1/namespaces/{namespace}/{kind.lower()}s"
+            if not self._lab.api.items(path, fieldSelector=f"metadata.name={name}"):
+                missing.add((kind, namespace, name))
+        return missing
+
+    def _give_up_on_crashes(self, items: _Items) -> None:
+        """Many programs crash until their database is up, so each success gives them more time."""
+        crashes = list(hindrances.find_crashes(items))
+        for crash in crashes:
+            if crash.subject not in self._crashed:
+                self._crashed.add(crash.subject)
+                self._lab.say(self._with_logs(f"{crash.subject} has crashed", [crash.pod]))
+        others = [item for item in items if self._may_help(item)]
+        working = {named(item) for item in others if objects.is_ready(item) or _has_succeeded(item)}
+        if not working <= self._worked:
+            self._worked |= working
+            self._crashes_before = {crash.subject: crash.count for crash in crashes}
+        if self._custom or len(working) < len(others):
+            return
+        allowed = _CRASHES_BESIDE_OTHERS if others else _CRASHES_ALONE
+        for crash in crashes:
+            if crash.count - self._crashes_before.get(crash.subject, 0) >= allowed:
+                raise _GivenUp(self._describe(crash), is_own_fault=True)
+
+    def _may_help(self, item: Object) -> bool:
+        """Return whether an object is a pod that has never crashed."""
+        if item["kind"] != "Pod" or item.get("status", {}).get("phase") == "Failed":
+            return False
+        return f"the pod {named(item)}" not in self._crashed
+
+    def _describe(self, crash: StartupCrash) -> str:
+        return self._with_logs(f"{crash.subject} has crashed {crash.count} times", [crash.pod])
+
+    def _are_ready(self, items: _Items, *, needs_pods: bool) -> CheckResult:
+        ready, why = readiness.all_ready(workloads.inventory(items))
+        if not self._custom:
+            return ready, why
+        now = self._lab.now()
+        uids = {item["metadata"]["uid"] for item in items}
+        if uids != self._newest_objects[0] or not self._newest_objects[1]:
+            self._newest_objects = uids, now
+        if not ready:
+            return False, why
+        if needs_pods and not any(item["kind"] == "Pod" for item in items):
+            return False, "no operator has created a pod"
+        if now - self._newest_objects[1] < self._lab.cluster.limit(_SETTLED):
+            return False, "an operator may create more pods"
+        unready = self._find_unready_custom_objects()
+        return not unready, "; ".join(unready) or why
+
+    def _find_unready_custom_objects(self) -> list[str]:
+        stubs = []
+        for item in self._custom:
+            metadata = item["metadata"]
+            stubs.append(
+                stub(item["apiVersion"], item["kind"], metadata["name"], metadata["namespace"])
+            )
+        arguments = ("get", "--output=json", "--filename=-")
+        response = json.loads(self._lab.kubectl(*arguments, stdin=to_yaml(stubs)).stdout)
+        unready = []
+        for item in response.get("items", [response]):
+            condition = hindrances.find_condition(item, "Ready", "False")
+            if condition:
+                why = condition.get("message") or condition.get("reason")
+                unready.append(
+                    f"the {item['kind']} {item['metadata']['name']} is not ready ({why})"
+                )
+        return unready
+
+    def _list_suspects(self) -> list[Object]:
+        pods = self._lab.read(self._application.inventory).pods
+        return [pod for pod in pods if not objects.is_ready(pod) or objects.restarts(pod)]
+
+    def _list_failed_probes(self, pods: _Items) -> list[str]:
+        """Return what the kubelet last said of the probes of one of these pods, if anything."""
+        path = "/api/v1/events"
+        events = self._lab.read(lambda: self._lab.api.items(path, fieldSelector="reason=Unhealthy"))
+        uids = {pod["metadata"]["uid"] for pod in pods}
+        own = [event for event in events if event["involvedObject"].get("uid") in uids]
+        newest = sorted(own, key=objects.last_seen)[-1:]
+        return [one_line(str(event.get("message")).splitlines()) for event in newest]
+
+    def _with_logs(self, text: str, pods: _Items) -> str:
+        """Return a text with the last lines of some pods."""
+        parts = [text]
+        for pod in pods[:3]:
+            name = pod["metadata"]["name"]
+            flags = ["--namespace", pod["metadata"]["namespace"], "--tail=3", "--ignore-errors"]
+            arguments = ("logs", name, "--all-containers", *flags)
+            log = self._lab.kubectl(*arguments, check=False).stdout.strip()
+            if log:
+                parts.append(f"{name} logged: {one_line(log.splitlines())}")
+        return "; ".join(parts)
+
+
+def _has_succeeded(item: Object) -> bool:
+    is_finished_pod = item.get("status", {}).get("phase") == "Succeeded"
+    return is_finished_pod or bool(hindrances.find_condition(item, "Complete"))
+
+
+def _have_jobs_ended(items: _Items) -> CheckResult:
+    running = []
+    for item in items:
+        is_awaited = item["kind"] == "Job" and not item["spec"].get("suspend")
+        if is_awaited and not _has_succeeded(item):
+            running.append(f"the Job {named(item)}")
+    return not running, ", ".join(running)

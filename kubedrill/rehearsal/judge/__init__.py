@@ -1,0 +1,1 @@
+"""Step 4: turn evidence into cells and a verdict. Pure. Start with `verdict.py`."""

@@ -1,0 +1,145 @@
+"""The user's objects as a rehearsal applies them, and what a check-up finds in them. Pure."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from kubedrill.application import defaults, operators
+from kubedrill.application.metadata import named
+from kubedrill.application.objects import Located
+from kubedrill.application.pods import find_containers
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup import component, rules
+from kubedrill.checkup.findings import Disruption, Finding
+from kubedrill.checkup.gate import Gate
+from kubedrill.images import archives
+from kubedrill.kube.objects import Object
+from kubedrill.rehearsal.evidence import Advice
+
+
+@dataclass(frozen=True)
+class Manifests:
+    """The objects of an application.
+
+    Args:
+        namespace: that of objects without one.
+        later_hooks: those that only an upgrade or a rollback runs.
+        previous: the old version, if the findings are for a release.
+    """
+
+    objects: Sequence[Located]
+    namespace: str = ""
+    allowed: Sequence[str] = ()
+    later_hooks: Sequence[Located] = ()
+    previous: Inventory | None = None
+
+    @cached_property
+    def placed(self) -> list[Located]:
+        """The objects, each with a name and a namespace. Cluster-wide kinds ignore the latter."""
+        placed = _copy(self.objects)
+        for item in placed:
+            # A YAML anchor may share the metadata with a pod template.
+            metadata = dict(item["metadata"])
+            item["metadata"] = metadata
+            metadata["namespace"] = metadata.get("namespace") or self.namespace or "default"
+            if not metadata.get("name"):
+                metadata["name"] = f"{metadata.pop('generateName')}rehearsal"
+        return placed
+
+    @cached_property
+    def inventory(self) -> Inventory:
+        """The model that the rules of a check-up read."""
+        inventory = replace(defaults.inventory(self.placed), previous=self.previous)
+        Gate(allowed=self.allowed).annotate(inventory)
+        return inventory
+
+    @cached_property
+    def findings(self) -> list[Finding]:
+        """The findings that the user has not accepted."""
+        return [finding for finding in rules.findings_of(self.inventory) if not finding.accepted]
+
+    @cached_property
+    def advice(self) -> tuple[Advice, ...]:
+        """The findings as cells cite them."""
+        advice = []
+        for finding in self.findings:
+            explains = tuple(filter(finding.explains, Disruption))
+            advice.append(Advice(finding.rule, _cite(finding), self._services(finding), explains))
+        return tuple(advice)
+
+    def _services(self, finding: Finding) -> tuple[str, ...]:
+        """Return the Services that send requests to the subject of a finding."""
+        for workload in self.inventory.serving:
+            if workload.item is finding.subject:
+                return tuple(named(service) for service in workload.services)
+        return ()
+
+    @property
+    def has_fixes(self) -> bool:
+        """Whether a finding has a patch."""
+        return any(finding.patch for finding in self.findings)
+
+    @property
+    def defines_kinds(self) -> bool:
+        """Whether the files have CRDs, and so perhaps an operator."""
+        return any(item["kind"] == "CustomResourceDefinition" for item in self.objects)
+
+    @property
+    def has_custom_kinds(self) -> bool:
+        """Whether an operator may create pods and Services for one of the objects."""
+        return any(map(operators.may_create_pods, self.objects))
+
+    def with_later_hooks(self) -> Manifests:
+        """Return all objects that Helm stores with a release."""
+        return replace(self, objects=[*self.objects, *self.later_hooks], later_hooks=())
+
+    def images(self) -> list[str]:
+        """Return the images of all containers, each once."""
+        images = [container["image"] for container in find_containers(self.placed)]
+        return list(dict.fromkeys(images))
+
+    def fixed(self) -> Manifests:
+        """Return the objects as kustomize makes them with the component of the check-up."""
+        return replace(self, objects=component.apply(self.objects, self.findings, self.inventory))
+
+    def to_apply(self, loaded: Collection[str]) -> list[Located]:
+        """Return the objects for a cluster that has these images, by their full names."""
+        objects = _copy(self.placed)
+        for container in find_containers(objects):
+            # Kubernetes would pull the tag `latest` even if the node has it.
+            if archives.full_name(container["image"]) in loaded:
+                container["imagePullPolicy"] = "IfNotPresent"
+        for item in objects:
+            if item["kind"] == "Job" and isinstance(item.get("spec"), dict):
+                item["spec"].pop("ttlSecondsAfterFinished", None)  # its end would go unseen
+        return objects
+
+    def claims(self) -> list[Object]:
+        """Return the PersistentVolumeClaims that StatefulSets will create, as stubs."""
+        claims = []
+        for workload in self.inventory.workloads:
+            for name in workload.claim_names():
+                claims.append(stub("v1", "PersistentVolumeClaim", name, workload.namespace))
+        return claims
+
+
+def stub(api_version: str, kind: str, name: str, namespace: str = "") -> Object:
+    """Return as much of an object as kubectl needs to find it."""
+    metadata = {"name": name, "namespace": namespace} if namespace else {"name": name}
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
+
+
+def _copy(objects: Sequence[Located]) -> list[Located]:
+    return [item.like(copy.deepcopy(dict(item))) for item in objects]
+
+
+def _cite(finding: Finding) -> str:
+    problem = f"{finding.workload}: {finding.what} ({finding.rule}, {finding.place})"
+    if finding.explains(Disruption.RELEASE):
+        return f"{problem}: {finding.hurts}; fix: {finding.no_patch}"
+    if finding.patch:
+        return f"{problem}; fix: {finding.remedy}"
+    return f"{problem}; {finding.remedy}"

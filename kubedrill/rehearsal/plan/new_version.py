@@ -1,0 +1,140 @@
+"""The step from the old version to the new one, as the files show it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from kubedrill.application import ports
+from kubedrill.application.metadata import key_of, named
+from kubedrill.application.objects import list_hooks
+from kubedrill.application.rendering import Chart
+from kubedrill.application.workloads import Inventory
+from kubedrill.errors import KubedrillError
+from kubedrill.probes import own_service
+from kubedrill.rehearsal.evidence import RowKind, TableRow
+from kubedrill.rehearsal.plan import service_probes
+from kubedrill.rehearsal.plan.manifests import Manifests
+from kubedrill.rehearsal.plan.routing import Doors
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.rehearsal.plan.settings import Settings
+
+OLD_FAILED = "the old version does not run here, so the release was not measured"
+UNCHANGED = (
+    "the release is not measured: both versions have the same manifests and image tags; "
+    "if you build the images, give each version a tag of its own"
+)
+SAME_IMAGES = (
+    "one image tag stands for both versions, so only the change of the manifests is measured; "
+    "if you build the images, give each version a tag of its own"
+)
+
+
+class NothingToRelease(KubedrillError):
+    """The files show that a release cannot be measured. That says nothing about the new version."""
+
+
+@dataclass(frozen=True)
+class Upgrade:
+    """The new version, for a plan that installs the old one.
+
+    Args:
+        rows: those that the new version has on its own, like `doors`.
+        is_fixed: whether the manifests have the fixes of the check-up.
+    """
+
+    manifests: Manifests
+    rows: Rows
+    doors: Doors
+    chart: Chart | None = None
+    is_fixed: bool = False
+
+    def uses_helm(self, old: Manifests) -> bool:
+        """Return whether Helm makes the release. Rendered files show that by their hooks."""
+        objects = [*old.with_later_hooks().objects, *self.manifests.with_later_hooks().objects]
+        return self.chart is not None or any(map(list_hooks, objects))
+
+    def narrow_doors(self, doors: Doors) -> Doors:
+        """Return the old version's doors that the new one has, too."""
+        names = [door.name for door in self.doors.all]
+        notes = [f"in the old version, {text}" for text in doors.broken]
+        for door in doors.all:
+            if door.name not in names:
+                notes.append(f"the route {door.name} is not measured: the new version lacks it")
+        staying = tuple(door for door in doors.all if door.name in names)
+        return Doors(staying, (*doors.notes, *notes), self.doors.broken)
+
+    def narrow_rows(self, rows: Rows, old: Inventory) -> Rows:
+        """Return the old version's rows whose clients a release must not hurt."""
+        staying = []
+        found = dict(rows.probes)
+        notes = list(rows.notes)
+        for row in rows.all:
+            if self._is_removed(row, old):
+                notes.append(f"{row.name} is not measured: the new version lacks its pods")
+                continue
+            new_probe = self.rows.probes.get(row.name)
+            is_derived = row.kind in (RowKind.HEALTH, RowKind.REQUEST)
+            if is_derived and new_probe and new_probe.text != found[row.name].text:
+                # The kubelet asks each pod for the path of its own version, but a probe cannot.
+                port = own_service.port(found[row.name], None)
+                found[row.name] = probe = own_service.of_service(f"{row.service}:{port}")
+                row = TableRow(
+                    row.name, row.service, probe.lane, "only connects", RowKind.CONNECTION
+                )
+            staying.append(row)
+        return replace(rows, all=tuple(staying), probes=found, notes=tuple(notes))
+
+    def _is_removed(self, row: TableRow, old: Inventory) -> bool:
+        """A Service that is only renamed keeps its row: its old clients would notice."""
+        new = self.manifests.inventory
+        if row.kind is RowKind.PODS:
+            workloads = [workload for workload in old.workloads if str(workload) == row.service]
+        else:
+            key = ("Service", *row.service.split("/"))
+            service = None if key in new.by_key else old.by_key.get(key)
+            workloads = old.behind(service) if service else []
+        return bool(workloads) and all(key_of(item.item) not in new.by_key for item in workloads)
+
+    def list_retired(self, rows: Rows, old: Inventory) -> list[str]:
+        """Return the rows whose Service or port only the old version has."""
+        lacking = _list_ports(old) - _list_ports(self.manifests.inventory)
+        retired = []
+        for name, probe in rows.probes.items():
+            service = old.by_key.get(("Service", *own_service.place(probe)))
+            if (service_probes.service_of(probe), own_service.port(probe, service)) in lacking:
+                retired.append(name)
+        return retired
+
+
+def _list_ports(inventory: Inventory) -> set[tuple[str, int]]:
+    found = set()
+    for service in inventory.services:
+        found |= {(named(service), port["port"]) for port in ports.tcp(service["spec"])}
+    return found
+
+
+def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Settings:
+    """Return the settings without requests to Services and ports that only the new version has."""
+    added = _list_ports(new) - _list_ports(old)
+
+    def of_old(texts: Sequence[str]) -> tuple[str, ...]:
+        staying = []
+        for text in texts:
+            probe = own_service.of_service(text)
+            key = ("Service", *own_service.place(probe))
+            port = own_service.port(probe, old.by_key.get(key) or new.by_key.get(key))
+            if (service_probes.service_of(probe), port) not in added:
+                staying.append(text)
+        return tuple(staying)
+
+    clients = tuple(client for client in settings.clients if of_old([client.service]))
+    return replace(
+        settings, service=of_old(settings.service), slow=of_old(settings.slow), clients=clients
+    )
+
+
+def are_alike(old: Manifests, new: Manifests) -> bool:
+    """Return whether two versions have the same objects and hooks, in any order."""
+    before, after = (sorted(side.with_later_hooks().placed, key=key_of) for side in (old, new))
+    return before == after

@@ -1,0 +1,250 @@
+"""Step 1: read and check the user's input. A mistake costs no cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from kubedrill.application import charts, objects, omissions, rendering, versions
+from kubedrill.application.metadata import key_of, named
+from kubedrill.application.objects import Installation
+from kubedrill.application.workloads import Inventory
+from kubedrill.errors import InvalidSpec
+from kubedrill.kube import namespaces
+from kubedrill.probes import own_service
+from kubedrill.rehearsal.evidence import Advice, RowKind
+from kubedrill.rehearsal.judge import limits
+from kubedrill.rehearsal.judge.limits import UserLimits
+from kubedrill.rehearsal.plan import new_version, routing, rows
+from kubedrill.rehearsal.plan.manifests import Manifests
+from kubedrill.rehearsal.plan.new_version import Upgrade
+from kubedrill.rehearsal.plan.routing import Doors
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.rehearsal.plan.service_probes import service_of
+from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.rehearsal.play.events import EVENTS, Event
+from kubedrill.results.run import Cell
+from kubedrill.scenario import Scenario
+from kubedrill.scenario.request_rules import FAILURES
+
+# The name of the run that plays the events.
+NAME = "rehearse"
+
+
+@dataclass(frozen=True)
+class RehearsalPlan:
+    """The valid input of a rehearsal.
+
+    Args:
+        needs: what is installed first, and is not judged.
+        omissions: lines on what is left out of the files.
+        drills: those that `--event` names besides the events.
+        rows: lacks those of the doors until `with_routes` adds them.
+        release: the plan of the events that need `--from`. They have a run of their own, first.
+        upgrade: the new version, in such a plan. Its `manifests` are the old version.
+        old_services: those of the old version, which `--within` may name, too.
+    """
+
+    settings: Settings
+    manifests: Manifests
+    needs: Manifests
+    omissions: Sequence[str]
+    events: Sequence[Event]
+    drills: Sequence[Scenario]
+    limits: UserLimits
+    rows: Rows = Rows()  # noqa: RUF009
+    doors: Doors = Doors()  # noqa: RUF009
+    release: RehearsalPlan | None = None
+    upgrade: Upgrade | None = None
+    old_services: Sequence[str] = ()
+
+    @property
+    def advice(self) -> tuple[Advice, ...]:
+        """The findings that cells cite."""
+        return (self.upgrade or self).manifests.advice
+
+    @property
+    def may_get_services(self) -> bool:
+        """Whether an operator may create Services that the files lack."""
+        has_operator = bool(self.needs.objects) or self.manifests.defines_kinds
+        return has_operator and self.manifests.has_custom_kinds
+
+    def images(self) -> list[str]:
+        """Return the images of all containers and clients, each once."""
+        of_clients = [client.image for client in self.settings.clients]
+        images = [*self.needs.images(), *self.manifests.images(), *of_clients]
+        if self.release:
+            for version in (self.manifests, self.release.manifests):
+                images += version.with_later_hooks().images()
+        return list(dict.fromkeys(images))
+
+    def called_ports(self) -> set[tuple[str, int | None]]:
+        """Return the Services and ports that are called. A client may call any port: None."""
+        called: set[tuple[str, int | None]] = set()
+        for probe in self.rows.in_probe_pod.values():
+            has_port = ":" in probe.text.partition("/")[2].partition("/")[0]
+            called.add((service_of(probe), own_service.port(probe, None) if has_port else None))
+        for door in self.doors.all:
+            called |= {(door.backend, door.backend_port), (door.controller, door.port)}
+        return called | {(client.service, None) for client in self.settings.clients}
+
+    @property
+    def runs(self) -> list[tuple[RehearsalPlan, Scenario | None]]:
+        """The plan of each run, and its drill. None stands for the events of that plan."""
+        with_events = [plan for plan in (self.release, self) if plan and plan.events]
+        return [(plan, None) for plan in with_events] + [(self, drill) for drill in self.drills]
+
+    def with_fixes(self) -> RehearsalPlan:
+        """Return the same plan for the patched manifests."""
+        if self.upgrade:
+            fixed = replace(self.upgrade, manifests=self.upgrade.manifests.fixed(), is_fixed=True)
+            return replace(self, upgrade=fixed)
+        release = self.release.with_fixes() if self.release else None
+        return replace(self, manifests=self.manifests.fixed(), release=release)
+
+    def aimed_at(self, inventory: Inventory, *, more_rows: bool) -> RehearsalPlan:
+        """Return the plan with the rows, doors and limits of an application's objects.
+
+        Raises:
+            InvalidSpec: a Service or a limit is not valid.
+        """
+        found = rows.of_application(inventory, self.settings, operators=more_rows)
+        controllers = [self.manifests.inventory, self.needs.inventory]
+        doors = routing.find_doors(self.manifests.inventory, inventory.services, controllers)
+        if self.upgrade:
+            found = self.upgrade.narrow_rows(found, self.manifests.inventory)
+            doors = self.upgrade.narrow_doors(doors)
+            more_rows = True  # a limit may be for a row that only the new version has
+        names = routing.rows_of(doors.all, self.settings).followed_by(found).by_name()
+        names = {name: [] for name in self.old_services} | names
+        event_names = [*EVENTS, *(drill.name for drill in self.drills)]
+        given = limits.parse_within(self.settings.within, names, event_names, more_rows=more_rows)
+        slow_rows = [row.name for row in found.of_kind(RowKind.SLOW)]
+        for limit in given:
+            if limit.row in slow_rows and limit.kind != FAILURES:
+                example = f'write a percentage: --within "{limit.row} 5%"'
+                raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
+        return replace(self, rows=found, doors=doors, limits=replace(self.limits, given=given))
+
+    def as_installed(self, inventory: Inventory) -> RehearsalPlan:
+        """Return the plan with the Services that operators have created in the cluster."""
+        return self.aimed_at(inventory, more_rows=False) if self.may_get_services else self
+
+    def with_routes(self, routes: Rows) -> RehearsalPlan:
+        """Return the plan with the rows of the doors that work, above all others."""
+        return replace(self, rows=routes.followed_by(self.rows))
+
+
+def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
+    """Return the plan of a rehearsal.
+
+    Raises:
+        InvalidSpec: a file, a Service, a limit or the baseline is not valid.
+        NothingToRelease: `--event` asks for a release, and the files show that there is none.
+    """
+    needed = _read_needs(settings)
+    places = (settings.filename, settings.chart, settings.values, settings.namespace)
+    found = versions.read(versions.Sources(*places, settings.from_, needed.objects))
+    settings = replace(settings, namespace=found.namespace)
+    installation = found.new
+    manifests = Manifests(
+        installation.objects, settings.namespace, settings.allow, installation.later_hooks
+    )
+    needs = Manifests(needed.objects, settings.namespace)
+    _require_own_namespaces(manifests)
+    _require_own_namespaces(needs)
+    _require_apart(manifests, needs)
+    baseline: tuple[Cell, ...] = ()
+    if settings.baseline:
+        baseline = limits.read_baseline(Path(settings.baseline).expanduser())
+    chosen = [EVENTS[name] for name in dict.fromkeys(settings.event or EVENTS) if name in EVENTS]
+    events = [event for event in chosen if not event.needs_old_version]
+    left_out = omissions.describe([*needed.omissions, *installation.omissions])
+    plan = RehearsalPlan(
+        settings, manifests, needs, left_out, events, drills, UserLimits(baseline=baseline)
+    )
+    if found.old:
+        services = [item for item in found.old.objects if item["kind"] == "Service"]
+        placed = Manifests(services, settings.namespace).placed
+        plan = replace(plan, old_services=list(map(named, placed)))
+    plan = plan.aimed_at(manifests.inventory, more_rows=plan.may_get_services)
+    wanted = [event.kind.name for event in chosen if event.needs_old_version]
+    if wanted and found.old:
+        return _with_release(plan, found, rolls_back="rollback" in wanted)
+    if wanted and found.problem:
+        return _without_release(plan, found.problem)
+    if wanted and settings.event:
+        todo = ["add --from origin/main, or --from with its files or its chart"]
+        raise InvalidSpec(f"the event {wanted[0]} needs the old version", todo=todo)
+    if settings.from_ and not wanted:
+        unused = "--from is not used: it is for --event release and --event rollback"
+        return replace(plan, omissions=[*plan.omissions, unused])
+    return plan
+
+
+def _with_release(
+    plan: RehearsalPlan, found: versions.Versions, *, rolls_back: bool
+) -> RehearsalPlan:
+    """Return a plan with that of its release, or with a line on why there is none."""
+    assert found.old, "--from names the old version"
+    settings = plan.settings
+    old = Manifests(found.old.objects, settings.namespace, later_hooks=found.old.later_hooks)
+    _require_own_namespaces(old)
+    new = replace(plan.manifests, previous=old.inventory)
+    # Each of these hooks runs in the release, or never.
+    omitted = [*found.new.omissions, *found.old.omissions]
+    lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
+    if set(old.images()) == set(new.images()):
+        lines.append(new_version.SAME_IMAGES)
+    release = replace(
+        plan,
+        settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
+        manifests=old,
+        omissions=[*found.notes, *lines],
+        events=[EVENTS["release"], *([EVENTS["rollback"]] if rolls_back else [])],
+        drills=(),
+        upgrade=Upgrade(new, plan.rows, plan.doors, found.chart),
+    )
+    problem = new_version.UNCHANGED
+    if not new_version.are_alike(old, new):
+        try:
+            release = release.aimed_at(old.inventory, more_rows=release.may_get_services)
+            others = [line for line in plan.omissions if objects.NEVER_INSTALLED not in line]
+            return replace(plan, release=release, omissions=others)
+        except InvalidSpec as error:
+            problem = f"the release was not measured: in the old version, {error.what}"
+    return _without_release(plan, problem)
+
+
+def _without_release(plan: RehearsalPlan, problem: str) -> RehearsalPlan:
+    if plan.settings.event:
+        raise new_version.NothingToRelease(problem)
+    return replace(plan, omissions=[*plan.omissions, problem])
+
+
+def _read_needs(settings: Settings) -> Installation:
+    """Return the objects of `--needs`. A chart has its default values."""
+    needed_charts = []
+    paths = []
+    for path in settings.needs:
+        if rendering.is_chart(path):
+            needed_charts += charts.of_flags(path)
+        else:
+            paths.append(path)
+    return objects.read(paths, settings.namespace, needed_charts)
+
+
+def _require_own_namespaces(manifests: Manifests) -> None:
+    for item in manifests.placed:
+        key = "name" if item["kind"] == "Namespace" else "namespace"
+        namespace = item["metadata"][key]
+        if namespace in (namespaces.DRILLS, namespaces.PROBES):
+            raise item.invalid(f"drills use and delete the namespace {namespace}")
+
+
+def _require_apart(manifests: Manifests, needs: Manifests) -> None:
+    needed = {key_of(item) for item in needs.placed}
+    for item in manifests.placed:
+        if key_of(item) in needed and item["kind"] != "Namespace":
+            raise item.invalid(f"the {item['kind']} {item.name} is in --needs, too")

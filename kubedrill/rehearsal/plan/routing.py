@@ -1,0 +1,184 @@
+"""Choose the rows of Ingresses and HTTPRoutes, and the controller that serves them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from kubedrill.application import ports, routes, settings, shapes
+from kubedrill.application.metadata import named
+from kubedrill.application.objects import Located
+from kubedrill.application.requests import GOOD
+from kubedrill.application.routes import Rule
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.kube import namespaces
+from kubedrill.kube.objects import Object
+from kubedrill.probes import own_service
+from kubedrill.probes.own_service import OwnService
+from kubedrill.rehearsal.evidence import RowKind, TableRow
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.report.formatting import count
+
+MAX_ROUTES = 20
+# The name of kubedrill's own controller, of its Service and of its class.
+TRAEFIK = "front-door"
+_TRAEFIK_SERVICE = f"{namespaces.PROBES}/{TRAEFIK}"
+_HTTP = 80
+_HTTPS = 443
+
+
+@dataclass(frozen=True)
+class Door:
+    """A rule of a route, with the Service of the controller that users call.
+
+    Args:
+        backend_port: the port of the rule's Service.
+        port: that of the controller.
+    """
+
+    rule: Rule
+    backend_port: int
+    controller: str = _TRAEFIK_SERVICE
+    port: int = _HTTP
+
+    @property
+    def name(self) -> str:
+        """The name of its row, such as shop.example/cart."""
+        return f"{self.rule.host or '*'}{self.rule.path}"
+
+    @property
+    def backend(self) -> str:
+        """NAMESPACE/NAME of the rule's Service."""
+        return f"{self.rule.backend.namespace}/{self.rule.backend.name}"
+
+    @property
+    def needs_traefik(self) -> bool:
+        """Whether the application brings no controller for it."""
+        return self.controller == _TRAEFIK_SERVICE
+
+
+@dataclass(frozen=True)
+class Doors:
+    """The ways in which users reach an application.
+
+    Args:
+        notes: one for each rule that is not measured.
+        broken: one for each rule that cannot work in any cluster.
+    """
+
+    all: tuple[Door, ...] = ()
+    notes: tuple[str, ...] = ()
+    broken: tuple[str, ...] = ()
+
+
+def find_doors(
+    files: Inventory, services: Sequence[Object], installed: Sequence[Inventory]
+) -> Doors:
+    """Return a door for each rule of the routes in an application's files.
+
+    Args:
+        services: those that the rules may lead to.
+        installed: the files that may have a controller.
+    """
+    by_name = {named(service): service for service in services}
+    doors: dict[str, Door] = {}
+    notes = []
+    broken = []
+    for route in files.routes:
+        controller = next(_find_controllers(route["kind"], installed), None)
+        others = routes.count_other_rules(route)
+        if others:
+            whose = f"{count(others, 'rule')} of the {route['kind']} {named(route)}"
+            notes.append(f"not measured, since no Service responds there: {whose}")
+        for rule in _read_rules(route):
+            door = Door(rule, 0)
+            title = f"the route {door.name} of the {route['kind']} {named(route)}"
+            service = by_name.get(door.backend)
+            port = _resolve_port(rule, service) if service else None
+            if rule.condition:
+                notes.append(f"{title} is not measured: it is only for {rule.condition}")
+            elif service is None or service["spec"].get("type") == "ExternalName":
+                notes.append(f"{title} is not measured: {door.backend} is not in your files")
+            elif port is None:
+                broken.append(
+                    f"{title} leads to port {rule.backend.port}, which {door.backend} lacks"
+                )
+            elif len(doors) == MAX_ROUTES and door.name not in doors:
+                notes.append(f"{title} is not measured: a rehearsal takes {MAX_ROUTES} routes")
+            else:
+                doors.setdefault(door.name, _through(Door(rule, port), controller))
+    return Doors(tuple(doors.values()), tuple(dict.fromkeys(notes)), tuple(broken))
+
+
+def _read_rules(route: Object) -> list[Rule]:
+    try:
+        return list(routes.find_rules(route))
+    except shapes.Misshapen as error:
+        assert isinstance(route, Located), "routes come from files"
+        raise route.invalid(f"the {route['kind']} {route.name}: {error}") from None
+
+
+def _resolve_port(rule: Rule, service: Object) -> int | None:
+    for port in ports.tcp(service["spec"]):
+        if rule.backend.port in (port["port"], port.get("name"), None):
+            return int(port["port"])
+    return None
+
+
+def _through(door: Door, controller: Object | None) -> Door:
+    if controller is None:
+        return door
+    numbers = [port["port"] for port in ports.tcp(controller["spec"])]
+    # On port 80, a host with a certificate would only show its redirect.
+    uses_tls = _HTTPS in numbers and (door.rule.tls or _HTTP not in numbers)
+    return replace(door, controller=named(controller), port=_HTTPS if uses_tls else _HTTP)
+
+
+def _find_controllers(kind: str, installed: Sequence[Inventory]) -> Iterator[Object]:
+    """Yield the Services by which users reach a program that may watch routes of a kind."""
+    resource = "ingresses" if kind == "Ingress" else f"{kind.lower()}s"
+    for inventory in installed:
+        for workload in inventory.serving:
+            if not _may_watch(workload, inventory, resource):
+                continue
+            for service in workload.services:
+                numbers = {port["port"] for port in ports.tcp(service["spec"])}
+                is_public = service["spec"].get("type") in ("LoadBalancer", "NodePort")
+                has_class = any(item["kind"] == "IngressClass" for item in inventory.others)
+                if (_HTTP in numbers and has_class) or (is_public and numbers & {_HTTP, _HTTPS}):
+                    yield service
+
+
+def _may_watch(workload: Workload, inventory: Inventory, resource: str) -> bool:
+    """A dashboard may watch routes, too. Only a controller also writes their status."""
+    permitted: set[str] = set()
+    for permission in settings.list_permissions(workload, inventory):
+        permitted.update(permission.get("resources") or ())
+    return f"{resource}/status" in permitted
+
+
+def probe_of(door: Door, wanted: Settings, expected: int = 0) -> OwnService:
+    """Return the probe of a door. `expected` is a further status that counts as good, if not 0."""
+    good = wanted.good or GOOD
+    if expected:
+        good += f",{expected}"
+    address = f"{door.controller}:{door.port}{door.rule.path}"
+    probe = own_service.of_service(address, good, wanted.header, door.rule.host)
+    return replace(probe, secure=door.port == _HTTPS, label=door.name)
+
+
+def rows_of(doors: Sequence[Door], wanted: Settings, expected: Sequence[int] = ()) -> Rows:
+    """Return the rows of doors. `expected` has for each the status of `probe_of`."""
+    rows = []
+    probes: dict[str, OwnService] = {}
+    for door, status in zip(doors, expected or [0] * len(doors), strict=True):
+        probe = own_service.beside(probe_of(door, wanted, status), probes.values())
+        controller = "kubedrill's Traefik" if door.needs_traefik else door.controller
+        request = f"GET through {controller}"
+        if status:
+            request += f", which gives {status}"
+        probes[door.name] = probe
+        own = "" if door.needs_traefik else door.controller
+        rows.append(TableRow(door.name, door.backend, probe.lane, request, RowKind.ROUTE, own))
+    return Rows(tuple(rows), probes)

@@ -1,0 +1,160 @@
+"""Choose the probes of a rehearsal: one for each Service in the user's manifests. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from kubedrill.application import ports
+from kubedrill.application.metadata import named
+from kubedrill.application.requests import derive_request
+from kubedrill.application.workloads import Inventory, sends_to
+from kubedrill.config.spec import nearest
+from kubedrill.errors import InvalidSpec
+from kubedrill.kube.objects import Object
+from kubedrill.probes import own_service
+from kubedrill.probes.own_service import OwnService
+from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.scenario.watching import Watching
+
+# One pod samples all Services, and the dependency event takes its time for each.
+MAX_PROBES = 40
+MAX_SLOW = 5
+
+
+def of(
+    inventory: Inventory,
+    settings: Settings,
+    *,
+    operators: bool,
+) -> tuple[dict[str, OwnService], list[str]]:
+    """Return the probes by the names of their rows, and a note for each Service that is left out.
+
+    Args:
+        operators: whether the files have custom resources, from which further Services may come.
+
+    Raises:
+        InvalidSpec: `--service` names none of the Services, or there are too many.
+    """
+    services = {named(service): service for service in inventory.services}
+    given = read_given(settings)
+    for probe in given:
+        _require_service(probe, services, operators=operators)
+    probes = []
+    notes = []
+    for name, service in services.items():
+        chosen = [probe for probe in given if service_of(probe) == name]
+        port = inventory.best_port(service)
+        if chosen:
+            probes += chosen
+        elif any(workload.canary for workload in inventory.behind(service)):
+            notes.append(f"{name} is not probed: only Flagger would create its pods")
+        elif _is_for_peers(service, inventory):
+            notes.append(f"{name} is not probed: it is headless, and its pods have another Service")
+        elif port is None:
+            notes.append(f"{name} is not probed: it has no TCP port of these pods")
+        elif port.for_metrics:
+            notes.append(f"{name} is not probed: it is for metrics")
+        elif not port.for_clients:
+            notes.append(f"{name} is not probed: its port is a placeholder")
+        else:
+            request = derive_request(port)
+            probe = own_service.of_request(request, settings.good, settings.header, settings.host)
+            probes.append(probe)
+    probes += [probe for probe in given if service_of(probe) not in services]
+    if len(probes) > MAX_PROBES:
+        limit = f"a rehearsal probes 1 to {MAX_PROBES} Services"
+        raise InvalidSpec(
+            f"{limit}, but the manifests have {len(probes)} with pods",
+            evidence=notes,
+            todo=["name the files of one application, with its Services"],
+        )
+    return _name_rows(probes), notes
+
+
+def _is_for_peers(service: Object, inventory: Inventory) -> bool:
+    """Return whether a Service is headless, and its pods have an ordinary one for clients."""
+    if not ports.is_headless(service):
+        return False
+    siblings: list[Object] = []
+    for workload in inventory.behind(service):
+        siblings += workload.services
+    for pod in inventory.stray_index.selected_by(service):
+        siblings += [other for other in inventory.services if sends_to(other, pod)]
+    for sibling in siblings:
+        port = inventory.best_port(sibling)
+        if port and port.for_clients and not ports.is_headless(sibling):
+            return True
+    return False
+
+
+def service_of(probe: OwnService) -> str:
+    """Return NAMESPACE/NAME of the Service that a probe calls."""
+    return "/".join(own_service.place(probe))
+
+
+def read_given(settings: Settings) -> Sequence[OwnService]:
+    """Return the probes of `--service`."""
+    if not settings.service:
+        return ()
+    watching = Watching.of(
+        urls=(),
+        services=settings.service,
+        good=settings.good,
+        headers=settings.header,
+        host=settings.host,
+    )
+    return watching.services
+
+
+def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> list[OwnService]:
+    """Return the probes of `--slow`.
+
+    Raises:
+        InvalidSpec: one is no HTTP request to a Service of the application, or there are too many.
+    """
+    if len(settings.slow) > MAX_SLOW:
+        todo = [f"keep the {MAX_SLOW} slowest of --slow, and rehearse the others afterwards"]
+        raise InvalidSpec(f"a rehearsal takes up to {MAX_SLOW} slow requests", todo=todo)
+    services = {named(service): service for service in inventory.services}
+    probes: list[OwnService] = []
+    for text in dict.fromkeys(settings.slow):
+        probe = own_service.of_service(text, settings.good, settings.header, settings.host)
+        _require_service(probe, services, operators=operators)
+        if not own_service.located(probe, None).url.startswith("http"):
+            example = "write NAMESPACE/NAME:PORT/PATH, such as --slow shop/web:80/export"
+            raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
+        # `--within` takes a name without spaces, and a path may hold a token.
+        earlier = [other for other in probes if service_of(other) == service_of(probe)]
+        label = f"{service_of(probe)}:slow{len(earlier) + 1 if earlier else ''}"
+        probes.append(replace(probe, mode=own_service.SLOW, label=label))
+    return probes
+
+
+def _require_service(probe: OwnService, services: Mapping[str, Object], *, operators: bool) -> None:
+    """Raise if a probe names a Service or a port that the application will not have."""
+    name = service_of(probe)
+    require_known(name, list(services), operators=operators)
+    if name in services:
+        own_service.located(probe, services[name])  # raises if the Service has no such port
+
+
+def require_known(name: str, services: Sequence[str], *, operators: bool) -> None:
+    """Raise InvalidSpec if NAMESPACE/NAME is no Service, and no operator may create it."""
+    if name not in services and not operators:
+        guess = nearest(name, list(services)) if services else ""
+        todo = ["name one of their Services as NAMESPACE/NAME, or add the missing one"]
+        raise InvalidSpec(f"the manifests have no Service {name}{guess}", todo=todo)
+
+
+def _name_rows(probes: Sequence[OwnService]) -> dict[str, OwnService]:
+    """Name each row after its Service; after its probe if the Service has several."""
+    counts = Counter(service_of(probe) for probe in probes)
+    rows: dict[str, OwnService] = {}
+    for probe in probes:
+        service = service_of(probe)
+        numbered = own_service.beside(probe, rows.values())
+        name = service if counts[service] == 1 else numbered.name
+        rows[name] = numbered
+    return rows

@@ -1,0 +1,198 @@
+"""The settings of a rehearsal: flags, and the file that may hold them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, fields
+from pathlib import Path
+from typing import Any
+
+from kubedrill.application.files import SETTINGS
+from kubedrill.config import config_file
+from kubedrill.config.spec import nearest
+from kubedrill.errors import InvalidSpec
+from kubedrill.scenario.measure import duration
+
+MAX_WORKERS = 30
+MAX_CLIENTS = 10
+_CLIENT_KEYS = ("service", "image", "command", "secret")
+
+
+@dataclass(frozen=True)
+class UserClient:
+    """A program of the user's that measures a Service.
+
+    Args:
+        service: NAMESPACE/NAME.
+        secret: a Secret of that namespace, whose keys become the client's variables.
+    """
+
+    service: str
+    image: str
+    command: tuple[str, ...]
+    secret: str = ""
+
+
+@dataclass(frozen=True)
+class Settings:
+    """Each field is a key of a rehearsal's file. All but `clients` are flags, too."""
+
+    filename: tuple[str, ...] = ()
+    image: tuple[str, ...] = ()
+    event: tuple[str, ...] = ()
+    service: tuple[str, ...] = ()
+    within: tuple[str, ...] = ()
+    header: tuple[str, ...] = ()
+    allow: tuple[str, ...] = ()
+    good: str = ""
+    host: str = ""
+    namespace: str = ""
+    verify: str = ""
+    baseline: str = ""
+    workers: str = "3"
+    timeout: str = "3m"
+    interval: str = "100ms"
+    with_fixes: bool = False
+    chart: str = ""
+    values: tuple[str, ...] = ()
+    needs: tuple[str, ...] = ()
+    slow: tuple[str, ...] = ()
+    from_: tuple[str, ...] = ()
+    clients: tuple[UserClient, ...] = ()
+    # Not a key: the directory in which `verify` runs.
+    directory: Path = Path()
+
+    def __post_init__(self) -> None:
+        if not self.filename and not self.chart:
+            raise InvalidSpec(
+                "name the manifests of your application",
+                todo=[
+                    "invoke rehearse --filename k8s/",
+                    "or name its chart: invoke rehearse --chart ./chart",
+                    f"or list them under `filename` in {SETTINGS}",
+                ],
+            )
+        if not self.workers.isdecimal() or not 2 <= int(self.workers) <= MAX_WORKERS:
+            wanted = f"a number from 2 to {MAX_WORKERS}"
+            raise InvalidSpec(f"workers must be {wanted}, not '{self.workers}'")
+        if [*self.filename, *self.needs, *self.from_].count("-") > 1:
+            raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
+        duration(self.timeout)
+        if not 0.1 <= duration(self.interval) <= 1:
+            raise InvalidSpec(f"the interval must be from 100ms to 1s, not '{self.interval}'")
+
+
+_DEFAULTS = {field.name: field.default for field in fields(Settings) if field.name != "directory"}
+KEYS = tuple(_DEFAULTS)
+_FIELDS_BY_KEY = {"withFixes": "with_fixes", "from": "from_"}
+
+
+def load(config: str, flags: Mapping[str, Any]) -> Settings:
+    """Return the settings of a file, with flags in place of its keys.
+
+    If neither a file nor manifests are named, the file is SETTINGS.
+
+    Raises:
+        InvalidSpec: the file cannot be read, or a setting is not valid.
+    """
+    config = find_file(config, flags)
+    values = _read(Path(config).expanduser()) if config else {}
+    for key, value in flags.items():
+        if value:
+            values[key] = tuple(value) if isinstance(value, list) else value
+    if flags.get("verify"):
+        values["directory"] = Path()
+    return Settings(**values)
+
+
+def find_file(config: str, flags: Mapping[str, Any]) -> str:
+    """Return the file with the settings; '' if there is none."""
+    if config or flags.get("filename") or flags.get("chart"):
+        return config
+    return SETTINGS if Path(SETTINGS).is_file() else ""
+
+
+def _read(path: Path) -> dict[str, Any]:
+    file = config_file.read(path)
+    values: dict[str, Any] = {}
+    for written, value in file.content.items():
+        where = f"{file.name}, line {file.line([written])}"
+        key = _FIELDS_BY_KEY.get(written, written.replace("-", "_"))
+        if key not in _DEFAULTS:
+            known = [*(name for name in _DEFAULTS if "_" not in name), *_FIELDS_BY_KEY]
+            raise InvalidSpec(f"{where}: there is no key '{written}'{nearest(written, known)}")
+        if key == "clients":
+            values[key] = _read_clients(value or [], where)
+        elif value is not None:
+            values[key] = _convert(value, _DEFAULTS[key], f"{where}: {written}")
+    return values | _resolve_paths(values, path.parent)
+
+
+def _read_clients(entries: object, where: str) -> tuple[UserClient, ...]:
+    if not isinstance(entries, list) or len(entries) > MAX_CLIENTS:
+        raise InvalidSpec(f"{where}: clients takes a list of up to {MAX_CLIENTS} entries")
+    clients = tuple(_read_client(entry, where) for entry in entries)
+    if len({client.service for client in clients}) < len(clients):
+        raise InvalidSpec(f"{where}: two clients name the same Service")
+    return clients
+
+
+def _read_client(entry: object, where: str) -> UserClient:
+    example = "write: {service: shop/db, image: mariadb:11, command: COMMAND}"
+    if not isinstance(entry, dict):
+        raise InvalidSpec(f"{where}: a client takes keys and values", todo=[example])
+    for key in map(str, entry):
+        if key not in _CLIENT_KEYS:
+            raise InvalidSpec(f"{where}: a client has no key '{key}'{nearest(key, _CLIENT_KEYS)}")
+    for key in ("service", "image", "command"):
+        if not entry.get(key):
+            raise InvalidSpec(f"{where}: a client needs the key {key}", todo=[example])
+    texts = {}
+    for key in ("service", "image", "secret"):
+        texts[key] = str(_convert(entry.get(key) or "", "", f"{where}: {key}"))
+    if not re.fullmatch(r"[a-z0-9-]+/[a-z0-9-]+", texts["service"]):
+        raise InvalidSpec(f"{where}: a client's service is NAMESPACE/NAME", todo=[example])
+    command = entry["command"]
+    words = ["sh", "-c", command] if isinstance(command, str) else command
+    if not isinstance(words, list) or not all(isinstance(word, str) for word in words):
+        raise InvalidSpec(f"{where}: a client's command is text, or a list of words")
+    return UserClient(command=tuple(words), **texts)
+
+
+def _convert(value: object, default: object, name: str) -> object:
+    """Return a value of the file, which has only texts, in the type of its default."""
+    if isinstance(default, bool):
+        if not isinstance(value, str) or value.lower() not in ("true", "false"):
+            raise InvalidSpec(f"{name} takes true or false")
+        return value.lower() == "true"
+    is_repeatable = isinstance(default, tuple)
+    items = value if is_repeatable and isinstance(value, list) else [value]
+    if not all(isinstance(item, str) for item in items):
+        raise InvalidSpec(f"{name} takes text; put text with ': ' in quotes")
+    return tuple(items) if is_repeatable else value
+
+
+def _resolve_paths(values: Mapping[str, Any], directory: Path) -> dict[str, Any]:
+    """Return the settings that are paths, which a file gives relative to its own directory."""
+
+    def resolve(name: str) -> str:
+        return name if name in ("", "-") else str(directory / Path(name).expanduser())
+
+    images = []
+    for image in values.get("image", ()):
+        is_archive = Path(resolve(image)).is_file()
+        images.append(resolve(image) if is_archive else image)
+    old = []
+    for name in values.get("from_", ()):  # what is no path is a git revision
+        old.append(resolve(name) if Path(resolve(name)).exists() else name)
+    return {
+        "from_": tuple(old),
+        "filename": tuple(resolve(name) for name in values.get("filename", ())),
+        "values": tuple(resolve(name) for name in values.get("values", ())),
+        "needs": tuple(resolve(name) for name in values.get("needs", ())),
+        "chart": resolve(values.get("chart", "")),
+        "image": tuple(images),
+        "baseline": resolve(values.get("baseline", "")),
+        "directory": directory,
+    }

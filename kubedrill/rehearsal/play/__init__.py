@@ -1,0 +1,1 @@
+"""Step 3: play events, and collect evidence. Start with `player.py`."""

@@ -1,0 +1,228 @@
+"""The user's application in a running cluster: its pods, and whether it is healthy."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import chain
+from typing import Protocol
+
+from kubedrill.application import workloads
+from kubedrill.application.label_index import selector_of
+from kubedrill.application.metadata import is_deleting, named, selects_pod
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.errors import TimedOut
+from kubedrill.kube import namespaces
+from kubedrill.kube.objects import Object
+from kubedrill.probes import manifest
+from kubedrill.rehearsal.evidence import EventPart, RowKind, TableRow
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.rehearsal.plan.service_probes import service_of
+from kubedrill.rehearsal.play import probe_log, readiness
+from kubedrill.rehearsal.play.sources import SampleSource
+from kubedrill.scenario.lab import Lab
+from kubedrill.system.wait import CheckResult
+
+_PATHS = {
+    "Deployment": "/apis/apps/v1/deployments",
+    "StatefulSet": "/apis/apps/v1/statefulsets",
+    "DaemonSet": "/apis/apps/v1/daemonsets",
+    "HorizontalPodAutoscaler": "/apis/autoscaling/v2/horizontalpodautoscalers",
+    "Pod": "/api/v1/pods",
+}
+# Only the start looks at these.
+_MORE_PATHS = {"Job": "/apis/batch/v1/jobs"}
+_SERVICES = {"Service": "/api/v1/services"}
+# Requests in a row that each probe must have passed before the next event begins.
+_GOOD_IN_A_ROW = 5
+# Seconds between two looks at a recovering application. A rehearsal has some twenty such waits.
+POLL = 0.25
+
+
+class VersionSwitch(Protocol):
+    """Changes an application's version. Each method yields its one part before the change."""
+
+    def forward(self) -> Iterator[EventPart]:
+        """Release the new version."""
+        ...
+
+    def back(self) -> Iterator[EventPart]:
+        """Go back to the old version."""
+        ...
+
+
+class Application:
+    """Everything that has appeared in the cluster since this object was made.
+
+    Args:
+        timeout: seconds in which pods must get ready.
+
+    Attributes:
+        sources: by row, what samples it if the probe pod does not.
+        release: None unless the old version of `--from` was installed.
+    """
+
+    def __init__(self, lab: Lab, timeout: float) -> None:
+        self._lab = lab
+        self.timeout = timeout
+        self.rows = Rows()
+        self.release: VersionSwitch | None = None
+        self.sources: Mapping[str, SampleSource] = {}
+        # By row, the Services or the workload whose pods it measures.
+        self._selecting: dict[str, list[Object]] = {}
+        self._operated_pods = 0
+        everything = {**_PATHS, **_MORE_PATHS, **_SERVICES}
+        self._foreign = {_uid(item) for item in lab.read(lambda: self._list(everything))}
+
+    def _list(self, paths: Mapping[str, str]) -> list[Object]:
+        """Return objects of some kinds, except those of the system and of drills."""
+        system = (namespaces.SYSTEM, namespaces.FLANNEL, namespaces.STORAGE)
+        skipped = (*system, self._lab.namespace, manifest.NAMESPACE)
+        selector = ",".join(f"metadata.namespace!={name}" for name in skipped)
+        listed: list[Object] = []
+        for kind, path in paths.items():
+            for item in self._lab.api.items(path, patience=3, fieldSelector=selector):
+                listed.append({**item, "kind": kind})
+        return listed
+
+    def _list_own(self, paths: Mapping[str, str]) -> list[Object]:
+        return [item for item in self._list(paths) if _uid(item) not in self._foreign]
+
+    def list_own(self) -> list[Object]:
+        """Return the workloads, Jobs and pods, also finished ones."""
+        return self._list_own({**_PATHS, **_MORE_PATHS})
+
+    def inventory(self) -> Inventory:
+        """Return the workloads with their pods. Raise ApiUnavailable if the API is down."""
+        return workloads.inventory(self._list_own(_PATHS))
+
+    def with_services(self) -> Inventory:
+        """Return the `inventory` with the Services."""
+        return workloads.inventory(self._lab.read(lambda: self._list_own({**_PATHS, **_SERVICES})))
+
+    def watch(self, rows: Rows, sources: Mapping[str, SampleSource]) -> None:
+        """Take the rows of the table, once the application is ready and the probes are added."""
+        self.rows = rows
+        self.sources = sources
+        inventory = self.with_services()
+        self._operated_pods = len(readiness.list_operated_pods(inventory))
+        services = {named(service): service for service in inventory.services}
+        controllers = {str(workload): workload.item for workload in inventory.workloads}
+        for row in rows.all:
+            if row.kind is RowKind.PODS:
+                self._selecting[row.name] = [controllers[row.service]]
+            else:  # the probe of a route calls the controller's Service
+                names = dict.fromkeys([row.service, service_of(rows.probes[row.name])])
+                self._selecting[row.name] = [services[name] for name in names if name in services]
+
+    def workloads(self) -> Sequence[Workload]:
+        """Return the Deployments, StatefulSets and DaemonSets."""
+        return self._lab.read(self.inventory).workloads
+
+    def pods_on(self, nodes: Sequence[str]) -> list[Object]:
+        """Return the application's pods on some nodes."""
+        pods = self._lab.read(self.inventory).pods
+        return [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
+
+    def has_bound_pods(self, nodes: Sequence[str]) -> bool:
+        """Return whether a pod on some nodes has a volume, so that it comes back to its node."""
+        volumes = [pod["spec"].get("volumes") or () for pod in self.pods_on(nodes)]
+        return any("persistentVolumeClaim" in volume for volume in chain.from_iterable(volumes))
+
+    def pods_by_row(self) -> dict[str, list[Object]]:
+        """Return the pods behind each row, except those that are ending."""
+        by_row: dict[str, list[Object]] = {row.name: [] for row in self.rows.all}
+        for pod in self._lab.read(self.inventory).pods:
+            for row in self.rows_with([pod]):
+                by_row[row].append(pod)
+        return by_row
+
+    def rows_with(self, pods: Sequence[Object]) -> tuple[str, ...]:
+        """Return the rows that measure one of these pods."""
+        living = [pod for pod in pods if not is_deleting(pod)]
+        return tuple(row.name for row in self.rows.all if self._measures(row, living))
+
+    def _measures(self, row: TableRow, pods: Sequence[Object]) -> bool:
+        for item in self._selecting[row.name]:
+            selector = selector_of(item)
+            namespace = item["metadata"]["namespace"]
+            if selector and any(selects_pod(namespace, selector, pod) for pod in pods):
+                return True
+        return False
+
+    def rows_of(self, workload: Workload) -> tuple[str, ...]:
+        """Return the rows that measure a workload."""
+        return self.rows_with([workload.new_pod])
+
+    def failing_rows(self) -> list[str]:
+        """Return the rows whose newest requests have not all succeeded."""
+        failing = [row for row, source in self.sources.items() if source.is_failing()]
+        quick = [row for row in self.rows.all if row.kind is not RowKind.SLOW]
+        probed = [row for row in quick if row.name in self.rows.in_probe_pod]
+        newest = probe_log.read_newest(self._lab) if probed else {}
+        for row in probed:
+            last = newest.get(row.lane, [])[-_GOOD_IN_A_ROW:]
+            if sum(sample.outcome == "ok" for sample in last) < _GOOD_IN_A_ROW:
+                failing.append(row.name)
+        return failing
+
+    def await_slow_requests(self) -> list[str]:
+        """Wait until the open requests of `--slow` have ended. Say which rows fail after that."""
+        rows = self.rows.of_kind(RowKind.SLOW)
+        ended = probe_log.await_next(self._lab, [row.lane for row in rows]) if rows else {}
+        problems = []
+        for row in rows:
+            sample = ended.get(row.lane)
+            if sample is None or sample.outcome != "ok":
+                problems.append(f"{row.name}: {sample.detail if sample else 'no response'}")
+        return problems
+
+    def await_ready(self) -> None:
+        """Wait until all workloads are ready. Raise Unmet if they are not."""
+        what = "all workloads are ready"
+        self._lab.expect(what, self.inventory, self._is_whole, within=self.timeout, every=1)
+
+    def await_turn(self, may_go_on: Callable[[Sequence[Workload]], bool]) -> None:
+        """Wait until the workloads that are not ready allow a step. Raise Unmet if they do not."""
+
+        def check(inventory: Inventory) -> CheckResult:
+            return may_go_on(readiness.list_unready(inventory)), readiness.all_ready(inventory)[1]
+
+        if not check(self._lab.read(self.inventory))[0]:
+            what = "enough of the new pods are ready"
+            self._lab.expect(what, self.inventory, check, within=self.timeout, every=POLL)
+
+    def await_normal(self, what: str) -> None:
+        """Wait until all workloads are ready and each probe succeeds. Raise Unmet if not."""
+
+        def check(inventory: Inventory) -> CheckResult:
+            ready, why = self._is_whole(inventory)
+            if not ready:
+                return False, why
+            failing = self.failing_rows()
+            if failing:
+                return False, f"requests fail: {', '.join(failing)}"
+            return True, why
+
+        self._lab.expect(what, self.inventory, check, within=self.timeout, every=POLL)
+
+    def _is_whole(self, inventory: Inventory) -> CheckResult:
+        operated = len(readiness.list_operated_pods(inventory))
+        if operated < self._operated_pods:
+            return False, f"operators run {operated} of {self._operated_pods} pods"
+        return readiness.all_ready(inventory)
+
+    def await_old_pods(self) -> None:
+        """Wait until old pods have ended. Clients that keep their connections notice only that."""
+
+        def none_is_ending(inventory: Inventory) -> CheckResult:
+            ending = [pod["metadata"]["name"] for pod in inventory.pods if is_deleting(pod)]
+            return not ending, ", ".join(ending)
+
+        try:
+            self._lab.expect_quietly(self.inventory, none_is_ending, within=35)
+        except TimedOut as error:
+            self._lab.say(f"old pods are still ending: {'; '.join(error.evidence)}")
+
+
+def _uid(item: Object) -> str:
+    return str(item["metadata"]["uid"])

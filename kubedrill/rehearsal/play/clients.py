@@ -1,0 +1,168 @@
+"""Run a user's own client in a pod outside the events, and read a result from each of its lines."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import math
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime
+from typing import Any
+
+from kubedrill.errors import TimedOut
+from kubedrill.kube import objects
+from kubedrill.kube.objects import Object
+from kubedrill.probes import in_pod, manifest
+from kubedrill.rehearsal.evidence import CLIENT_PATIENCE, TableRow
+from kubedrill.rehearsal.install import adjustments
+from kubedrill.rehearsal.install.site import Site
+from kubedrill.rehearsal.plan.settings import UserClient
+from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
+from kubedrill.rehearsal.play.user_check import one_line
+from kubedrill.results.run import Lane, Sample
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Inconclusive
+
+# A line of a container's log whose text begins with ok, fail or failed.
+_RESULT = re.compile(r"(?P<time>\S+) stdout F (?P<word>ok|fail|failed)\b.*", re.IGNORECASE)
+# Seconds between two results that are usual. A longer wait that fails counts once for each.
+_INTERVAL = 1.0
+# Seconds in which a client must have its first results, and how many in a row must be good.
+_FIRST = 45
+_GOOD_IN_A_ROW = 3
+_CONTRACT = "it must print a line that begins with 'ok' or 'fail' for each operation, and go on"
+
+
+def parse(lines: Iterable[str], zero: float, now: float) -> list[Sample]:
+    """Return a sample for each result from the first good one on. Each begins as the last ends.
+
+    The rest of a line is not kept: it may hold a password.
+
+    Args:
+        zero: the start of the run by the node's clock.
+        now: seconds of the run. An operation without a result by then may be overdue.
+    """
+    samples: list[Sample] = []
+    for line in lines:
+        result = _RESULT.fullmatch(line)
+        if result is None:
+            continue
+        end = datetime.fromisoformat(result["time"]).timestamp() - zero
+        succeeded = result["word"].lower() == "ok"
+        if samples:
+            samples += _sample(samples[-1].end, end, succeeded=succeeded)
+        elif succeeded:
+            samples.append(Sample(end, end, "ok"))
+    if samples and now - samples[-1].end > CLIENT_PATIENCE:
+        samples += _sample(samples[-1].end, now, succeeded=False)
+    return samples
+
+
+def _sample(start: float, end: float, *, succeeded: bool) -> list[Sample]:
+    """A client sends nothing while it waits, so one failure stands for all that time."""
+    took = end - start
+    if succeeded and took <= CLIENT_PATIENCE:
+        return [Sample(start, end, "ok")]
+    detail = "the client's operation failed"
+    if took > CLIENT_PATIENCE:
+        detail = f"the client had no result within {CLIENT_PATIENCE:g} s"
+    count = max(1, math.floor(took / _INTERVAL))
+    moments = [start + took * number / count for number in range(count)]
+    return [Sample(moment, moment + took / count, "failed", detail) for moment in moments]
+
+
+def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
+    """Return the pod of a client. It finds Services by the short names of their namespace."""
+    namespace = client.service.partition("/")[0]
+    container: dict[str, Any] = {
+        "name": "client",
+        "image": client.image,
+        "imagePullPolicy": "IfNotPresent",
+        # The kubelet expands $(NAME) in a command, and turns $$ into $.
+        "command": [word.replace("$", "$$") for word in client.command],
+    }
+    if client.secret:
+        container["envFrom"] = [{"secretRef": {"name": name}}]
+    pod = adjustments.outside_events(name, node, container)
+    pod["spec"]["restartPolicy"] = "Never"
+    pod["spec"]["dnsConfig"] = {"searches": [f"{namespace}.svc.cluster.local"]}
+    return pod
+
+
+class _RunningClient:
+    """The source of a client's row."""
+
+    def __init__(self, lab: Lab, row: TableRow, pod_name: str) -> None:
+        self._lab = lab
+        self._row = row
+        self._pod_name = pod_name
+        self.lane = Lane(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
+
+    def is_failing(self) -> bool:
+        """Raise Inconclusive if the client has ended: then nothing measures its Service."""
+        newest = self._read(lines="50")[-_GOOD_IN_A_ROW:]
+        good = [sample for sample in newest if sample.outcome == "ok"]
+        return len(good) < _GOOD_IN_A_ROW or self._lab.now() - good[-1].end > 2 * _INTERVAL
+
+    def collect(self) -> Sequence[Sample]:
+        return self._read(lines="+1")
+
+    def explain(self, problem: str) -> BrokenSource:
+        """Return the error for a client that does not work, with the end of its output."""
+        arguments = ("logs", self._pod_name, f"--namespace={manifest.NAMESPACE}", "--tail=3")
+        log = self._lab.kubectl(*arguments, check=False).stdout.strip()
+        why = objects.find_obstacle(self._find_pod()).why
+        parts = [f"the client of {self._row.service} {problem}", why]
+        parts.append(f"it printed: {one_line(log.splitlines())}" if log else "it printed nothing")
+        return BrokenSource("; ".join(filter(None, [*parts, _CONTRACT])))
+
+    def _find_pod(self) -> Object:
+        path = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
+        selector = f"metadata.name={self._pod_name}"
+        pods = self._lab.read(lambda: self._lab.api.items(path, fieldSelector=selector))
+        return pods[0] if pods else {}
+
+    def _read(self, lines: str) -> list[Sample]:
+        pod = self._find_pod()
+        if not pod or pod["status"].get("phase") in ("Succeeded", "Failed"):
+            raise self.explain("has ended")
+        name = f"{manifest.NAMESPACE}_{self._pod_name}_{pod['metadata']['uid']}"
+        script = f"tail -n {lines} {in_pod.LOGS}/{name}/client/0.log; date +%s.%N"
+        output = self._lab.control_planes()[0].run(["sh", "-c", script], show=False).stdout
+        now = self._lab.now()
+        *log, clock = output.splitlines()
+        return parse(log, float(clock) - now, now)
+
+
+@contextlib.contextmanager
+def run(
+    lab: Lab, site: Site, client: UserClient, row: TableRow, number: int
+) -> Iterator[SampleSource]:
+    """Run a client for the time of a block, which begins once its operations succeed.
+
+    Raises:
+        Inconclusive: its Secret is missing, or it does not work even before any fault.
+    """
+    name = f"client-{number}"
+    added = [pod_of(client, name, lab.control_planes()[0].name)]
+    if client.secret:
+        added.insert(0, _copy_secret(lab, client, name))
+    with adjustments.add_objects(lab, site.console, added):
+        source = _RunningClient(lab, row, name)
+        try:
+            lab.expect_quietly(source.is_failing, lambda fails: (not fails, ""), within=_FIRST)
+        except TimedOut as error:
+            raise source.explain("has no good results before any fault") from error
+        yield source
+
+
+def _copy_secret(lab: Lab, client: UserClient, name: str) -> dict[str, Any]:
+    namespace = client.service.partition("/")[0]
+    arguments = ("get", f"--namespace={namespace}", "--output=json", "secret", "--", client.secret)
+    result = lab.kubectl(*arguments, check=False)
+    if result.status:
+        raise Inconclusive(f"the client of {client.service} lacks the Secret {client.secret}")
+    metadata = {"name": name, "namespace": manifest.NAMESPACE}
+    data = json.loads(result.stdout).get("data", {})
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}

@@ -1,0 +1,237 @@
+"""The events of a rehearsal, in the order in which they are played.
+
+To add one, write a function with `@event`. It yields a `Part` before each fault, so that the part
+is known even if the event breaks off. The first line of its docstring is shown when it begins.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from kubedrill.api import (
+    CommandFailed,
+    Drain,
+    Fault,
+    KillNode,
+    KubedrillError,
+    Lab,
+    Partition,
+    ServiceDown,
+    SlowService,
+    names,
+)
+from kubedrill.application.metadata import is_owned_by
+from kubedrill.application.workloads import Workload
+from kubedrill.checkup.findings import Disruption
+from kubedrill.clusters.drain import require_drainable
+from kubedrill.rehearsal.event_kinds import EventKind, Nature
+from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
+from kubedrill.rehearsal.play import node_loss, readiness
+from kubedrill.rehearsal.play.application import Application
+
+# A release restarts all workloads at once, but their starts would take the cores from the probes.
+_PODS_AT_ONCE = 5
+_DRAIN_FLAGS = ("--ignore-daemonsets", "--delete-emptydir-data", "--force")
+# Milliseconds that each round trip to a slow Service takes.
+_DELAY = 250
+# Seconds for which a Service is down, and then slow.
+_DEPENDENCY_SECONDS = 3
+
+Player = Callable[[Lab, Application], Iterator[EventPart]]
+
+
+@dataclass(frozen=True)
+class Event:
+    """An event, and the function that plays it."""
+
+    kind: EventKind
+    play: Player
+
+    @property
+    def needs_old_version(self) -> bool:
+        """Whether the event is played only with `--from`."""
+        return self.kind.disruption is Disruption.RELEASE
+
+
+EVENTS: dict[str, Event] = {}
+
+
+def event(
+    name: str, *, nature: Nature, default_limit: float | None, disruption: Disruption
+) -> Callable[[Player], Player]:
+    """Declare an event. `EventKind` explains the arguments.
+
+    Raises:
+        ValueError: an argument is not valid, or the function has no docstring or no `yield`.
+    """
+    if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", name):
+        raise ValueError(f"the event '{name}' needs a name of lowercase words with hyphens")
+    if not isinstance(nature, Nature) or not isinstance(disruption, Disruption):
+        raise ValueError(f"the event {name} needs a member of Nature, and one of Disruption")
+    if default_limit is not None and default_limit < 0:
+        raise ValueError(f"the event {name} needs a default_limit of at least 0")
+    kind = EventKind(name, nature, default_limit, disruption)
+
+    def register(play: Player) -> Player:
+        if name in EVENTS:
+            raise ValueError(f"the event {name} is declared twice")
+        if not play.__doc__:
+            raise ValueError(f"the event {name} needs a docstring")
+        if not inspect.isgeneratorfunction(play):
+            raise ValueError(f"the event {name} needs to yield a Part before each fault")
+        EVENTS[name] = Event(kind, play)
+        return play
+
+    return register
+
+
+@event("release", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+def release(_: Lab, app: Application) -> Iterator[EventPart]:
+    """Go from the old version to the new one, as Helm or kubectl would."""
+    assert app.release, "this event needs --from"
+    yield from app.release.forward()
+
+
+@event("rollback", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+def rollback(_: Lab, app: Application) -> Iterator[EventPart]:
+    """Go back to the old version, with the data as the new one left it."""
+    assert app.release, "this event needs --from"
+    yield from app.release.back()
+
+
+@event("rollout", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.ROLLOUT)
+def rollout(lab: Lab, app: Application) -> Iterator[EventPart]:
+    """Restart each workload, as a new release does."""
+    rolling = []
+    for workload in app.workloads():
+        if readiness.rolls(workload):
+            rolling.append(workload)
+        else:
+            why = "it has no pods, or does not update all of them by itself"
+            lab.note(f"{workload} is not restarted: {why}")
+    for pod in readiness.list_operated_pods(lab.read(app.inventory)):
+        owner = pod["metadata"]["ownerReferences"][0]
+        lab.note(f"the {owner['kind']} {owner['name']} is not restarted: only its operator can")
+    for workload in rolling:
+        app.await_turn(partial(_has_room_for, workload))
+        yield EventPart(f"{workload} restarts", lab.now(), hit=app.rows_of(workload))
+        target = f"{workload.kind.lower()}/{workload.name}"
+        arguments = ("rollout", "restart", f"--namespace={workload.namespace}", target)
+        lab.change(f"$ kubectl {' '.join(arguments)}")
+        lab.kubectl_retrying(*arguments)
+    app.await_normal("the new pods serve")
+    app.await_old_pods()
+    app.await_normal("all Services respond")
+
+
+def _has_room_for(workload: Workload, unready: Sequence[Workload]) -> bool:
+    starting = 0
+    for each in (workload, *unready):
+        # The other kinds replace one pod at a time.
+        starting += each.replicas if each.kind == "Deployment" else 1
+    return not unready or starting <= _PODS_AT_ONCE
+
+
+@event("drain", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
+def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
+    """Drain each worker in turn, as an upgrade does."""
+    budgets = lab.read(lambda: lab.api.items("/apis/policy/v1/poddisruptionbudgets"))
+    # Pods that can move leave the last worker for good, which spares the crashes a node.
+    for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
+        evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
+        if not evicted:
+            continue
+        part = EventPart(f"{node} is drained", lab.now(), hit=app.rows_with(evicted))
+        yield part
+        try:
+            if budgets:  # nothing else can block a forced drain
+                require_drainable(lab.control_planes()[0], node, _DRAIN_FLAGS, "")
+        except KubedrillError as error:
+            part.hit = ()
+            part.blocked = error.what
+            lab.say(part.blocked)
+            continue
+        try:
+            with lab.fault(Drain(node, app.timeout, delete_data=True), role="runs pods of yours"):
+                pass  # entering the block drains the node, and leaving it uncordons the node
+        except CommandFailed as error:
+            last_line = error.output.strip().rpartition("\n")[2]
+            part.blocked = f"the drain of {node} did not end: {last_line}"
+            lab.say(part.blocked)
+        app.await_normal("all pods are ready again")
+
+
+@event("node-failure", nature=Nature.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
+def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
+    """Kill workers, one at a time: for each workload, the one with most of its pods."""
+    places = {name: [name] for name in names(lab.workers())}
+    for node in node_loss.pick_places(app, places):
+        yield from node_loss.lose(lab, app, f"{node} is dead", [node], [KillNode(node)])
+
+
+@event("zone-failure", nature=Nature.CRASH, default_limit=5, disruption=Disruption.ZONE_LOSS)
+def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
+    """Cut zones off in the same way, one at a time. Their pods go on running."""
+    zones: dict[str, list[str]] = {}
+    for node in lab.read(lab.api.nodes):
+        if node.zone and node.name in names(lab.workers()):
+            zones.setdefault(node.zone, []).append(node.name)
+    if len(zones) < 2:
+        why = "the workers are not in several zones (invoke up --zones 3)"
+        lab.note(f"zone-failure is left out: {why}")
+        return
+    for zone in node_loss.pick_places(app, zones):
+        lost = zones[zone]
+        others = tuple(name for name in names(lab.cluster.nodes) if name not in lost)
+        faults = [Partition(name, others) for name in lost]
+        yield from node_loss.lose(lab, app, f"{zone} is cut off", lost, faults)
+
+
+@event("dependency", nature=Nature.DEPENDENCY, default_limit=None, disruption=Disruption.OTHER)
+def dependency(lab: Lab, app: Application) -> Iterator[EventPart]:
+    """Make one Service after another drop its clients, then slow; others show who needs it."""
+    for service, others in _rows_of_other_pods(app).items():
+        down = EventPart(f"{service} is down", lab.now(), others, dependency=Dependency(service, 0))
+        yield down
+        _hold_fault(lab, app, down, ServiceDown.of(lab.cluster, service))
+        delayed = Dependency(service, _DELAY / 1000)
+        slow = EventPart(f"{service} is {_DELAY} ms away", lab.now(), others, dependency=delayed)
+        yield slow
+        _hold_fault(lab, app, slow, SlowService.of(lab.cluster, service, _DELAY))
+
+
+def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
+    """Return for each Service the rows that might depend on it, if there are any.
+
+    Another Service of the same pods, such as that for the peers of a database, is not one of them.
+    A row that only connects would notice nothing, and only routes depend on their controller.
+    """
+    calling = [row for row in app.rows.all if row.kind not in (RowKind.PODS, RowKind.SLOW)]
+    pods_by_row = app.pods_by_row()
+    controllers = {row.controller for row in calling}
+    asking = {row.name for row in calling if row.kind is not RowKind.CONNECTION}
+    dependents = {}
+    for row in calling:
+        if row.kind is RowKind.ROUTE or row.service in controllers:
+            continue
+        service = row.service
+        same_pods = app.rows_with(pods_by_row[row.name])
+        others = []
+        for other in calling:
+            if other.service != service and other.name not in same_pods:
+                others.append(other.name)
+        if asking.intersection(others):
+            dependents[service] = tuple(others)
+    return dependents
+
+
+def _hold_fault(lab: Lab, app: Application, part: EventPart, fault: Fault) -> None:
+    with lab.fault(fault, role="others may depend on it"):
+        start = lab.now()
+        lab.hold(_DEPENDENCY_SECONDS)
+        part.held = start, lab.now()
+    app.await_normal("all Services respond")

@@ -1,0 +1,227 @@
+"""Take nodes away from the application, evict their pods early, and give the nodes back."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+
+from kubedrill.api import NODE_GRACE, CheckResult, Fault, Lab, NodeSnapshot, Partition, recovery
+from kubedrill.application.metadata import is_deleting, is_owned_by
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.errors import TimedOut
+from kubedrill.kube import objects
+from kubedrill.kube.objects import Object
+from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, EventPart, Eviction
+from kubedrill.rehearsal.install import kube_proxy
+from kubedrill.rehearsal.install.guards import ObjectKey
+from kubedrill.rehearsal.play.application import POLL, Application
+from kubedrill.report.formatting import count
+from kubedrill.scenario import bystanders
+
+# Seconds between NotReady, the eviction and the return of a node. Samples must tell these apart.
+_PAUSE = 2
+# Seconds for which new pods may wait for a workload that cannot come back.
+_WAIT_FOR_STUCK = 12
+
+
+def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    """Pick nodes or zones until each row and each workload has lost its worst one.
+
+    The worst place is one with most of its pods. Pods move, so each pick looks anew.
+
+    Args:
+        places: the nodes of each place.
+    """
+    done: set[str] = set()
+    while True:
+        groups = app.pods_by_row()
+        for workload in app.workloads():
+            living = [pod for pod in workload.pods if not is_deleting(pod)]
+            groups[f"{workload.kind} {workload}"] = living
+        worst_for: dict[str, list[str]] = {place: [] for place in places}
+        for name in groups.keys() - done:
+            counts = {place: len(_on(groups[name], nodes)) for place, nodes in places.items()}
+            for place, pods in counts.items():
+                if pods and pods == max(counts.values()):
+                    worst_for[place].append(name)
+        wanted = [place for place in places if worst_for[place]]
+        if not wanted:
+            return
+        # Other pods leave the last place for good, which spares the next event a place.
+        bound = [place for place in wanted if app.has_bound_pods(places[place])]
+        best = max(bound or wanted, key=lambda place: len(worst_for[place]))
+        done.update(worst_for[best])
+        yield best
+
+
+def _effect(
+    pods_by_row: Mapping[str, Sequence[Object]], lost: Sequence[str]
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the rows that lose a pod with some nodes, and those that lose all their pods."""
+    hit = []
+    wiped = []
+    for row, pods in pods_by_row.items():
+        lost_pods = _on(pods, lost)
+        if lost_pods:
+            hit.append(row)
+        if lost_pods and len(lost_pods) == len(pods):
+            wiped.append(row)
+    return tuple(hit), tuple(wiped)
+
+
+def lose(
+    lab: Lab, app: Application, situation: str, lost: Sequence[str], faults: Sequence[Fault]
+) -> Iterator[EventPart]:
+    """Inject faults that make nodes NotReady, and undo them once the application has settled."""
+    pods = app.pods_by_row()
+    grace = recovery.node_grace(lab)
+    hit, wiped = _effect(pods, lost)
+    part = EventPart(situation, lab.now(), hit, wiped)
+    yield part
+    with lab.fault(*faults, role="runs pods of yours"):
+        what = f"{', '.join(lost)} {'is' if len(lost) == 1 else 'are'} NotReady"
+        lab.expect(what, lab.api.nodes, partial(_are_not_ready, lost), within=2 * grace + 20)
+        not_ready = lab.now()
+        lab.hold(_PAUSE)
+        tolerations = _evict(lab, app.pods_on(lost))
+        evicted = lab.now()
+        _await_replacement(lab, app, lost)
+        # Only requests after the time to recover can show that the application has.
+        remaining = not_ready + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE) - lab.now()
+        lab.hold(max(0, remaining) / lab.cluster.slow)
+        stuck: list[str] = []
+        for workload in _stuck(lab.read(app.inventory), lost):
+            stuck += app.rows_of(workload)
+        delays = {}
+        for row in pods:
+            toleration = _shortest_toleration(_on(pods[row], lost), tolerations)
+            if toleration == math.inf:
+                stuck.append(row)
+            else:
+                delays[row] = NODE_GRACE - grace + toleration - _PAUSE
+        part.eviction = Eviction(evicted, lab.now(), delays, tuple(stuck), not_ready)
+    was_cut_off = any(isinstance(fault, Partition) for fault in faults)
+    if was_cut_off:
+        kube_proxy.reconnect(lab, lost)
+    lab.expect("the nodes take pods again", lab.api.nodes, _take_pods, within=120)
+    if was_cut_off:
+        lab.hold(_time_to_probe(app.pods_on(lost)))
+    app.await_normal("all pods are ready again")
+
+
+def _time_to_probe(pods: Sequence[Object]) -> float:
+    """Return the seconds until a restarted kubelet has probed the readiness of its pods.
+
+    Before that, it may report a pod as ready that is not.
+    """
+    seconds = 0
+    for pod in pods:
+        for container in () if is_deleting(pod) else pod["spec"]["containers"]:
+            if probe := container.get("readinessProbe"):
+                needed = probe.get("periodSeconds", 10) + probe.get("timeoutSeconds", 1) + _PAUSE
+                seconds = max(seconds, needed)
+    return seconds
+
+
+def _evict(lab: Lab, pods: Sequence[Object]) -> dict[ObjectKey, float]:
+    """Delete pods now, as Kubernetes does when their toleration ends. Return these tolerations.
+
+    The pods of StatefulSets stay: nothing would replace them before their node returns.
+    """
+    tolerations = {}
+    names_by_namespace: dict[str, list[str]] = {}
+    for pod in pods:
+        seconds = bystanders.unreachable_for(pod)
+        if seconds == math.inf:
+            continue
+        key = ObjectKey.of(pod)
+        tolerations[key] = seconds
+        if not is_owned_by("StatefulSet", pod):
+            names_by_namespace.setdefault(key.namespace, []).append(key.name)
+    if names_by_namespace:
+        number = count(sum(map(len, names_by_namespace.values())), "pod")
+        longest = max(tolerations.values())
+        lab.change(f"evicting {number} now; Kubernetes would wait up to {longest:g} s")
+    for namespace, names in names_by_namespace.items():
+        flags = (f"--namespace={namespace}", "--ignore-not-found", "--wait=false")
+        lab.kubectl_retrying("delete", "pods", *flags, *names)
+    return tolerations
+
+
+def _shortest_toleration(
+    lost_pods: Sequence[Object], tolerations: Mapping[ObjectKey, float]
+) -> float:
+    """Return the seconds until Kubernetes evicts a row's first pod; infinite if it never does."""
+    if not lost_pods:  # the row may depend on any of the evicted pods
+        return min(tolerations.values(), default=0)
+    return min(tolerations.get(ObjectKey.of(pod), math.inf) for pod in lost_pods)
+
+
+def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
+    """Wait until the application has recovered as far as it can without the lost nodes."""
+    since = lab.now()
+
+    def is_replaced(inventory: Inventory) -> CheckResult:
+        waiting = []
+        for workload in inventory.workloads:
+            settled = _ready_elsewhere(workload, lost) + _unschedulable(workload)
+            if workload.kind == "Deployment" and settled < workload.replicas:
+                waiting.append(str(workload))
+        waited_enough = lab.now() - since > lab.cluster.limit(_WAIT_FOR_STUCK)
+        in_vain = waited_enough and bool(_stuck(inventory, lost))
+        return in_vain or not waiting, ", ".join(waiting)
+
+    def all_respond(failing: Sequence[str]) -> CheckResult:
+        return not failing, f"requests fail: {', '.join(failing)}"
+
+    try:
+        patience = app.timeout / 2
+        inventory = lab.expect_quietly(app.inventory, is_replaced, within=patience, every=POLL)
+        if _stuck(inventory, lost):
+            lab.hold(_PAUSE)
+        else:  # without a readiness probe, a pod is ready before it serves
+            lab.expect_quietly(app.failing_rows, all_respond, within=20, every=POLL)
+    except TimedOut as error:
+        evidence = "; ".join(error.evidence)
+        lab.say(f"the application does not recover without the lost nodes: {evidence}")
+
+
+def _stuck(inventory: Inventory, lost: Sequence[str]) -> list[Workload]:
+    """Return the workloads that have no pod, and get none."""
+    stuck = []
+    for workload in inventory.workloads:
+        if not workload.replicas or _ready_elsewhere(workload, lost):
+            continue
+        # Nothing replaces a StatefulSet's pod on a lost node.
+        if workload.kind != "Deployment" or _unschedulable(workload):
+            stuck.append(workload)
+    return stuck
+
+
+def _on(pods: Sequence[Object], nodes: Sequence[str]) -> list[Object]:
+    return [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
+
+
+def _ready_elsewhere(workload: Workload, lost: Sequence[str]) -> int:
+    return sum(pod["spec"]["nodeName"] not in lost for pod in workload.ready())
+
+
+def _unschedulable(workload: Workload) -> int:
+    without_node = [pod for pod in workload.pods if not pod["spec"].get("nodeName")]
+    return sum(bool(objects.why_waiting(pod)) for pod in without_node)
+
+
+def _are_not_ready(lost: Sequence[str], nodes: Sequence[NodeSnapshot]) -> CheckResult:
+    ready = [node.name for node in nodes if node.name in lost and node.ready]
+    why = "still Ready" if len(ready) == len(lost) else f"{', '.join(ready)} still Ready"
+    return not ready, why
+
+
+def _take_pods(nodes: Sequence[NodeSnapshot]) -> CheckResult:
+    unusable = []
+    for node in nodes:
+        tainted = any("node.kubernetes.io/" in taint for taint in node.taints)
+        if tainted or not node.ready:
+            unusable.append(node.name)
+    return not unusable, f"{', '.join(unusable)} still NotReady or tainted"

@@ -1,0 +1,56 @@
+"""Read the newest results of the probe pod while a rehearsal goes on."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection, Mapping, Sequence
+
+from kubedrill.errors import TimedOut
+from kubedrill.probes import in_pod, manifest
+from kubedrill.rehearsal.evidence import SLOW_PATIENCE
+from kubedrill.results.run import Sample
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.monitor import POD
+from kubedrill.system.wait import CheckResult
+
+# Lines for each probe that are read from the end of the log.
+_LINES = 40
+
+
+def _read_end(lab: Lab) -> str:
+    logs = f"{in_pod.LOGS}/{manifest.NAMESPACE}_{POD}_*/probe/*.log"
+    tail = f"tail -n {_LINES * len(lab.monitor.own)} $(ls -t {logs} | head -n 1)"
+    return lab.control_planes()[0].run(["sh", "-c", tail], show=False).stdout
+
+
+def read_newest(lab: Lab) -> dict[str, list[Sample]]:
+    """Return the newest samples by lane, in the order of their ends. Times are the node's."""
+    lanes = in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).lanes
+    return {lane: sorted(lanes[lane], key=lambda sample: sample.end) for lane in lanes}
+
+
+def knows_modes(lab: Lab) -> bool:
+    """Return whether the pod keeps connections, and waits for slow requests.
+
+    The program comes with the nodes. That of an older release ignores both wishes.
+    """
+    return '"mode":' in _read_end(lab)
+
+
+def await_next(lab: Lab, lanes: Collection[str]) -> dict[str, Sample]:
+    """Wait until a request that is sent from now on has ended on each lane, and return those."""
+    ends = [samples[-1].end for samples in read_newest(lab).values()]
+    now = max(ends, default=0.0)
+    ended: dict[str, Sample] = {}
+
+    def all_ended(newest: Mapping[str, Sequence[Sample]]) -> CheckResult:
+        for lane in lanes:
+            for sample in newest.get(lane, ()):
+                if sample.start >= now:
+                    ended.setdefault(lane, sample)
+        return len(ended) == len(lanes), ""
+
+    # Requests that hang take all their time, and a new one is only sent after them.
+    with contextlib.suppress(TimedOut):
+        lab.expect_quietly(lambda: read_newest(lab), all_ended, within=2 * SLOW_PATIENCE)
+    return ended

@@ -1,0 +1,86 @@
+"""Samples that do not come from the probe pod: a user's own client, and ready pods."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from typing import Protocol
+
+from kubedrill.application.workloads import Workload
+from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.probes.base import Answered, Probe
+from kubedrill.probes.sampler import RunPace, Sampler
+from kubedrill.rehearsal.evidence import TableRow
+from kubedrill.results.run import Lane, Sample
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Inconclusive
+
+# Seconds between two looks at a workload. A kubelet checks readiness once a second at most.
+_INTERVAL = 0.5
+
+
+class BrokenSource(Inconclusive):
+    """What should measure a row does not work. That says nothing about the application."""
+
+
+class SampleSource(Protocol):
+    """What samples one row while events are played."""
+
+    lane: Lane
+
+    def is_failing(self) -> bool:
+        """Return whether the next event has to wait for this row."""
+        ...
+
+    def collect(self) -> Sequence[Sample]:
+        """Return all samples so far, with times of the run."""
+        ...
+
+
+class _HasReadyPod(Probe):
+    """Reads from the API whether a workload has a ready pod."""
+
+    def __init__(self, lane: Lane, api: Kube, workload: Workload) -> None:
+        self.lane = lane
+        self._api = api
+        self._name = workload.name
+        self._path = f"/apis/apps/v1/namespaces/{workload.namespace}/{workload.kind.lower()}s"
+
+    def ask(self, timeout: float) -> Answered:
+        try:
+            items = self._api.items(self._path, fieldSelector=f"metadata.name={self._name}")
+        except ApiUnavailable as error:
+            return "unknown", error.what
+        if any(item.get("status", {}).get("readyReplicas") for item in items):
+            return "ok", ""
+        return "failed", "no pod is ready"
+
+
+class _ReadyPods:
+    """The source of a workload without a Service."""
+
+    def __init__(self, sampler: Sampler) -> None:
+        self._sampler = sampler
+        self.lane = sampler.lane
+
+    def is_failing(self) -> bool:
+        """Each wait looks at the workloads itself."""
+        return False
+
+    def collect(self) -> Sequence[Sample]:
+        """If the API does not respond, nothing is known about the pods."""
+        return [sample for sample in self._sampler.samples() if sample.outcome != "unknown"]
+
+
+@contextlib.contextmanager
+def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
+    """Sample for the time of a block whether a workload has a ready pod."""
+    interval = _INTERVAL * lab.cluster.slow
+    lane = Lane(row.lane, f"{row.name}: a pod is ready", interval, "service", "new")
+    probe = _HasReadyPod(lane, lab.api, workload)
+    sampler = Sampler(probe, RunPace(lab.now), timeout=lab.cluster.limit(2))
+    sampler.start()
+    try:
+        yield _ReadyPods(sampler)
+    finally:
+        sampler.stop()

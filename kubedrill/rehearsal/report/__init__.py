@@ -1,0 +1,1 @@
+"""Step 5: write and print the result. Start with `result_files.py`."""

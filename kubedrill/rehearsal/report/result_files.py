@@ -1,0 +1,145 @@
+"""Step 5: write the report of a rehearsal, its fixes, and the copy for `--out`."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from kubedrill import report
+from kubedrill.checkup import component
+from kubedrill.checkup.findings import describe_held_back
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.rehearsal import evidence as records
+from kubedrill.rehearsal.evidence import Evidence
+from kubedrill.rehearsal.judge import table
+from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
+from kubedrill.report import cells
+from kubedrill.results import notes
+from kubedrill.results import run as runs
+from kubedrill.results.run import Run, Sample, Step
+from kubedrill.scenario import narrator, runner
+from kubedrill.system import locks
+from kubedrill.terminal.console import Console
+
+FIXES = "fixes"
+_WITH_FIXES = "with-fixes"
+# What `--out` gets of a run. Logs and commands stay behind, since CI may publish the directory.
+_PUBLISHED = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.html")
+
+
+@dataclass(frozen=True)
+class RehearsalResult:
+    """A judged run, with the values that it was judged from, and the directory of its report."""
+
+    run: Run
+    samples: Mapping[str, Sequence[Sample]]
+    record: Evidence
+    directory: Path
+
+
+@contextlib.contextmanager
+def reserve(out: Path | None) -> Iterator[None]:
+    """Create and lock the directory of `--out` now, so that no rehearsal is lost at its end.
+
+    Raises:
+        KubedrillError: the directory cannot be created, is in use, or has a report already.
+    """
+    if out is None:
+        yield
+        return
+    with locks.directory(out):
+        try:
+            out.mkdir(parents=True, exist_ok=True)
+            taken = [name for name in (*_PUBLISHED, FIXES, _WITH_FIXES) if any(out.glob(name))]
+        except OSError as error:
+            raise KubedrillError(f"--out: {out} cannot be created: {error.strerror}") from error
+        if taken:
+            what = f"--out: {out} has {taken[0]} already; nothing was changed"
+            raise InvalidSpec(what, todo=["name a new directory"])
+        yield
+
+
+def keep(
+    measured: runner.Measured, run: Run, record: Evidence, console: Console
+) -> RehearsalResult:
+    """Save a judged run, with the logs if it has not passed. Its steps get the requirements."""
+    steps = list(run.steps)
+    for requirement in filter(table.is_of_a_cell, run.requirements):
+        text, kind = narrator.describe(requirement)
+        steps.append(Step(run.duration, "verify", text, kind))
+        console.say(narrator.labelled(requirement))
+    run = replace(run, steps=tuple(steps))
+    measured.keep(run)
+    records.save(record, measured.folder)
+    return RehearsalResult(run, measured.samples, record, measured.folder)
+
+
+def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
+    """Put the pages of later runs beside that of the first run, and name them in its notes."""
+    remarks = []
+    for result in later:
+        page = f"drill-{result.run.drill}.html"
+        shutil.copyfile(result.directory / "index.html", first.directory / page)
+        where = f"its own report is beside this one: {page}"
+        if result.run.drill == NAME:  # the events that follow a release
+            remarks += [note for note in result.run.notes if note not in first.run.notes]
+            remarks.append(f"the timeline of the other events is beside this page: {page}")
+        else:
+            remarks.append(f"{result.run.drill}: {result.run.verdict}; {where}")
+    joined = replace(first, run=notes.add_notes(first.run, remarks))
+    return write(joined) if later else joined
+
+
+def finish(
+    plan: RehearsalPlan, result: RehearsalResult, fixed: RehearsalResult | None, out: Path | None
+) -> RehearsalResult:
+    """Add the fixes and their table to a report, and copy it to `out`.
+
+    Args:
+        fixed: the same events with the fixes.
+    """
+    run = result.run
+    manifests = plan.manifests
+    if fixed is not None:
+        write(fixed)
+        run = replace(run, with_fixes=fixed.run.cells)
+        if fixed.run.verdict != "passed":
+            run = notes.add_notes(run, [f"with the fixes: {notes.bare(fixed.run)}"])
+    if plan.settings.with_fixes and not manifests.has_fixes:
+        nothing = "no change is safe to make for you, so nothing was played with fixes"
+        run = notes.add_notes(run, [nothing])
+    if plan.settings.with_fixes:
+        run = notes.add_notes(run, describe_held_back(manifests.findings))
+    if manifests.has_fixes and run.cells:
+        files = component.files(manifests.findings, manifests.inventory)
+        component.write(result.directory / FIXES, files)
+    result = write(replace(result, run=run))
+    report.index(runner.runs())
+    if out is None:
+        return result
+    _publish(result.directory, out)
+    if fixed is not None:
+        _publish(fixed.directory, out / _WITH_FIXES)
+    return replace(result, directory=out)
+
+
+def write(result: RehearsalResult) -> RehearsalResult:
+    """Write all files of a report anew."""
+    runs.save(result.run, result.directory)
+    records.save(result.record, result.directory)
+    report.write(result.run, result.samples, result.directory)
+    summary = cells.markdown(result.run).encode("utf-8", "replace")
+    (result.directory / "summary.md").write_bytes(summary)
+    return result
+
+
+def _publish(source: Path, target: Path) -> None:
+    target.mkdir(exist_ok=True)
+    for pattern in _PUBLISHED:
+        for file in source.glob(pattern):
+            shutil.copyfile(file, target / file.name)
+    if (source / FIXES).exists():
+        shutil.copytree(source / FIXES, target / FIXES, dirs_exist_ok=True)
