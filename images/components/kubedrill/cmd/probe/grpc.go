@@ -14,7 +14,7 @@ import (
 // A message of gRPC's health protocol: not compressed, two bytes long, and its field 1 is SERVING.
 var serving = []byte{0, 0, 0, 0, 2, 8, 1}
 
-func (o own) grpcTransport() *http.Transport {
+func (o *own) grpcTransport() *http.Transport {
 	transport := o.transport()
 	transport.Protocols = new(http.Protocols)
 	transport.Protocols.SetHTTP2(true)
@@ -24,14 +24,14 @@ func (o own) grpcTransport() *http.Transport {
 
 // check calls grpc.health.v1.Health/Check. The URL's path names the service; without one, it asks for the whole server.
 // https://github.com/grpc/grpc/blob/master/doc/health-checking.md
-func (o own) check(ctx context.Context, transport *http.Transport, target *url.URL) (string, string) {
+func (o *own) check(ctx context.Context, transport *http.Transport, target *url.URL) answer {
 	service := strings.TrimPrefix(target.Path, "/")
 	message := append(binary.AppendUvarint([]byte{10}, uint64(len(service))), service...)
 	body := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
 	address := strings.Replace(target.Scheme, "grpc", "http", 1) + "://" + target.Host + "/grpc.health.v1.Health/Check"
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
-		return "failed", err.Error()
+		return answer{"failed", err.Error(), wrong}
 	}
 	for name, value := range o.Headers {
 		request.Header.Set(name, value)
@@ -41,21 +41,21 @@ func (o own) check(ctx context.Context, transport *http.Transport, target *url.U
 	request.Host = o.Host
 	response, err := transport.RoundTrip(request)
 	if err != nil {
-		return unanswered(err)
+		return failed(err)
 	}
 	defer response.Body.Close()
 	said, err := io.ReadAll(io.LimitReader(response.Body, 4<<10))
 	if err != nil {
-		return "unknown", err.Error()
+		return failed(err)
 	}
 	// A response without a message has its status in the header.
 	switch status := response.Header.Get("Grpc-Status") + response.Trailer.Get("Grpc-Status"); {
 	case status == "":
-		return "failed", fmt.Sprintf("no gRPC response, but HTTP status %d", response.StatusCode)
+		return answer{"failed", fmt.Sprintf("no gRPC response, but HTTP status %d", response.StatusCode), wrong}
 	case status != "0":
-		return "failed", fmt.Sprintf("gRPC status %.3s", status)
+		return answer{"failed", fmt.Sprintf("gRPC status %.3s", status), fmt.Sprintf("grpc-%.3s", status)}
 	case !bytes.HasPrefix(said, serving):
-		return "failed", "not SERVING"
+		return answer{"failed", "not SERVING", notServing}
 	}
-	return "ok", ""
+	return good
 }

@@ -33,8 +33,8 @@ func TestHealthCheck(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if outcome, detail := ask(context.Background()); outcome+" "+detail != wanted {
-			t.Errorf("%q: %s %s", path, outcome, detail)
+		if got := ask(context.Background()); got.outcome+" "+got.detail != wanted {
+			t.Errorf("%q: %s %s", path, got.outcome, got.detail)
 		}
 	}
 }

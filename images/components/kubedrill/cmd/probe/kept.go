@@ -11,14 +11,14 @@ const keepers = 6
 
 // keeping returns requests that go over kept connections, each client in turn.
 //
-// Nothing is retried but what Go's transport retries, as browsers and gRPC's clients do: a request whose kept connection
-// was closed before any response, or that an HTTP/2 server refused with GOAWAY. A client that gets no response drops its
-// connection.
-func keeping(open func() *http.Transport, send func(context.Context, *http.Transport) (string, string)) asker {
+// Nothing is repeated but a request that no server has taken (taken.go), or that an HTTP/2 server refused with GOAWAY.
+// A client that gets no response drops its connection. So does one that checks health, if its pod is not ready: it
+// would learn nothing about the others.
+func keeping(open func() *http.Transport, send sender, checksHealth bool) func(context.Context) answer {
 	var turn sync.Mutex
 	var clients [keepers]*http.Transport
 	next := 0
-	return func(ctx context.Context) (string, string) {
+	return func(ctx context.Context) answer {
 		turn.Lock()
 		number := next
 		next = (next + 1) % keepers
@@ -28,13 +28,15 @@ func keeping(open func() *http.Transport, send func(context.Context, *http.Trans
 		transport := clients[number]
 		turn.Unlock()
 
-		outcome, detail := send(ctx, transport)
-		if outcome == "unknown" {
+		got := send(ctx, transport)
+		if got.outcome == "unknown" || checksHealth && (got.failure == "503" || got.failure == notServing) {
 			turn.Lock()
-			clients[number] = nil
+			if clients[number] == transport {
+				clients[number] = nil
+			}
 			turn.Unlock()
 			transport.CloseIdleConnections()
 		}
-		return outcome, detail
+		return got
 	}
 }

@@ -35,21 +35,21 @@ func serve(t *testing.T) (server *httptest.Server, connections *atomic.Int32, ha
 	return
 }
 
-func asking(t *testing.T, server *httptest.Server, scheme, mode string) func(int, time.Duration) (failed int) {
+func asking(t *testing.T, server *httptest.Server, scheme, mode string) func(int, time.Duration) (failures []string) {
 	address := scheme + strings.TrimPrefix(server.URL, "http")
 	ask, _, err := askOwn(fmt.Sprintf(`{"url":%q,"good":[[200,200]],"mode":%q}`, address, mode))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return func(times int, timeout time.Duration) (failed int) {
+	return func(times int, timeout time.Duration) (failures []string) {
 		for range times {
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
-			if outcome, _ := ask(ctx); outcome != "ok" {
-				failed++
+			if got := ask(ctx); got.outcome != "ok" {
+				failures = append(failures, got.failure)
 			}
 			cancel()
 		}
-		return failed
+		return failures
 	}
 }
 
@@ -57,7 +57,7 @@ func TestOnlyTheModeKeptKeepsConnections(t *testing.T) {
 	for _, scheme := range []string{"http", "grpc"} {
 		for mode, wanted := range map[string]int32{"": 3 * keepers, kept: keepers} {
 			server, connections, _ := serve(t)
-			failed := asking(t, server, scheme, mode)(3*keepers, 5*time.Second)
+			failed := len(asking(t, server, scheme, mode)(3*keepers, 5*time.Second))
 			if failed > 0 || connections.Load() != wanted {
 				t.Errorf("%s %q: %d failed, %d connections", scheme, mode, failed, connections.Load())
 			}
@@ -70,7 +70,7 @@ func TestAClosedIdleConnectionIsNoFailure(t *testing.T) {
 	ask := asking(t, server, "http", kept)
 	ask(keepers, 5*time.Second)
 	server.CloseClientConnections()
-	if failed := ask(keepers, 5*time.Second); failed > 0 {
+	if failed := len(ask(keepers, 5*time.Second)); failed > 0 {
 		t.Errorf("%d requests failed", failed)
 	}
 }
@@ -81,9 +81,9 @@ func TestAClientWithoutAResponseDropsItsConnection(t *testing.T) {
 		ask := asking(t, server, scheme, kept)
 		ask(keepers, 5*time.Second)
 		hangs.Store(true)
-		failed := ask(1, 20*time.Millisecond)
+		failed := len(ask(1, 20*time.Millisecond))
 		hangs.Store(false)
-		if failed += ask(keepers, 5*time.Second); failed != 1 || connections.Load() != keepers+1 {
+		if failed += len(ask(keepers, 5*time.Second)); failed != 1 || connections.Load() != keepers+1 {
 			t.Errorf("%s: %d failed, %d connections", scheme, failed, connections.Load())
 		}
 	}

@@ -31,14 +31,19 @@ import (
 // More questions than can be open within the timeout: one that outlasts it must not pile up others.
 const spare = 2
 
+const version = 2
+
 type sample struct {
 	Lane    string  `json:"lane"`
 	Start   float64 `json:"start"`
 	End     float64 `json:"end"`
 	Outcome string  `json:"outcome"`
 	Detail  string  `json:"detail"`
+	Failure string  `json:"failure,omitempty"`
 	// Tells the reader that this program knows the mode. Older ones ignore it.
 	Mode string `json:"mode,omitempty"`
+	// Tells the reader that this program sends methods and bodies.
+	Version int `json:"version"`
 }
 
 type cost struct {
@@ -50,10 +55,15 @@ type cost struct {
 
 type asker func(context.Context) (outcome, detail string)
 
+func (ask asker) answer(ctx context.Context) answer {
+	outcome, detail := ask(ctx)
+	return answer{outcome: outcome, detail: detail}
+}
+
 type lane struct {
 	name     string
 	interval time.Duration
-	ask      asker
+	ask      func(context.Context) answer
 	mode     string
 }
 
@@ -88,22 +98,22 @@ func parse(argument string, timeout time.Duration) (lane, error) {
 	}
 	switch parts[0] {
 	case "http":
-		return lane{parts[1], interval, askHTTP(parts[3]), ""}, nil
+		return lane{parts[1], interval, askHTTP(parts[3]).answer, ""}, nil
 	case "dns":
-		return lane{parts[1], interval, askDNS(parts[3]), ""}, nil
+		return lane{parts[1], interval, askDNS(parts[3]).answer, ""}, nil
 	case "own":
 		ask, mode, err := askOwn(parts[3])
 		return lane{parts[1], interval, ask, mode}, err
 	case "api":
 		to, err := inCluster()
-		return lane{parts[1], interval, to.read(parts[3]), ""}, err
+		return lane{parts[1], interval, to.read(parts[3]).answer, ""}, err
 	case "watches":
 		var wanted watches
 		to, err := inCluster()
 		if err = errors.Join(err, json.Unmarshal([]byte(parts[3]), &wanted)); err != nil {
 			return lane{}, err
 		}
-		return lane{parts[1], interval, askWatches(context.Background(), to, wanted, timeout), ""}, nil
+		return lane{parts[1], interval, askWatches(context.Background(), to, wanted, timeout).answer, ""}, nil
 	}
 	return lane{}, fmt.Errorf("%q: %q is no kind of lane", argument, parts[0])
 }
@@ -140,13 +150,13 @@ func askHTTP(url string) asker {
 		if response.StatusCode != http.StatusOK {
 			return "failed", fmt.Sprintf("answered %d", response.StatusCode)
 		}
-		var answer struct {
+		var hello struct {
 			Pod string `json:"pod"`
 		}
-		if err := json.Unmarshal(body, &answer); err != nil || answer.Pod == "" {
+		if err := json.Unmarshal(body, &hello); err != nil || hello.Pod == "" {
 			return "failed", fmt.Sprintf("a wrong answer: %.80q", body)
 		}
-		return "ok", answer.Pod
+		return "ok", hello.Pod
 	}
 }
 
@@ -193,8 +203,8 @@ func run(ctx context.Context, l lane, timeout time.Duration, open *sync.WaitGrou
 				limit, cancel := context.WithTimeout(context.Background(), timeout)
 				defer cancel()
 				start := time.Now()
-				outcome, detail := l.ask(limit)
-				print(sample{l.name, calendar(start), calendar(time.Now()), outcome, detail, l.mode})
+				got := l.ask(limit)
+				print(sample{l.name, calendar(start), calendar(time.Now()), got.outcome, got.detail, got.failure, l.mode, version})
 			}()
 		default:
 			// Passed over: a gap between two starts, which is reported as a stall.
