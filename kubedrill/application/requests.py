@@ -16,6 +16,10 @@ GOOD = "200-399"
 # The URL in a probe that runs curl or wget.
 _LOCAL_HOST = r"(?:localhost|127\.0\.0\.1)"
 _LOCAL_URL = re.compile(rf"(?P<tls>https://)?{_LOCAL_HOST}:(?P<port>\d+)(?P<path>/[\w./?&=%-]*)")
+# Options of these two that change the request. Their values are often variables of the pod.
+_OTHER_REQUEST = re.compile(
+    r"\s(-[a-zA-Z]*[HuXdEb]|--(header|(http-)?user|request|method|data|post-data|cert|cookie))"
+)
 # Characters that stay as they are in the path and query of a URL.
 _SAFE = "/?&=%:@!$'()*+,;"
 
@@ -85,9 +89,11 @@ def _copy_exec_probe(connection: Request, port: Port) -> Request:
     probe = port.server.get("readinessProbe", {})
     command = " ".join(probe.get("exec", {}).get("command", ()))
     if "grpc_health_probe" in command and any(f":{name}" in command for name in port.names):
-        return replace(connection, protocol="grpc", tls="-tls" in command)
+        service = re.search(r"-service[= ]([\w.-]+)", command)
+        path = _quote_path(service[1]) if service else ""
+        return replace(connection, protocol="grpc", path=path, tls="-tls" in command)
     url = _LOCAL_URL.search(command)
-    if url and int(url["port"]) in port.names:
+    if url and int(url["port"]) in port.names and not _OTHER_REQUEST.search(command):
         return replace(connection, protocol="http", path=url["path"], tls=bool(url["tls"]))
     return connection
 

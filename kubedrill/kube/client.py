@@ -211,6 +211,30 @@ class Kube:
             raise ApiUnavailable(f"{path} is not a list", evidence=[said[-300:].decode(errors="replace")]) from error
         return items
 
+    def changes(self, path: str, selector: str, version: str, seconds: int) -> Iterator[dict[str, Any]]:
+        """Yield the events of a watch for some seconds, each as it comes.
+
+        Args:
+            selector: of fields.
+            version: the resourceVersion to go on from. With '', all objects come first, and then a BOOKMARK.
+        """
+        query = {"fieldSelector": selector}
+        if not version:
+            listed = json.loads(self._get(path, 3, query))
+            yield from ({"type": "ADDED", "object": item} for item in listed["items"] or ())
+            yield {"type": "BOOKMARK", "object": listed}
+            version = listed["metadata"]["resourceVersion"]
+        query |= {"watch": "true", "allowWatchBookmarks": "true"}
+        query |= {"resourceVersion": version, "timeoutSeconds": str(seconds)}
+        answer = self._request("GET", path, 1 + seconds, fields=query, preload_content=False)
+        with translated(), contextlib.closing(answer):
+            if answer.status != 200:
+                raise _refused(path, answer)
+            rest = b""
+            for piece in answer.stream(None):
+                *lines, rest = (rest + piece).split(b"\n")
+                yield from map(json.loads, lines)
+
     def _get(self, path: str, patience: float = 1, query: Mapping[str, str] | None = None) -> bytes:
         """Return the body of the API's answer to a GET."""
         answer = self._request("GET", path, patience, fields=query or None)

@@ -93,11 +93,13 @@ class PodSamples:
         overhead: share of one core that the program used for each lane, 0 to 1.
         noise: lines that are not samples: errors of the program, or a panic. If there are any, the lanes are
             inconclusive.
+        version: of the program, which comes with the nodes. 1 has modes, and 2 sends methods and bodies.
     """
 
     lanes: dict[str, tuple[Sample, ...]]
     overhead: float
     noise: tuple[str, ...]
+    version: int = 0
 
 
 def arguments(lanes: Sequence[PodLane], timeout: float) -> list[str]:
@@ -251,6 +253,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     lanes: dict[str, list[Sample]] = {}
     noise: list[str] = []
     costs: dict[float, float] = {}
+    version = 0
     for stream, text in unwrap(lines):
         try:
             told = json.loads(text) if stream == "stdout" else None
@@ -258,8 +261,10 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
                 costs[told["began"]] = told["cpu"] / (told["at"] - told["began"]) / told["lanes"]
             elif told:
                 detail = stored_words.current(without_url(told["detail"]))
-                sample = Sample(told["start"] - started_wall, told["end"] - started_wall, told["outcome"], detail)
+                start, end = told["start"] - started_wall, told["end"] - started_wall
+                sample = Sample(start, end, told["outcome"], detail, told.get("failure", ""))
                 lanes.setdefault(told["lane"], []).append(sample)
+                version = max(version, told.get("version", 1 if "mode" in told else 0))
             elif text:
                 noise.append(text)
         except (ValueError, KeyError, TypeError, ZeroDivisionError):
@@ -270,6 +275,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
         lanes={name: tuple(sorted(samples, key=lambda sample: sample.start)) for name, samples in lanes.items()},
         overhead=max(costs.values(), default=0.0),
         noise=tuple(noise),
+        version=version,
     )
 
 

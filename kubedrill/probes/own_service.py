@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 from kubedrill.application.requests import GOOD, Request
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy, tls
+from kubedrill.probes import url_secrets
 from kubedrill.probes.base import Answered, Probe, unanswered_read
 from kubedrill.probes.http import Endpoint, Head, Link, Unanswered, ask_once, parse_head
 from kubedrill.probes.url_secrets import shown as shown
@@ -50,6 +51,8 @@ class OwnService:
         number: tells services apart whose names differ only in parts that are not shown; 1 for the first.
         label: the name to show instead of `text`; '' for none.
         mode: KEPT or SLOW; '' for quick requests, each over a new connection. Only pods have modes.
+        method: '' for GET. Only pods send another one, and a `body`.
+        as_kubelet: whether pods send the request with the headers of a kubelet, and follow its redirects.
     """
 
     text: str = field(repr=False)
@@ -62,6 +65,9 @@ class OwnService:
     number: int = 1
     label: str = ""
     mode: str = ""
+    method: str = ""
+    body: str = field(default="", repr=False)
+    as_kubelet: bool = False
 
     @property
     def name(self) -> str:
@@ -71,7 +77,13 @@ class OwnService:
     @property
     def confidential(self) -> bool:
         """Whether requests may hold a secret."""
-        return bool(self.headers) or shown(self.text) != self.text
+        return bool(self.headers or self.body) or shown(self.text) != self.text
+
+    @property
+    def secrets(self) -> set[str]:
+        """What may be secret in the request, in each form in which another program may log it."""
+        headers = [(name, value) for name, value in self.headers if name.lower() != "content-type"]
+        return url_secrets.secrets(self.text, headers) | url_secrets.of_body(self.body)
 
     @property
     def lane(self) -> str:
@@ -99,7 +111,8 @@ class OwnService:
     def question(self) -> str:
         """Return the service as the program `probe` reads it (cmd/probe/own.go)."""
         question = {"url": self.url, "good": self.good, "headers": dict(self.headers), "host": self.host}
-        return json.dumps({**question, "mode": self.mode} if self.mode else question)
+        optional = {"mode": self.mode, "method": self.method, "body": self.body, "kubelet": self.as_kubelet}
+        return json.dumps(question | {key: value for key, value in optional.items() if value})
 
 
 def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
@@ -167,7 +180,7 @@ def of_request(
     all_headers = [f"{name}: {value}" for name, value in request.headers]
     all_headers += headers
     service = of_service(request.address, good or GOOD, all_headers, host or request.host)
-    return replace(service, secure=request.tls)
+    return replace(service, secure=request.tls, as_kubelet=True)
 
 
 def place(service: OwnService) -> tuple[str, str]:

@@ -11,13 +11,12 @@ a burst. `availability.figures` reports the longest such gap between two starts 
 from __future__ import annotations
 
 import concurrent.futures
-import json
 import math
 import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, TextIO
 
@@ -229,7 +228,7 @@ class Sampler:
         if self._sink is None:
             return
         new = self.samples()[self._written :]
-        self._sink.write("".join(f"{json.dumps(asdict(sample))}\n" for sample in new))
+        self._sink.write("".join(sample.to_line() for sample in new))
         self._sink.flush()
         self._written += len(new)
 

@@ -19,7 +19,7 @@ _PARTS = re.compile(
     re.DOTALL,
 )
 # How Go's HTTP client begins an error: with the whole URL.
-_GO_URL = re.compile(r'^(Get|parse) "(?:[^"\\]|\\.)*": ')
+_GO_URL = re.compile(r'^([A-Z][a-z]+|parse) "(?:[^"\\]|\\.)*": ')
 # Characters of the shortest text that is replaced in logs. A shorter one, such as '1', is a part of too many others.
 _SHORTEST = 6
 
@@ -47,6 +47,13 @@ def secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
         found |= {value, *value.split()[-1:]}
     forms = {form for one in found for form in (one, unquote(one), quote(one), json.dumps(one)[1:-1])}
     return {one for one in forms if len(one) >= _SHORTEST and one not in public}
+
+
+def of_body(body: str) -> set[str]:
+    """Return what may be secret in the body of a request: the values of JSON or of a form, and the whole text."""
+    values = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body) + re.findall(r"=([^&]*)", body)
+    forms = {form for value in (body, *values) for form in (value, unquote(value))}
+    return {form for form in forms if len(form) >= _SHORTEST}
 
 
 def hidden(text: str, words: Iterable[str]) -> str:

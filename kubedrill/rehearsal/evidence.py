@@ -16,9 +16,9 @@ from pydantic import TypeAdapter
 from kubedrill.checkup.findings import Disruption
 from kubedrill.host.cpu import CpuTime
 from kubedrill.rehearsal.event_kinds import EventKind
-from kubedrill.rehearsal.judge.limits import UserLimits
+from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cause, Cell, Verdict
-from kubedrill.scenario.run_verdict import Ending, Excuse
+from kubedrill.scenario.run_verdict import Ending
 
 FILE = "rehearsal.json"
 Window = tuple[float, float]
@@ -68,6 +68,11 @@ class TableRow:
     kept_lane: str = ""
 
     @property
+    def is_shallow(self) -> bool:
+        """Whether the row calls a Service, but sends nothing that its users send."""
+        return self.kind in (RowKind.HEALTH, RowKind.CONNECTION)
+
+    @property
     def may_keep_connections(self) -> bool:
         """Whether an event can end a connection that a client of this row keeps."""
         return self.kind in (RowKind.REQUEST, RowKind.HEALTH) or bool(self.controller)
@@ -79,7 +84,7 @@ class Advice:
 
     Args:
         text: the problem, its place in the files, and the fix.
-        services: those that send requests to the finding's workload.
+        services: the finding's workload, and the Services that send requests to it.
     """
 
     rule: str
@@ -127,7 +132,8 @@ class EventPart:
         hit: the rows whose pods the fault reached.
         wiped: the rows that lost all their pods.
         held: the time in which the fault of a dependency was in place on all nodes.
-        blocked: why the fault could not be carried out.
+        blocked: why a drain could not be carried out.
+        lost_nodes: those that were dead or cut off.
         evidence: by row, what its pods logged when its requests failed.
     """
 
@@ -141,6 +147,7 @@ class EventPart:
     eviction: Eviction | None = None
     dependency: Dependency | None = None
     evidence: dict[str, str] = field(default_factory=dict)
+    lost_nodes: tuple[str, ...] = ()
 
     @property
     def window(self) -> Window:
@@ -148,20 +155,88 @@ class EventPart:
         return self.start, self.end
 
 
+class Setback(StrEnum):
+    """Why an event did not complete."""
+
+    # A drain could not evict a pod.
+    BLOCKED = "blocked"
+    # The API or Helm refused a release.
+    REFUSED = "refused"
+    # A hook or a pod of a release failed, or did not start.
+    NOT_STARTED = "not-started"
+    # The time ran out, and not all pods were ready.
+    NOT_READY = "not-ready"
+    # The same, since the cluster has no node or no image for one of them.
+    NO_ROOM = "no-room"
+    # All pods were ready, but requests went on failing.
+    STILL_FAILING = "still-failing"
+
+
 @dataclass(frozen=True)
 class PlayedEvent:
     """What happened in one event.
 
     Args:
-        parts: None if the event was not played, because an earlier one did not end.
-        problem: why the event did not end, or was blocked.
+        parts: None if the event was not played.
+        problem: the `setback` in words, or why the cluster is not fit for the event.
+        failing_rows: those that went on failing.
         verify_problem: why `--verify` failed; '' if it passed; None if it gave no result.
+        verify_failure: the kind of that failure: 'status 1', or 'timeout'.
     """
 
     kind: EventKind
     parts: tuple[EventPart, ...] | None
     problem: str = ""
     verify_problem: str | None = None
+    setback: Setback = Setback.NOT_READY
+    failing_rows: tuple[str, ...] = ()
+    verify_failure: str = ""
+
+    @property
+    def window(self) -> Window:
+        """The start of the first part, and the end of the last."""
+        return (self.parts[0].start, self.parts[-1].end) if self.parts else (0, 0)
+
+
+@dataclass(frozen=True)
+class ContainerEnd:
+    """A container that was killed at the end of its grace period, or that crashed.
+
+    Args:
+        failure: KILLED or CRASHED, of results/failures.py.
+        reason: the kubelet's word for it, such as OOMKilled.
+    """
+
+    time: float
+    container: str
+    failure: str
+    status: int
+    reason: str = ""
+
+
+@dataclass(frozen=True)
+class PodLife:
+    """What the API told of one of the application's pods.
+
+    Args:
+        name: NAMESPACE/NAME.
+        rows: those that measure the pod.
+        ready: the times in which Services sent it requests.
+        stopping: from its deletion until it was gone; None if it was not deleted.
+        is_gone: False if it was still stopping at the end of the run.
+        pre_stop: seconds that its preStop hook sleeps, as far as is known; None without a hook.
+        grace: its terminationGracePeriodSeconds.
+    """
+
+    name: str
+    node: str
+    rows: tuple[str, ...]
+    ready: tuple[Window, ...] = ()
+    stopping: Window | None = None
+    is_gone: bool = True
+    pre_stop: float | None = None
+    grace: float = 30
+    ends: tuple[ContainerEnd, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -171,18 +246,54 @@ class Conditions:
     Args:
         slowdown: how many times slower than real hardware the nodes were.
         cpu: the host's CPU time, each second.
-        heavy_samplers: the excuse of probes that took much of the host's CPU.
+        waits: times, each with the seconds that nodes had waited for a core until then. Empty if
+            the kernel does not tell.
         unsampled: by row, why a part of the run has no samples.
-        nodes_down: by row, the times in which the nodes of all its pods were down.
+        nodes_down: by row, the times in which a drill had the nodes of all its pods down.
         kept_connections: False if the cluster's probe is too old to keep any.
+        interval: seconds between two requests that the user wanted; 0 in older runs.
+        unwatched: the times in which changes of pods went unseen.
     """
 
     slowdown: float = 1
     cpu: tuple[tuple[float, CpuTime], ...] = ()
-    heavy_samplers: Excuse | None = None
+    waits: tuple[tuple[float, float], ...] = ()
     unsampled: Mapping[str, str] = field(default_factory=dict)
     nodes_down: Mapping[str, tuple[Window, ...]] = field(default_factory=dict)
     kept_connections: bool = True
+    interval: float = 0
+    unwatched: tuple[Window, ...] = ()
+
+
+@dataclass(frozen=True)
+class GivenLimit:
+    """A limit of `--within` for one row.
+
+    Args:
+        event: '' if the user named none.
+        value: seconds, or percent of failed requests.
+        name: the user's name for the row, or for several.
+    """
+
+    event: str
+    row: str
+    kind: str
+    value: float
+    name: str = ""
+
+
+@dataclass(frozen=True)
+class UserLimits:
+    """What the user accepts.
+
+    Args:
+        baseline: the cells of an earlier rehearsal.
+        accepted: each a kind of `ContainerEnd`, and a row for which it is only a warning.
+    """
+
+    given: tuple[GivenLimit, ...] = ()
+    baseline: tuple[Cell, ...] = ()
+    accepted: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(frozen=True)
@@ -191,16 +302,18 @@ class Played:
 
     events: tuple[PlayedEvent, ...] = ()
     conditions: Conditions = Conditions()
+    pods: tuple[PodLife, ...] = ()
 
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """The verdict and the cells of one run."""
+    """The verdict and the cells of one run. `by_cells` is that of a `Run`."""
 
     verdict: Verdict
     cause: Cause
     reason: str
     cells: tuple[Cell, ...]
+    by_cells: bool = False
 
 
 @dataclass(frozen=True)
@@ -221,17 +334,21 @@ class Evidence:
     later_runs: tuple[RunOutcome, ...] = ()
 
 
-def save(record: Evidence, directory: Path) -> None:
-    """Write a record into the directory of its run."""
-    (directory / FILE).write_text(json.dumps(asdict(record)) + "\n")
+def save(evidence: Evidence, directory: Path) -> None:
+    """Write evidence into the directory of its run."""
+    (directory / FILE).write_text(json.dumps(asdict(evidence)) + "\n")
 
 
 def load(directory: Path) -> Evidence:
-    """Return the record of a run.
+    """Return the evidence of a run.
 
     Raises:
         OSError: the file cannot be read.
-        ValueError: the file holds no record.
+        ValueError: the file holds no evidence.
     """
     content = json.loads((directory / FILE).read_text())
+    try:
+        old_rehearsals.upgrade_evidence(content)
+    except (KeyError, TypeError, AttributeError) as error:
+        raise ValueError(f"{FILE} lacks a part") from error
     return TypeAdapter(Evidence).validate_python(content)

@@ -11,9 +11,10 @@ from pathlib import Path
 
 from kubedrill.rehearsal.evidence import Evidence, Played
 from kubedrill.rehearsal.install import adjustments, installation
+from kubedrill.rehearsal.install.release import OldVersionFailed
 from kubedrill.rehearsal.install.site import Site, prepare_site
 from kubedrill.rehearsal.judge import verdict
-from kubedrill.rehearsal.plan import new_version, rehearsal_plan
+from kubedrill.rehearsal.plan import rehearsal_plan
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import player
@@ -44,6 +45,7 @@ def rehearse(
             if twice and result.run.cells:
                 console.say("the same events again, with the fixes")
                 fixed = _rehearse_once(plan.with_fixes(), site, is_last=True)
+        result = replace(result, adaptations=frozenset(site.adaptations))
         return result_files.finish(plan, result, fixed, out)
 
 
@@ -54,19 +56,20 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
     for number, (part, drill) in enumerate(plan.runs, 1):
         stays = is_last and number == len(plan.runs) and not site.borrowed
         result = _run(part, site, drill, stays=stays)
-        reason = notes.bare(result.run)
         # A pull request that repairs the application must be able to pass.
-        if part.upgrade and new_version.OLD_FAILED in reason and not plan.settings.event:
-            remarks.append(reason)
+        if result.old_version_failed and not plan.settings.event:
+            remarks.append(notes.bare(result.run))
             continue
         results.append(result)
         if part is plan and drill is None and not result.run.cells:
             break  # the application does not even start
     first, *later = results
     first = replace(first, run=notes.add_notes(first.run, remarks))
-    record = replace(first.record, later_runs=tuple(verdict.outcome_of(item.run) for item in later))
-    run = verdict.judge(first.run, first.samples, record)
-    return result_files.join(replace(first, run=run, record=record), later)
+    evidence = replace(
+        first.evidence, later_runs=tuple(verdict.outcome_of(item.run) for item in later)
+    )
+    run = verdict.judge(first.run, first.samples, evidence)
+    return result_files.join(replace(first, run=run, evidence=evidence), later)
 
 
 def _run(
@@ -75,8 +78,17 @@ def _run(
     """Run the events, or one drill. If `stays`, the application is not removed afterwards."""
     played = Played()
     more_samples: player.MoreSamples = {}
+    old_version_failed = False
 
     def body(lab: Lab) -> None:
+        nonlocal old_version_failed
+        try:
+            install_and_play(lab)
+        except OldVersionFailed:
+            old_version_failed = True
+            raise
+
+    def install_and_play(lab: Lab) -> None:
         nonlocal plan, played, more_samples
         with installation.install(lab, plan, site, stays=stays) as installed:  # 2. install
             plan = installed.plan
@@ -88,8 +100,9 @@ def _run(
     parts = player.runner_parts(drill, cluster_goes=stays and not site.kept)
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
         measured = player.add_samples(measured, more_samples)
-        record = Evidence(
+        evidence = Evidence(
             plan.rows.all, plan.limits, plan.advice, played, measured.ending, measured.doubts
         )
-        run = verdict.judge(measured.run, measured.samples, record)  # 4. judge
-        return result_files.keep(measured, run, record, site.console)  # 5. report
+        run = verdict.judge(measured.run, measured.samples, evidence)  # 4. judge
+        result = result_files.keep(measured, run, evidence, site.console)  # 5. report
+    return replace(result, old_version_failed=old_version_failed)

@@ -6,14 +6,17 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kubedrill.report.formatting import milliseconds
-from kubedrill.results import notes, sentences
+from kubedrill.results import cell_sentences, failures, notes, sentences
 from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as plain
 
 _WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
+# A row without real requests has no PASS.
+_SHALLOW_WORDS = {"health": "ok (health)", "connection": "ok (TCP)", "pods": "ok (pods)"}
 _MEANINGS = {
     "not hit": "no fault reached its pods",
-    "not played": "an earlier event did not end",
+    "not measured": "its request cannot tell",
+    "not played": "an earlier event did not end, or the cluster is not fit for this one",
     "suffers": "it fails or is slow while a Service that it needs is",
     "known": "it misses a limit, but not by much more than the baseline",
     "no limit": "--within sets no limit for that",
@@ -21,18 +24,19 @@ _MEANINGS = {
 
 
 @dataclass(frozen=True)
-class Table:
+class CellTable:
     """Cells in rows. A row has None for an event without a cell."""
 
     events: list[str]
     rows: list[tuple[str, list[Cell | None]]]
 
     @classmethod
-    def of(cls, cells: Sequence[Cell]) -> Table:
+    def of(cls, cells: Sequence[Cell]) -> CellTable:
         """Arrange cells in the order of their first mention; checks, which name no Service, come last."""
         found = {(one.service, one.event): one for one in cells}
+        checks = {cell.service for cell in cells if cell.kind == cell_sentences.CHECK}
         events = list(dict.fromkeys(one.event for one in cells))
-        services = sorted(dict.fromkeys(one.service for one in cells), key=lambda name: "/" not in name)
+        services = sorted(dict.fromkeys(one.service for one in cells), key=checks.__contains__)
         return cls(events, [(name, [found.get((name, event)) for event in events]) for name in services])
 
     def request(self, name: str) -> str:
@@ -48,31 +52,61 @@ def line(cell: Cell | None) -> str:
     """Return the state of a cell, and the one figure that decided it."""
     if cell is None:
         return ""
-    word = _WORDS.get(cell.state, cell.state)
     if not cell.requests or cell.state in ("not hit", "not measured", "suffers"):
-        return word
-    return f"{word} {_deciding_figure(cell)}".strip()
+        return _word(cell)
+    return f"{_word(cell)} {_deciding_figure(cell)}".strip()
+
+
+def _word(cell: Cell) -> str:
+    if is_shallow_pass(cell):
+        return _SHALLOW_WORDS[cell.kind]
+    return _WORDS.get(cell.state, cell.state)
+
+
+def is_shallow_pass(cell: Cell) -> bool:
+    """Return whether a cell has kept its limits, but without any real request."""
+    return cell.state == "ok" and cell.kind in _SHALLOW_WORDS
+
+
+def shows_share(cell: Cell) -> bool:
+    """Return whether the figure of a cell is the share of requests that a crash took."""
+    return cell.state == "ok" and bool(cell.failed and cell.crash_share)
 
 
 def _deciding_figure(cell: Cell) -> str:
-    if "failures" in cell.missed:
-        return f"{100 * cell.failed / cell.requests:.1f} % lost"
-    if cell.missed == ("latency",):
+    if cell_sentences.FAILURES in cell.missed and cell.kind != "slow":
+        return f"{100 * cell.failed / cell.requests:.1f}% lost"
+    if cell.missed == (cell_sentences.LATENCY,):
         return f"p99 {milliseconds(cell.p99)}"
-    if cell.missed == ("recovery",):
+    if cell.missed == (cell_sentences.RECOVERY,):
         return "no recovery"
+    if cell.missed == (cell_sentences.CONTAINERS,):
+        return failures.KILLED if failures.KILLED in cell.failures else failures.CRASHED
     if not cell.failed:
         return ""
-    if cell.state == "ok" and cell.crash_share:
-        return f"{cell.crash_share:.0f} % lost for {cell.crash_seconds:.0f} s"
-    return f"down {cell.downtime:.1f} s" if cell.downtime >= 1 else f"{cell.failed} lost"
+    if shows_share(cell):
+        return f"{cell.crash_share:.0f}% for {cell.crash_seconds:.0f} s"
+    if cell.downtime >= 1 or cell.kind == "pods":
+        digits = 0 if cell.downtime >= 10 else 1  # five events must fit 100 columns
+        return f"down {cell.downtime:.{digits}f} s"
+    return f"{cell.failed} lost"
 
 
 def legend(cells: Sequence[Cell]) -> list[str]:
     """Return what each event allows, and the meaning of the states that the cells have."""
     lines = [f"{where} must have: {allowed}" for allowed, where in _group(cells, _list_limits).items()]
-    states = {cell.state for cell in cells}
-    return lines + [f"{state}: {meaning}" for state, meaning in _MEANINGS.items() if state in states]
+    return lines + list_meanings(cells)
+
+
+def list_meanings(cells: Sequence[Cell]) -> list[str]:
+    """Return the meaning of each word of these cells, except PASS, FAIL and UNDECIDED."""
+    meanings = {}
+    for cell in cells:
+        if is_shallow_pass(cell):
+            meanings[_word(cell)] = f"only {cell_sentences.SHALLOW[cell.kind]} had to work"
+        elif cell.state in _MEANINGS:
+            meanings[cell.state] = _MEANINGS[cell.state]
+    return [f"{word}: {meaning}" for word, meaning in meanings.items()]
 
 
 def _list_limits(cell: Cell) -> Sequence[str]:
@@ -107,7 +141,7 @@ def lines(cell: Cell | None) -> list[str]:
     """Return the state and all figures of a cell."""
     if cell is None:
         return [""]
-    word, p99 = _WORDS.get(cell.state, cell.state), f"p99 {milliseconds(cell.p99)}"
+    word, p99 = _word(cell), f"p99 {milliseconds(cell.p99)}"
     if not cell.requests or cell.state in ("not hit", "not measured"):
         return [word]
     if not cell.failed:
@@ -116,6 +150,7 @@ def lines(cell: Cell | None) -> list[str]:
         f"{word} down {cell.downtime:.1f} s",
         f"({cell.at_least:.1f} to {cell.at_most:.1f} s)",
         f"{cell.failed} of {cell.requests} failed",
+        *filter(None, [failures.describe(cell.failures)]),
         *([p99] if cell.p99 is not None else []),
         *cell.rules,
     ]
@@ -146,7 +181,7 @@ def markdown(run: Run) -> str:
 
 
 def _markdown(cells: Sequence[Cell]) -> Iterator[str]:
-    table = Table.of(cells)
+    table = CellTable.of(cells)
     if cells:
         yield f"| row | request | {' | '.join(map(plain, table.events))} |"
         yield "|---" * (len(table.events) + 2) + "|"

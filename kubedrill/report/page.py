@@ -46,6 +46,7 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         tables=_tables(run),
         lines=cells.lines,
         line=cells.line,
+        is_shallow_pass=cells.is_shallow_pass,
         legend=cells.legend([*run.cells, *run.with_fixes]),
         causes=cells.causes(run.cells),
         causes_with_fixes=cells.causes(run.with_fixes),
@@ -123,9 +124,9 @@ def _script(source: str) -> Markup:
     return Markup(text)  # a file of the library or our own needs no escaping
 
 
-def _tables(run: Run) -> list[tuple[str, cells.Table]]:
+def _tables(run: Run) -> list[tuple[str, cells.CellTable]]:
     found = (("Each Service in each event", run.cells), (cells.change(run).capitalize(), run.with_fixes))
-    return [(title, cells.Table.of(table)) for title, table in found if table]
+    return [(title, cells.CellTable.of(table)) for title, table in found if table]
 
 
 def _about(run: Run) -> list[tuple[str, str]]:

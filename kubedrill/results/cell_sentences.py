@@ -1,38 +1,28 @@
-"""Say the verdict of a rehearsal in one sentence, from the cells of its table. Pure."""
+"""Word the cells of a rehearsal's table, and its verdict, from their values. Pure."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
-from kubedrill.results import notes, plain_reasons
+from kubedrill.results import failures
 from kubedrill.results.requirement_sentences import seconds
 from kubedrill.results.run import Cell, Run
 
-# The reason of a rehearsal whose verdict follows from its cells alone.
-_COUNTS = re.compile(r"(\d+ [a-z ]+, )*\d+ [a-z ]+ of \d+ cells")
-# Notes of an undecided cell: its figures, and an outage that an earlier event began.
-_MEASURED = re.compile(r"longest outage |\d+ of |p99 |no request was|it was already down")
-_INHERITED = re.compile(r"(?:from before went on for|and came back) (\S+) s")
-# Each kind of limit in `Cell.allowed`.
-_LIMITS = {
-    "downtime": r"no outage over (\S+ s)",
-    "failures": r"at most (\S+ %) of requests fail",
-    "latency": r"(p99 of )at most (\S+ ms)",
-}
+# The kinds of limits, as `Cell.limits` and `Cell.missed` have them.
+DOWNTIME = "downtime"
+FAILURES = "failures"
+LATENCY = "latency"
+RECOVERY = "recovery"
+# No container of a workload is killed or crashes.
+CONTAINERS = "containers"
+CHECK = "check"
 
+# The rows that are checks.
+VERIFY = "--verify"
+COMPLETES = "the event ends"
 
-def tell_all(run: Run) -> bool:
-    """Return whether the cells explain the verdict. A drill or a broken probe may decide instead."""
-    states = {cell.state for cell in run.cells}
-    if run.verdict == "failed":
-        return "failed" in states
-    if run.verdict == "passed":
-        return bool(states)
-    # If the host is not to blame, the reason lists the undecided requirements of the cells.
-    reason = notes.bare(run)
-    listed = any(reason.startswith(item.text) for item in run.requirements if "event" in item.rule)
-    return "undecided" in states and (listed or bool(_COUNTS.fullmatch(reason)))
+# What the kinds of rows saw that send no real request.
+SHALLOW = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
 
 
 def verdict(run: Run) -> str:
@@ -40,59 +30,71 @@ def verdict(run: Run) -> str:
     if run.verdict == "failed":
         return _failed(run.cells)
     if run.verdict == "inconclusive":
-        return _undecided(_worst([cell for cell in run.cells if cell.state == "undecided"]))
-    measured = [cell for cell in run.cells if cell.requests]
-    harmed = [cell for cell in measured if cell.failed]
+        return _undecided(run.cells)
+    return "; ".join(filter(None, [_passed(run.cells), _name_shallow_rows(run.cells)]))
+
+
+def _passed(cells: Sequence[Cell]) -> str:
+    known = [cell for cell in cells if cell.state == "known" and not _has_lost_requests(cell)]
+    measured = [cell for cell in cells if cell.requests]
+    harmed = [cell for cell in measured if _has_lost_requests(cell)]
+    if not harmed and known:
+        return f"{_harm(known[0])}, as in the baseline"
     if not harmed:
-        events = ", ".join(dict.fromkeys(cell.event for cell in measured or run.cells))
+        events = ", ".join(dict.fromkeys(cell.event for cell in measured or cells))
+        if measured and all(cell.kind == "pods" for cell in measured):
+            return f"no container failed during {events}"
         return f"no request failed during {events}"
-    limited = [cell for cell in harmed if cell.state in ("ok", "known") and cell.allowed]
+    limited = [cell for cell in harmed if cell.state in ("ok", "known") and cell.limits]
     worst = max(limited or harmed, key=lambda cell: (outage(cell), cell.failed))
     if worst.state == "known":
         return f"{_harm(worst)}, which is not much worse than in the baseline"
     return f"at worst, {_harm(worst)}{_limit(worst)}"
 
 
+def _has_lost_requests(cell: Cell) -> bool:
+    return bool(cell.failed) or LATENCY in cell.missed
+
+
+def _name_shallow_rows(cells: Sequence[Cell]) -> str:
+    rows = {cell.service: cell.kind for cell in cells if cell.kind in SHALLOW}
+    names = [f"{name} (only {SHALLOW[kind]})" for name, kind in rows.items()]
+    return f"not tested with real requests: {', '.join(names)}" if names else ""
+
+
 def _failed(cells: Sequence[Cell]) -> str:
     failed = [cell for cell in cells if cell.state == "failed"]
     # A broken release causes the failures that follow it.
     first = [cell for cell in failed if cell.event == "release"] or failed
-    measured = [cell for cell in first if cell.requests]
-    if not measured:
+    of_rows = [cell for cell in first if cell.kind != CHECK]
+    if not of_rows:
         return _failed_check(first[0], cells)
-    worst = _worst(measured)
-    sentence = f"{_harm(worst)}{_limit(worst)}"
+    worst = _worst(of_rows)
+    parts = [f"{_harm(worst)}{_limit(worst)}"]
+    if worst.failures and worst.missed not in ((CONTAINERS,), (LATENCY,)):
+        parts.append(failures.describe(worst.failures))
     if len(failed) > 1:
-        return f"{sentence}; {len(failed)} cells of the table failed"
-    if worst.failed and " requests during " not in sentence:
-        return f"{sentence}; {worst.failed} of {worst.requests} requests failed"
-    return sentence
+        parts.append(f"{len(failed)} cells of the table failed")
+    return "; ".join(parts)
 
 
 def _failed_check(check: Cell, cells: Sequence[Cell]) -> str:
-    """Word a failed check: an event that did not end, or `--verify`."""
-    meanwhile = [cell for cell in cells if cell.event == check.event]
+    meanwhile = [cell for cell in cells if cell.event == check.event and cell.kind != "pods"]
     lost = sum(cell.failed for cell in meanwhile)
     sent = sum(cell.requests for cell in meanwhile)
-    note = plain_reasons.reworded(check.notes[0]) if check.notes else check.service
-    why = note.partition("\n")[0].partition("; ")[0]
     clients = f"{lost} of {sent} requests failed" if lost else "no request failed"
-    what = f"after {check.event}," if check.service == "--verify" else f"the {check.event} did not complete:"
-    return f"{what} {why}; {clients} meanwhile"
+    return f"{_harm(check)}; {clients} meanwhile" if sent else _harm(check)
 
 
-def _undecided(cell: Cell) -> str:
-    note = next(filter(_MEASURED.match, cell.notes), "too little was measured")
-    inherited = _INHERITED.search(note)
-    if inherited:
-        down = f"{cell.service} was already down when the {cell.event} began"
-        return f"{down}, and came back {seconds(float(inherited[1]))} later"
-    # The note ends with the host's excuse, if there is one.
-    doubt = re.search(r", but (.+?); \S+ s are allowed", note)
-    why = plain_reasons.reworded(doubt[1] if doubt else note.rpartition("; ")[2])
-    if not cell.failed:
-        return f"{cell.service} lost no request during {cell.event}, but {why}"
-    return f"{_harm(cell)}{_limit(cell)}, but {why}"
+def _undecided(cells: Sequence[Cell]) -> str:
+    undecided = [cell for cell in cells if cell.state == "undecided"]
+    if not undecided:
+        unplayed = [cell.event for cell in cells if cell.state == "not played"]
+        return f"not all events were played: {', '.join(dict.fromkeys(unplayed))}"
+    cell = _worst(undecided)
+    if cell.kind == CHECK or cell.failed:
+        return f"{_harm(cell)}{_limit(cell)}, but {cell.doubt}"
+    return f"{cell.service} has no verdict for {cell.event}: {cell.doubt}"
 
 
 def _worst(cells: Sequence[Cell]) -> Cell:
@@ -104,16 +106,23 @@ def _worst(cells: Sequence[Cell]) -> Cell:
 def outage(cell: Cell) -> float:
     """Return the longest outage of a cell; 0 if the number of its failed requests says more."""
     by_chance = cell.state == "ok" and cell.crash_share
-    is_outage = cell.downtime >= 1 and not by_chance and "failures" not in cell.missed
+    is_outage = cell.downtime >= 1 and not by_chance and FAILURES not in cell.missed
     return cell.downtime if is_outage else 0.0
 
 
 def _harm(cell: Cell) -> str:
     during = f"during {cell.event}"
-    if cell.missed == ("latency",):
+    if cell.kind == CHECK:
+        what = f"after {cell.event}," if cell.service == VERIFY else f"the {cell.event} did not complete:"
+        return f"{what} {cell.notes[0].splitlines()[0] if cell.notes else cell.service}"
+    if cell.missed == (CONTAINERS,):
+        if failures.KILLED in cell.failures:
+            return f"a container of {cell.service} was killed at the end of its grace period {during}"
+        return f"a container of {cell.service} crashed {during}"
+    if cell.missed == (LATENCY,):
         p99 = "unknown" if cell.p99 is None else f"{cell.p99 * 1000:.0f} ms"
         return f"the p99 latency of {cell.service} was {p99} {during}"
-    if cell.missed == ("recovery",):
+    if cell.missed == (RECOVERY,):
         return f"{cell.service} went on losing requests {during}"
     if outage(cell):
         return f"{cell.service} was down for {seconds(cell.downtime)} {during}"
@@ -122,23 +131,48 @@ def _harm(cell: Cell) -> str:
 
 def _limit(cell: Cell) -> str:
     """Return what a cell was allowed, in brackets after a space, in the unit of its `_harm`."""
-    if not cell.allowed:  # older reports do not have it
+    kind = main_limit(cell)
+    if cell.kind == CHECK or cell.missed == (CONTAINERS,):
+        return ""
+    if not kind or cell.state == "no limit":  # reports of e010544 have no limits
         return "" if cell.state in ("failed", "undecided") else " (no limit was set)"
-    if cell.state == "no limit":
-        return " (no limit was set)"
-    if cell.missed == ("recovery",) or cell.allowed.startswith("recovery"):
-        return f" (allowed: until {cell.allowed.rpartition('recovery within ')[2]})"
-    limit = first_limit(cell, cell.missed)
-    if " requests during " in _harm(cell) and re.fullmatch(r"\S+ s", limit):
-        return " (allowed: none)" if limit == "0 s" else f" (allowed: an outage of {limit})"
+    limit = describe_briefly(kind, cell.limits[kind])
+    if not outage(cell) and not cell.limits[kind]:
+        limit = "none"
+    elif not outage(cell) and kind == DOWNTIME:
+        limit = f"an outage of {limit}"
     return f" (allowed: {limit})"
 
 
-def first_limit(cell: Cell, kinds: Sequence[str] = ()) -> str:
-    """Return one limit of a cell in few words: '5 s'. Limits of these kinds come first."""
-    allowed = cell.allowed.replace("no failed request", "no outage over 0 s")
-    for kind in (*kinds, *_LIMITS):
-        found = re.search(_LIMITS[kind], allowed) if kind in _LIMITS else None
-        if found:
-            return "".join(found.groups())
-    return cell.allowed
+def main_limit(cell: Cell) -> str:
+    """Return the kind of the limit on a cell's requests that matters most; '' if it has none."""
+    for kind in (*cell.missed, DOWNTIME, FAILURES, LATENCY, RECOVERY):
+        if kind in cell.limits and kind != CONTAINERS:
+            return kind
+    return ""
+
+
+def describe_briefly(kind: str, limit: float) -> str:
+    """Return a limit on requests in few words: '5 s'."""
+    if kind == RECOVERY:
+        return f"until {limit:g} s after the node is NotReady"
+    if kind == LATENCY:
+        return f"p99 of {1000 * limit:g} ms"
+    return f"{limit:g} %" if kind == FAILURES and limit else f"{limit:g} s"
+
+
+def describe_limits(limits: Mapping[str, float]) -> str:
+    """Return limits in words."""
+    words = []
+    for kind, limit in limits.items():
+        if kind == RECOVERY:
+            words.append(f"recovery within {limit:g} s after the node is NotReady")
+        elif kind == FAILURES and limit:
+            words.append(f"at most {limit:g} % of requests fail")
+        elif kind == LATENCY:
+            words.append(f"p99 of at most {1000 * limit:g} ms")
+        elif kind == CONTAINERS:
+            words.append("no container is killed or crashes")
+        else:
+            words.append(f"no outage over {limit:g} s" if limit else "no failed request")
+    return ", and ".join(words)

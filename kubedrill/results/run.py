@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from kubedrill.config.parts import Parts, from_plain
+from kubedrill.results import old_rehearsals
 
 SCHEMA = 1
 
@@ -41,12 +42,20 @@ class Sample:
         outcome: ok; failed: refused, or a wrong answer; unknown: no answer, so the request may have been carried out or
             not.
         detail: what went wrong, or which pod answered.
+        failure: how a request to a service of the user's failed (failures.py); '' if that is unknown.
     """
 
     start: float
     end: float
     outcome: Outcome
     detail: str = ""
+    failure: str = ""
+
+    def to_line(self) -> str:
+        """Return the sample as a line of its lane's file."""
+        # `asdict` would take a second for the samples of a long run.
+        values = {key: value for key, value in vars(self).items() if value or key != "failure"}
+        return json.dumps(values) + "\n"
 
 
 @dataclass(frozen=True)
@@ -249,8 +258,14 @@ class Cell:
         request: what the row sends, in words.
         allowed: the cell's limits, in words.
         crash_share: percent of requests that failed for `crash_seconds`, until a dead node was NotReady.
-        kept_requests: those over kept connections, of which `kept_failed` failed. The other figures are of new
-            connections, unless the kept ones fared worse.
+        kept_requests: those of the `requests` that went over kept connections. `kept_failed` of them failed.
+        kind: what the row measures (`RowKind` of a rehearsal), or 'check'.
+        limits: by their kinds (cell_sentences.py), before a baseline has widened them.
+        failures: by kind (failures.py), how often requests and containers failed. Empty in older reports.
+        problem: the kind of reason why a check failed.
+        causes: those of the `notes` that may explain the failures.
+        warnings: those of the `notes` that name a container that failed without failing the cell.
+        doubt: why the cell is undecided.
     """
 
     service: str
@@ -271,6 +286,13 @@ class Cell:
     crash_seconds: float = 0.0
     kept_requests: int = 0
     kept_failed: int = 0
+    kind: str = "request"
+    limits: Mapping[str, float] = field(default_factory=dict)
+    failures: Mapping[str, int] = field(default_factory=dict)
+    problem: str = ""
+    causes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    doubt: str = ""
 
 
 @dataclass(frozen=True)
@@ -287,6 +309,7 @@ class Run:
         lanes_in_reason: lanes whose missed or undecided requirements the reason names.
         parts: what the nodes were made of. Empty if an older release made the cluster or the report.
         cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
+        by_cells: whether the cells explain the verdict. A drill or a broken probe may decide instead.
     """
 
     drill: str
@@ -316,12 +339,15 @@ class Run:
     bare_reason: str = ""
     failed_requests: str = ""
     lanes_in_reason: tuple[str, ...] = ()
+    by_cells: bool = False
 
 
 def save(run: Run, folder: Path) -> Path:
     """Write a run to report.json in a folder, and return that file's path."""
     file = folder / "report.json"
     content = {key: value for key, value in asdict(run).items() if value or key not in _OPTIONAL}
+    if not run.cells:
+        del content["by_cells"]
     file.write_text(json.dumps({"schema": SCHEMA, **content}, indent=1) + "\n")
     return file
 
@@ -335,6 +361,8 @@ def load(folder: Path) -> Run:
     content = json.loads((folder / "report.json").read_text())
     if content.pop("schema", None) != SCHEMA:
         raise ValueError(f"{folder}: report.json is not of schema {SCHEMA}")
+    if "by_cells" not in content:
+        content["by_cells"] = old_rehearsals.is_decided_by_cells(content)
     parts: dict[str, type[Any]] = {
         "phases": Phase,
         "steps": Step,
@@ -383,7 +411,12 @@ def _migrate_sentences(run: Run) -> Run:
 
 def cells(saved: Iterable[Mapping[str, Any]]) -> tuple[Cell, ...]:
     """Return the cells of a saved table."""
-    return tuple(Cell(**{**one, **{key: tuple(one[key]) for key in ("missed", "rules", "notes")}}) for one in saved)
+    found = []
+    for cell in map(old_rehearsals.upgrade_cell, saved):
+        for key in ("missed", "rules", "notes", "causes", "warnings"):
+            cell[key] = tuple(cell.get(key, ()))
+        found.append(Cell(**cell))
+    return tuple(found)
 
 
 def _requirement(item: Mapping[str, Any]) -> Requirement:
@@ -400,8 +433,7 @@ def write_samples(samples: Iterable[Sample], folder: Path, lane: str) -> Path:
     """Write the samples of a lane to samples/LANE.jsonl, one JSON line each, and return that file's path."""
     file = folder / "samples" / f"{lane}.jsonl"
     file.parent.mkdir(parents=True, exist_ok=True)
-    # `asdict` would take a second for the samples of a long run.
-    file.write_text("".join(json.dumps(vars(sample)) + "\n" for sample in samples))
+    file.write_text("".join(sample.to_line() for sample in samples))
     return file
 
 

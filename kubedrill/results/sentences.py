@@ -28,7 +28,7 @@ def details(run: Run) -> list[str]:
 
 
 def _lines(run: Run) -> list[str]:
-    if cell_sentences.tell_all(run):
+    if run.by_cells:
         return [cell_sentences.verdict(run)]
     if run.verdict == "passed":
         return [_passed(run)]

@@ -38,4 +38,4 @@ def remove_from_logs(folder: Path, services: Sequence[OwnService]) -> None:
 
 
 def _words(services: Sequence[OwnService]) -> set[str]:
-    return {word for one in services for word in url_secrets.secrets(one.text, one.headers)}
+    return {word for one in services for word in one.secrets}

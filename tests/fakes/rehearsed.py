@@ -12,9 +12,19 @@ from kubedrill.application.files import Manifest
 from kubedrill.application.objects import objects
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.event_kinds import EventKind
-from kubedrill.rehearsal.evidence import Conditions, EventPart, Evidence, Played, PlayedEvent, RowKind, TableRow
-from kubedrill.rehearsal.judge import limits, verdict
-from kubedrill.rehearsal.judge.limits import UserLimits
+from kubedrill.rehearsal.evidence import (
+    Conditions,
+    EventPart,
+    Evidence,
+    Played,
+    PlayedEvent,
+    PodLife,
+    RowKind,
+    TableRow,
+    UserLimits,
+)
+from kubedrill.rehearsal.judge import verdict
+from kubedrill.rehearsal.plan import given_limits
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.play.events import EVENTS
@@ -44,7 +54,7 @@ def requests(
     *,
     slow: Collection[int] = (),
     unsent: Collection[int] = (),
-    detail: str = "",
+    failure: str = "refused",
 ) -> list[Sample]:
     """Return 600 requests. Number N is sent after N tenths of a second, and takes 10 or 500 ms."""
     samples = []
@@ -52,10 +62,15 @@ def requests(
         start = number / 10
         end = start + (0.5 if number in slow else 0.01)
         if number in failed:
-            samples.append(Sample(start, end, "failed", detail))
+            samples.append(Sample(start, start + 1 if failure == "timeout" else end, "failed", "", failure))
         elif number not in unsent:
             samples.append(Sample(start, end, "ok"))
     return samples
+
+
+def waiting(share: float, since: float = 0, until: float = 60) -> Conditions:
+    """Return the conditions of containers that wait for a core for a share of some time."""
+    return Conditions(waits=((since, 0), (until, share * (until - since))))
 
 
 def kind_of(name: str) -> EventKind:
@@ -83,7 +98,7 @@ def by_lane(samples: Mapping[str, Samples]) -> dict[str, Samples]:
     return {PROBES[row].lane: of_row for row, of_row in samples.items()}
 
 
-def record_of(
+def evidence_of(
     rows: Collection[str],
     *events: PlayedEvent,
     within: Sequence[str] = (),
@@ -91,16 +106,18 @@ def record_of(
     conditions: Conditions | None = None,
     application: Manifests = WEAK,
     kind: RowKind = RowKind.REQUEST,
+    pods: Sequence[PodLife] = (),
+    accepted: Sequence[tuple[str, str]] = (),
     **more: Any,
 ) -> Evidence:
     described = {name: TableRow(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()}
     names = Rows(tuple(described.values()), PROBES).by_name()
-    given = limits.parse_within(within, names, [*EVENTS, DRILL])
+    given = given_limits.parse_within(within, names, [*EVENTS, DRILL])
     return Evidence(
         rows=tuple(described[row] for row in rows),
-        limits=UserLimits(given, tuple(baseline)),
+        limits=UserLimits(given, tuple(baseline), tuple(accepted)),
         advice=application.advice,
-        played=Played(events, conditions or Conditions()),
+        played=Played(events, conditions or Conditions(), tuple(pods)),
         **{"ending": Ending(), **more},
     )
 
@@ -108,7 +125,7 @@ def record_of(
 def judge(samples: Samples | Mapping[str, Samples], *events: PlayedEvent, **more: Any) -> Run:
     """Judge the samples of the cart, or of several rows."""
     by_row = samples if isinstance(samples, Mapping) else {CART: samples}
-    return verdict.judge(measured(by_row), by_lane(by_row), record_of(by_row, *events, **more))
+    return verdict.judge(measured(by_row), by_lane(by_row), evidence_of(by_row, *events, **more))
 
 
 def cell(samples: Samples, played: str | PlayedEvent, **more: Any) -> Cell:

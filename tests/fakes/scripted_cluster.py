@@ -24,7 +24,7 @@ from kubedrill.rehearsal.install import adjustments, applier, front_door, instal
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play import events, node_loss
+from kubedrill.rehearsal.play import events, node_loss, pod_history
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import availability
 from kubedrill.results import run as runs
@@ -83,6 +83,11 @@ class ScriptedCluster:
         applied: the objects of each installation.
         removed: the names of objects that were deleted afterwards.
         pruned: the names of objects that a release has deleted.
+        stopped_after: how many objects were removed each time that sampling ended.
+        exit_codes: by workload, how the containers of its deleted pods end.
+        failure: how the requests to a Service fail that is down.
+        status_for_nodes: the status of each request that a node sends.
+        log: what each container has printed.
     """
 
     namespace = "drill"
@@ -109,12 +114,18 @@ class ScriptedCluster:
         # The flags of each deletion of namespaces, and how many objects were removed before it.
         self.early_deletions: list[tuple[tuple[str, ...], int]] = []
         self.pruned: list[str] = []
+        self.stopped_after: list[int] = []
+        self.exit_codes: dict[str, int] = {}
+        self.failure = "refused"
+        self.status_for_nodes = "200"
+        self.log = "starting\nno database\n"
         self.runner_parts: list[runner.Parts | None] = []
         self._numbers = itertools.count()
         self._nodes = [SimpleNamespace(name=name, run=partial(self._run, name)) for name in ("plane", *WORKERS)]
         self.cluster = SimpleNamespace(
             nodes=self._nodes,
             slow=1,
+            shares_kernel=False,
             spec=SimpleNamespace(name="lab"),
             limit=lambda seconds: seconds,
             admin_conf=lambda: "the kubeconfig",
@@ -152,6 +163,7 @@ class ScriptedCluster:
         monkeypatch.setattr(report, "index", lambda _: None)
         monkeypatch.setattr(steps, "prepare_site", prepare_site)
         monkeypatch.setattr(runner, "measure", self._measure)
+        monkeypatch.setattr(pod_history, "record_pods", self._record_pods)
         monkeypatch.setattr(adjustments, "journalled", self._journalled)
         monkeypatch.setattr(applier, "UserManifests", self._apply)
         monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
@@ -196,6 +208,9 @@ class ScriptedCluster:
         self._objects: list[Item] = []
         self._groups = ["apps", "batch", "policy", "apiextensions.k8s.io", "networking.k8s.io", "scheduling.k8s.io"]
         self._lost: set[str] = set()
+        self._history = pod_history.PodHistory()
+        self._told: dict[str, Item] = {}
+        self.spans: list[Any] = []
         self._down = ""
         self._probed: dict[str, Item] = {}
         self._samples: dict[str, list[Sample]] = {}
@@ -207,10 +222,29 @@ class ScriptedCluster:
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
             own=[],
-            names=list,
+            names=lambda: list(self._samples),
+            stop=lambda: self.stopped_after.append(len(self.removed)),
             unasked=lambda _: "",
             cores=CpuLog(self.now, lambda: None, 2),
         )
+
+    @contextlib.contextmanager
+    def _record_pods(self, *_: object) -> Iterator[pod_history.PodHistory]:
+        self._tell_of_pods()
+        self._history.take({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, self.now())
+        yield self._history
+
+    def _tell_of_pods(self) -> None:
+        present = {pod["metadata"]["uid"]: pod for pod in self._of_kind("Pod") if "status" in pod}
+        for uid in present.keys() ^ self._told.keys():
+            pod = json.loads(json.dumps(present.get(uid) or self._told[uid]))
+            pod["metadata"]["resourceVersion"] = "1"
+            if uid not in present:
+                ended = {"terminated": {"exitCode": self.exit_codes.get(pod["metadata"]["labels"]["app"], 0)}}
+                pod["metadata"]["deletionTimestamp"] = "now"
+                pod["status"] = {"containerStatuses": [{"name": "main", "state": ended}]}
+            self._history.take({"type": "ADDED" if uid in present else "DELETED", "object": pod}, self.now())
+        self._told = present
 
     # Kubernetes
 
@@ -289,15 +323,17 @@ class ScriptedCluster:
         has_pod = bool(running) or name == "front-door"
         return has_pod and self._down != name and (not needed or self._serves(needed))
 
-    def _run(self, node: str, command: Sequence[str], **_: object) -> shell.Result:
+    def _run(self, node: str, command: Sequence[str], stdin: str = "", **_: object) -> shell.Result:
         if command[0] == "sh":
             self.shell_scripts.append((node, command[2]))
         if command[0] == "kubectl":
             self.did.append(" ".join(command[1:]))
+        if command[0] == "curl":
+            return shell.Result(0, f"{self.status_for_nodes}\n" * stdin.count("url = "), "")
         lines = []
         for lane, samples in self._samples.items():
             for sample in samples[-5:]:
-                lines.append(f"now stdout F {json.dumps({'lane': lane, 'mode': 'kept', **vars(sample)})}\n")
+                lines.append(f"now stdout F {json.dumps({'lane': lane, 'version': 2, **vars(sample)})}\n")
         return shell.Result(0, "".join(lines), "")
 
     @contextlib.contextmanager
@@ -316,10 +352,12 @@ class ScriptedCluster:
         return self._tenths / 10
 
     def hold(self, seconds: float) -> None:
+        self._tell_of_pods()
         for _ in range(round(10 * seconds)):
             for lane, samples in self._samples.items():
                 serves = self._serves(self._probed[lane]["metadata"]["name"])
-                samples.append(Sample(self.now(), self.now() + 0.01, "ok" if serves else "failed"))
+                result = ("ok",) if serves else ("failed", "", self.failure)
+                samples.append(Sample(self.now(), self.now() + 0.01, *result))
             self._tenths += 1
 
     def baseline(self, seconds: float, **_: object) -> None:
@@ -385,9 +423,8 @@ class ScriptedCluster:
             self.early_deletions.append((arguments[1:], len(self.removed)))
             return shell.Result(0, "", "")
         elif verb == "logs":
-            assert arguments[1:] == ("--all-containers", "--namespace", "shop", "--tail=3", "--ignore-errors")
-            assert check is False
-            output = "starting\nno database\n"
+            assert (arguments[1], check) == ("--namespace=shop", False)
+            output = self.log
         else:
             self.did.append(" ".join([verb, *arguments]))
         if verb == "delete":

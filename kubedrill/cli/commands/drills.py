@@ -240,7 +240,7 @@ def _judge_again(directory: Path) -> tuple[Run, Run]:
     # Imported late: it needs all of the check-up.
     from kubedrill.rehearsal.report import again
 
-    if again.has_record(directory):
+    if again.has_evidence(directory):
         return again.judge_again(directory)
     return rejudge(directory)
 

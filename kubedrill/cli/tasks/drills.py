@@ -225,12 +225,15 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
     ),
     klass=Gating,
     plan=_print_plan,
-    iterable=["filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow", "from_"],
+    iterable=[
+        *("filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow", "from_"),
+        "accept",
+    ],
     help={
         "filename": "file, directory or kustomization with your manifests; - for standard input; repeatable",
         "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
         "event": _explain_event,
-        "service": "request to send, not the readiness probe's: shop/web:80/cart, shop/cart:7070:grpc; repeatable",
+        "service": "request to send: shop/web:80/cart, 'POST shop/web:80/cart BODY', shop/db:70:grpc; repeatable",
         "within": "what you accept: 'shop/db 30s', 'drain shop/web 1%', 'all p99 200ms'; repeatable",
         "verify": "your own check, before and after each event; its kubectl reaches the rehearsal's cluster",
         "with_fixes": "play everything again with the fixes of checkup, and show both tables",
@@ -252,6 +255,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "needs": "manifests or chart to install first, untested, such as an operator or a Secret; repeatable",
         "from_": "also rehearse the release from this old version: files, a chart, or a git revision; repeatable",
         "slow": "request that takes up to 60 s, and must survive rollouts and drains: shop/web:80/export; repeatable",
+        "accept": "only warn if a worker's container is killed or crashes: killed:shop/mailer; repeatable",
         "verbose": "also print phases, and every cause, limit and note of the result",
     },
     values={
@@ -269,6 +273,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "needs": "PATH",
         "slow": "REQUEST",
         "from_": "OLD",
+        "accept": "END:WORKLOAD",
     },
 )
 def rehearse(
@@ -299,6 +304,7 @@ def rehearse(
     slow: _Texts = None,
     from_: _Texts = None,
     verbose: bool = False,
+    accept: _Texts = None,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -318,7 +324,7 @@ def rehearse(
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
     flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
-    flags |= {"slow": slow, "from_": from_}
+    flags |= {"slow": slow, "from_": from_, "accept": accept}
     return command.rehearse(console(verbose=verbose), settings.load(config, flags), name=name, keep=keep, out=out)
 
 

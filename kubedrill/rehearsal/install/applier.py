@@ -15,8 +15,11 @@ from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.install.startup import Startup
 from kubedrill.rehearsal.plan.manifests import Manifests
+from kubedrill.rehearsal.plan.service_probes import list_secrets
+from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.measure import duration
 from kubedrill.scenario.run_verdict import Unmet
 
 _REFUSED = "the API refuses the manifests"
@@ -27,19 +30,21 @@ class Applier:
     """Applies sets of manifests one after another, and leaves their removal on a stack."""
 
     def __init__(
-        self, lab: Lab, site: Site, undo: contextlib.ExitStack, timeout: float, *, stays: bool
+        self, lab: Lab, site: Site, undo: contextlib.ExitStack, settings: Settings, *, stays: bool
     ) -> None:
         self._lab = lab
         self._site = site
         self._undo = undo
-        self.timeout = timeout
+        self.timeout = duration(settings.timeout)
+        self.secrets = list_secrets(settings)
         self._stays = stays
         self._is_first = True
 
     def install(self, manifests: Manifests, *, is_judged: bool) -> tuple[Application, Startup]:
         """Apply manifests in Helm's order, and wait until their workloads are ready."""
-        application = Application(self._lab, self.timeout)
-        objects, excuse = self.select(manifests)
+        application = Application(self._lab, self.timeout, self.secrets)
+        objects, left_out = self.select(manifests)
+        excuse = guards.find_excuse(left_out)
         if not is_judged:
             objects = fitting.spare_from_events(objects)
             excuse = _NEEDS_FAILED
@@ -55,14 +60,14 @@ class Applier:
         start.await_workloads(needs_pods=is_judged)
         return application, start
 
-    def select(self, manifests: Manifests) -> tuple[list[Located], str]:
-        """Return the objects that have a CRD if they need one, and the excuse of the others."""
+    def select(self, manifests: Manifests) -> tuple[list[Located], list[Located]]:
+        """Return the objects that have a CRD if they need one, and the others."""
         objects = manifests.to_apply(self._site.images)
         left_out = guards.lacking_crds(objects, self._list_groups())
-        if not left_out:
-            return objects, ""
-        self._lab.note(guards.describe_left_out(left_out))
-        return [item for item in objects if item not in left_out], guards.require_no_pods(left_out)
+        if left_out:
+            self._lab.note(guards.describe_left_out(left_out))
+            guards.require_no_pods(left_out)
+        return [item for item in objects if item not in left_out], left_out
 
     def _list_groups(self) -> set[str]:
         versions = self._lab.kubectl_retrying("api-versions").stdout.split()
@@ -95,7 +100,9 @@ class Applier:
             self._undo.enter_context(adjustments.spare_dns(lab, move_back=self._site.borrowed))
             self._undo.enter_context(adjustments.shorten_conntrack(lab))
         for line in fitted.lines:
-            lab.note(f"adapted: {line}")
+            note = f"adapted: {line}"
+            self._site.adaptations.add(note)
+            lab.note(note)
         if fitted.labels:
             self._undo.enter_context(
                 adjustments.label_workers(lab, fitted.labels, stays=self._stays)

@@ -14,6 +14,9 @@ from kubedrill.scenario.run_verdict import Inconclusive
 
 _NEW_CLUSTER = "without --name, a rehearsal has a cluster of its own"
 _NAMED_AT_MOST = 5
+_OPERATORS_FIRST = "to install their operators first: --needs PATH"
+# Endings of custom kinds that watch pods or lead requests to them. No pod needs them to start.
+_NEVER_NEEDED = ("Monitor", "PrometheusRule", "Dashboard", "Route", "Autoscaler")
 
 
 class ObjectKey(NamedTuple):
@@ -46,18 +49,19 @@ def describe_left_out(left_out: Sequence[Located]) -> str:
     return f"left out, since the cluster lacks their CRDs: {', '.join(kinds)}"
 
 
-def require_no_pods(left_out: Sequence[Located]) -> str:
-    """Return why the other objects are not to blame if they fail without those that are left out.
-
-    Raises:
-        Inconclusive: one of them has pods, so a part of the application would be missing.
-    """
-    advice = "to install their operators first: --needs PATH"
+def require_no_pods(left_out: Sequence[Located]) -> None:
+    """Raise Inconclusive if an object that is left out has pods: a part would be missing."""
     with_pods = [item for item in left_out if any(find_containers(item))]
     if with_pods:
         names = ", ".join(f"{item['kind']} {item.name}" for item in with_pods[:_NAMED_AT_MOST])
-        raise Inconclusive(f"these objects have pods, but no CRD: {names}; {advice}")
-    return f"it may need the objects that were left out; {advice}"
+        raise Inconclusive(f"these objects have pods, but no CRD: {names}; {_OPERATORS_FIRST}")
+
+
+def find_excuse(left_out: Sequence[Located]) -> str:
+    """Return why the other objects are not to blame if they fail without these; '' if they are."""
+    if all(item["kind"].endswith(_NEVER_NEEDED) for item in left_out):
+        return ""
+    return f"it may need the objects that were left out; {_OPERATORS_FIRST}"
 
 
 def with_namespaces(objects: Sequence[Located]) -> list[Located]:

@@ -12,7 +12,13 @@ from kubedrill.faults import user_data
 from kubedrill.host import cache
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.evidence import RowKind
-from kubedrill.rehearsal.install import adjustments, front_door, guards, kube_proxy
+from kubedrill.rehearsal.install import (
+    adjustments,
+    front_door,
+    guards,
+    kube_proxy,
+    kubelet_requests,
+)
 from kubedrill.rehearsal.install.applier import Applier
 from kubedrill.rehearsal.install.release import Release
 from kubedrill.rehearsal.install.site import Site
@@ -22,7 +28,6 @@ from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.measure import duration
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.system import paths
 
@@ -53,7 +58,7 @@ def install(lab: Lab, plan: RehearsalPlan, site: Site, *, stays: bool) -> Iterat
     with contextlib.ExitStack() as undo, _acknowledging_ctrl_c(lab, stays=stays):
         if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
             undo.callback(kube_proxy.await_restart, lab)
-        installer = Applier(lab, site, undo, duration(plan.settings.timeout), stays=stays)
+        installer = Applier(lab, site, undo, plan.settings, stays=stays)
         if plan.needs.objects:
             installer.install(plan.needs, is_judged=False)
         if plan.upgrade:
@@ -95,10 +100,11 @@ def _aim(
         lab, site, plan.doors.all, plan.settings, has_rules=plan.upgrade is not None
     )
     plan = plan.with_routes(undo.enter_context(opening))
-    for note in (*plan.doors.notes, *plan.rows.notes):
-        lab.note(note)
     inventory = application.with_services()
     services = {named(service): service for service in inventory.services}
+    plan = replace(plan, rows=kubelet_requests.keep_working(lab, site, plan, services))
+    for note in (*plan.doors.notes, *plan.rows.notes):
+        lab.note(note)
 
     def add(probe: OwnService) -> str:
         return lab.services.add(probe, services.get(service_of(probe)))
@@ -112,8 +118,10 @@ def _aim(
     started = {}
     with_rows = zip(plan.settings.clients, plan.rows.of_kind(RowKind.CLIENT), strict=True)
     for number, (client, row) in enumerate(with_rows, 1):
-        lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
-        started[row.name] = undo.enter_context(clients.run(lab, site, client, row, number))
+        if row.name not in plan.rows.clients:
+            lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
+        running = clients.run(lab, site, client, row, number, application.secrets)
+        started[row.name] = undo.enter_context(running)
     for row in plan.rows.of_kind(RowKind.PODS):
         watching = sources.watch_ready_pods(lab, row, workloads[row.service])
         started[row.name] = undo.enter_context(watching)

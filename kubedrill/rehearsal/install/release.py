@@ -13,7 +13,7 @@ from kubedrill.application.metadata import annotations_of, key_of
 from kubedrill.application.objects import Located
 from kubedrill.errors import TimedOut
 from kubedrill.kube import unreachable
-from kubedrill.rehearsal.evidence import EventPart
+from kubedrill.rehearsal.evidence import EventPart, Setback
 from kubedrill.rehearsal.install import (
     adjustments,
     fitting,
@@ -30,15 +30,20 @@ from kubedrill.rehearsal.plan.manifests import Manifests, stub
 from kubedrill.rehearsal.plan.new_version import OLD_FAILED
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.play.application import Application
+from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.witness import Witness
 from kubedrill.scenario.diagnosis import PROBES
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Unmet
+from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 
 # Seconds in which requests must succeed once all pods are ready.
 _RESPONDS = 10
 # Seconds for which the clients go on after a release has failed.
 _AFTERWARDS = 4
+
+
+class OldVersionFailed(Inconclusive):
+    """The old version does not run here. That says nothing about the new one."""
 
 
 class Release:
@@ -54,7 +59,7 @@ class Release:
         self._installer = installer
         self._plan = plan
         self._upgrade = plan.upgrade
-        self._application = Application(lab, installer.timeout)
+        self._application = Application(lab, installer.timeout, installer.secrets)
         self._offer = adjustments.read_offer(lab)
         self._helm = None
         if plan.upgrade.uses_helm(plan.manifests):
@@ -67,13 +72,14 @@ class Release:
         self._new: list[Located] = []
         self._factors: dict[str, float] = {}
         self._excuse = ""
+        self._is_whole = True
 
     def install_old(self) -> tuple[Application, Startup]:
         """Install the old version, and wait until it is ready. Raise Inconclusive if it is not."""
         fitted = self._fit(self._upgrade.manifests)
         self._factors = fitted.factors
         self._old, self._new = self._split(fitted.objects)
-        start = Startup(self._lab, self._application, self._old, OLD_FAILED)
+        start = Startup(self._lab, self._application, self._old, OLD_FAILED, OldVersionFailed)
         claims = [*self._plan.manifests.claims(), *self._upgrade.manifests.claims()]
         records = self._helm.list_records() if self._helm else []
         everything = self._installer.reserve([*self._old, *self._new], [*claims, *records])
@@ -108,7 +114,9 @@ class Release:
         witness = Witness(lab, self._application, part)
         yield part
         wanted = self._old if is_back else self._new
-        start = Startup(lab, self._application, wanted, self._excuse, witness=witness.look)
+        start = Startup(
+            lab, self._application, wanted, "" if is_back else self._excuse, witness=witness.look
+        )
         try:
             with start.blaming():
                 self._change(start, is_back=is_back)
@@ -127,8 +135,9 @@ class Release:
             return
         failing = list_awaited()
         if failing:
-            part.blocked = f"all pods are ready, but requests still fail: {', '.join(failing)}"
-            lab.say(part.blocked)
+            problem = f"all pods are ready, but requests still fail: {', '.join(failing)}"
+            lab.say(problem)
+            raise Unsettled(problem, Setback.STILL_FAILING, failing)
 
     def _change(self, start: Startup, *, is_back: bool) -> None:
         """Change the objects as the user's tool would."""
@@ -143,7 +152,7 @@ class Release:
             self._installer.apply([item for item in beside if not item.is_never_upgraded])
             self._run_helm(start, self._helm.upgrade(self._for_tool(wanted)))
         else:
-            self._lab.change("$ kubectl apply --prune")
+            self._lab.change("applying the objects of this version, and deleting the others")
             for stage in stages.arrange(self._for_tool(wanted)):
                 self._installer.apply(stage.objects)
             staying = set(map(key_of, wanted))
@@ -154,7 +163,7 @@ class Release:
         """Let the chart see the cluster. Otherwise it might make up new passwords."""
         chart = self._upgrade.chart
         # Helm would refuse the objects that were left out.
-        if chart is None or self._helm is None or self._excuse:
+        if chart is None or self._helm is None or not self._is_whole:
             return
         output = self._run_helm(start, self._helm.render_upgrade(chart), "helm upgrade --dry-run")
         new = self._upgrade.manifests
@@ -173,8 +182,13 @@ class Release:
 
     def _fit(self, new: Manifests) -> fitting.Fit:
         """Adapt both versions alike. Any difference would restart pods that a release does not."""
-        old_objects, _ = self._installer.select(self._plan.manifests.with_later_hooks())
-        new_objects, self._excuse = self._installer.select(new.with_later_hooks())
+        old_objects, old_lacks = self._installer.select(self._plan.manifests.with_later_hooks())
+        new_objects, new_lacks = self._installer.select(new.with_later_hooks())
+        self._is_whole = not new_lacks
+        # The old version has shown that the application runs without what both lack.
+        dispensable = set(map(key_of, old_lacks))
+        added = [item for item in new_lacks if key_of(item) not in dispensable]
+        self._excuse = guards.find_excuse(added)
         for item in old_objects:
             item.is_old = True
         both = [*old_objects, *new_objects]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
 
@@ -55,6 +55,7 @@ class Site:
         images: the full names of the images that the nodes were given.
         borrowed: whether the user named the cluster. Nothing in it may be lost then.
         kept: whether the new cluster stays after the rehearsal.
+        adaptations: the notes on how the manifests were changed for this cluster.
     """
 
     cluster: Cluster
@@ -62,6 +63,7 @@ class Site:
     images: frozenset[str]
     borrowed: bool
     kept: bool
+    adaptations: set[str] = field(default_factory=set)
 
 
 @contextlib.contextmanager

@@ -13,13 +13,15 @@ from kubedrill.errors import TimedOut
 from kubedrill.kube import objects
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
+from kubedrill.rehearsal.evidence import Setback
 from kubedrill.rehearsal.install import hindrances
 from kubedrill.rehearsal.install.hindrances import Reference, StartupCrash
 from kubedrill.rehearsal.plan.manifests import stub
-from kubedrill.rehearsal.play import readiness
+from kubedrill.rehearsal.play import quotes, readiness
 from kubedrill.rehearsal.play.application import Application
+from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource
-from kubedrill.rehearsal.play.user_check import one_line
+from kubedrill.results import failures
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.system.wait import CheckResult
@@ -48,6 +50,7 @@ class Startup:
 
     Args:
         excuse: why the objects are not to blame if they fail; '' if nothing excuses them.
+        excused: the error of such a failure.
         witness: gets the application's objects at each look, if they replace another version. That
             version has run here, so the objects are to blame if they do not get ready in time.
     """
@@ -58,12 +61,14 @@ class Startup:
         application: Application,
         applied: _Items,
         excuse: str,
+        excused: type[Inconclusive] = Inconclusive,
         witness: Callable[[_Items], object] | None = None,
     ) -> None:
         self._witness = witness
         self._lab = lab
         self._application = application
         self._excuse = excuse
+        self._excused = excused
         self._custom = [item for item in applied if operators.may_create_pods(item)]
         creators = ("Job", "Role", "ClusterRole")
         has_creator = any(item["kind"] in creators for item in applied)
@@ -117,27 +122,44 @@ class Startup:
 
     @contextlib.contextmanager
     def blaming(self) -> Iterator[None]:
-        """Give a failure in the block its verdict. With an excuse, that is never Unmet."""
+        """Raise a failure in the block as Unsettled if the objects are to blame for it.
+
+        Otherwise it is Inconclusive.
+        """
         try:
             yield
         except (_GivenUp, Unmet) as error:
-            is_own_fault = isinstance(error, Unmet) or error.is_own_fault
-            if is_own_fault and not self._excuse:
-                raise Unmet(str(error)) from error
-            raise Inconclusive("; ".join(filter(None, [str(error), self._excuse]))) from error
+            if self._excuse:
+                raise self._excused(f"{error}; {self._excuse}") from error
+            if isinstance(error, Unsettled):
+                raise
+            if isinstance(error, Unmet):
+                raise Unsettled(str(error), Setback.REFUSED) from error
+            if error.is_own_fault:
+                raise Unsettled(str(error), Setback.NOT_STARTED) from error
+            raise Inconclusive(str(error)) from error
 
     @contextlib.contextmanager
     def responding(self) -> Iterator[None]:
-        """Blame the application if its Services do not respond in the block, and quote its logs."""
+        """Blame the application if its Services do not respond in the block, and quote its logs.
+
+        Requests that only time out or are rejected may be the wrong ones, and blame nobody.
+        """
         with self.blaming():
             try:
                 yield
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:
-                if isinstance(error, Inconclusive) and error.cause == "busy":
+                suspects = self._list_suspects()
+                counts = self._application.count_newest_failures()
+                is_own_fault = bool(suspects) or any(map(_shows_broken_server, counts))
+                text = f"{error} ({failures.describe(counts)})" if counts else str(error)
+                if isinstance(error, Inconclusive) and error.cause == "busy" and not is_own_fault:
                     raise
-                raise Unmet(self._with_logs(str(error), self._list_suspects())) from error
+                raise _GivenUp(
+                    self._with_logs(text, suspects), is_own_fault=is_own_fault
+                ) from error
 
     def _await(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
         seen = [what]
@@ -274,19 +296,22 @@ class Startup:
         uids = {pod["metadata"]["uid"] for pod in pods}
         own = [event for event in events if event["involvedObject"].get("uid") in uids]
         newest = sorted(own, key=objects.last_seen)[-1:]
-        return [one_line(str(event.get("message")).splitlines()) for event in newest]
+        return [self._quote(str(event.get("message")).splitlines()) for event in newest]
 
     def _with_logs(self, text: str, pods: _Items) -> str:
         """Return a text with the last lines of some pods."""
         parts = [text]
         for pod in pods[:3]:
-            name = pod["metadata"]["name"]
-            flags = ["--namespace", pod["metadata"]["namespace"], "--tail=3", "--ignore-errors"]
-            arguments = ("logs", name, "--all-containers", *flags)
-            log = self._lab.kubectl(*arguments, check=False).stdout.strip()
-            if log:
-                parts.append(f"{name} logged: {one_line(log.splitlines())}")
+            if lines := quotes.read_log(self._lab, pod, "--tail=3"):
+                parts.append(f"{pod['metadata']['name']} logged: {self._quote(lines)}")
         return "; ".join(parts)
+
+    def _quote(self, lines: Sequence[str]) -> str:
+        return quotes.one_line(lines, self._application.secrets)
+
+
+def _shows_broken_server(failure: str) -> bool:
+    return failure == failures.REFUSED or failures.is_server_error(failure)
 
 
 def _has_succeeded(item: Object) -> bool:

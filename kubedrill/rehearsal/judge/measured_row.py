@@ -1,114 +1,107 @@
-"""The figures of one row, in parts of a run. Pure."""
+"""A row with the evidence about it: its requests, and its pods. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.rehearsal.evidence import TableRow, Window
+from kubedrill.rehearsal.evidence import Evidence, PodLife, RowKind, TableRow, Window
+from kubedrill.results import failures, old_rehearsals
 from kubedrill.results.availability import percentile
-from kubedrill.results.run import Cell, Gap, LaneFigures, Sample
-from kubedrill.scenario import requirement_rules
+from kubedrill.results.run import Lane, Sample
 
-# Seconds beyond its usual latency after which a successful request shows that its pod stalled.
-_STALLED = 0.25
-# Seconds between a timeout and a stalled request that explains it.
-_NEARBY = 1
+# Seconds by which kubedrill may learn of a pod's deletion later than its kubelet.
+LAG = 2.0
+_NOT_READY = ("503", failures.NOT_SERVING)
+
+
+@dataclass(frozen=True)
+class Series:
+    """The requests of a row over one kind of connection, in the order of their starts.
+
+    Each failed one has its kind of failure.
+    """
+
+    lane: Lane
+    samples: Sequence[Sample]
 
 
 @dataclass(frozen=True)
 class MeasuredRow:
-    """A row with its samples.
+    """A row with its evidence.
 
     Args:
-        title: the name of its probe in requirements.
-        figures: those of the whole run.
-        kept: the same row with the samples of kept connections, if it has any.
-        behind: for a route, the figures of the rows that call its Service directly.
-        beside: the samples of the same request over the other kind of connection.
+        series: that of new connections, then that of kept ones if there is one.
+        usual_latency: the median before the first event, in seconds.
     """
 
     row: TableRow
-    title: str
-    samples: Sequence[Sample]
-    figures: LaneFigures
-    kept: MeasuredRow | None = None
-    behind: tuple[LaneFigures, ...] = ()
-    beside: Sequence[Sample] = ()
+    series: Sequence[Series]
+    pods: Sequence[PodLife]
+    usual_latency: float
 
-    @property
-    def usual_latency(self) -> float:
-        """The median latency before the first fault, in seconds."""
-        return self.figures.latency.get("before", {}).get("p50", 0)
+    def sent_in(self, *windows: Window) -> list[Sample]:
+        """Return the requests that count for some times, in the order of their starts."""
+        samples = []
+        for series in self.series:
+            for window in windows:
+                samples += self.select(series, window)
+        return sorted(samples, key=lambda sample: sample.start)
 
-    @property
-    def is_kept(self) -> bool:
-        """Whether the samples are those of kept connections."""
-        return self.row.lane == self.row.kept_lane
-
-    def sent_in(self, window: Window) -> list[Sample]:
-        """Return the requests that were sent in a part of the run."""
+    def select(self, series: Series, window: Window) -> list[Sample]:
+        """Return the requests of a series that were sent in a time; of slow ones, all open ones."""
         start, end = window
-        return [sample for sample in self.samples if start <= sample.start < end]
-
-    def both_sent_in(self, window: Window) -> list[Sample]:
-        """Return the requests of a part of the run on both kinds of connection, in their order."""
-        samples = sorted((*self.samples, *self.beside), key=lambda sample: sample.start)
-        return replace(self, samples=samples).sent_in(window)
-
-    def outages_in(self, window: Window) -> list[Gap]:
-        """Return the outages that began in a part of the run."""
-        return [gap for gap in requirement_rules.counted(self.figures, window) if gap.bad]
-
-    def was_refused(self, moments: Sequence[Window]) -> bool:
-        """Return whether the row's Service refused a connection at one of some moments.
-
-        The controller of a route turns that into an HTTP error, so only other rows can tell.
-        """
-        witnesses = (self.figures, *self.behind)
-        return any(requirement_rules.refused(figures, moments) for figures in witnesses)
-
-    def find_stalls(self, moments: Sequence[Window]) -> list[float]:
-        """Return when the failed requests of some moments were sent, if stalled pods explain all.
-
-        A dead pod causes timeouts, too, but then the pods that are left respond as fast as usual.
-        """
-        stalled = []
-        for sample in (*self.samples, *self.beside):
-            if sample.outcome == "ok" and sample.end - sample.start > self.usual_latency + _STALLED:
-                stalled.append(sample.start)
-        failed = []
-        for sample in self.samples:
-            is_in_question = any(start <= sample.start <= end for start, end in moments)
-            if sample.outcome == "ok" or not is_in_question:
-                continue
-            first, last = sample.start - _NEARBY, sample.end + _NEARBY
-            is_timeout = sample.outcome == "unknown"
-            if not is_timeout or not any(first <= time <= last for time in stalled):
-                return []
-            failed.append(sample.start)
-        return failed
-
-    def cell(self, event: str, windows: Sequence[Window]) -> Cell:
-        """Return a cell with the figures of some parts of the run. It is not judged yet."""
-        requests: list[Sample] = []
-        outages: list[Gap] = []
-        for window in windows:
-            requests += self.sent_in(window)
-            outages += self.outages_in(window)
-        latencies = [sample.end - sample.start for sample in requests if sample.outcome == "ok"]
-        return Cell(
-            service=self.row.name,
-            event=event,
-            state="ok",
-            requests=len(requests),
-            failed=len(requests) - len(latencies),
-            downtime=_longest([outage.measured for outage in outages]),
-            at_least=_longest([outage.shortest for outage in outages]),
-            at_most=_longest([outage.longest for outage in outages]),
-            p99=round(percentile(latencies, 99), 4) if latencies else None,
-        )
+        if self.row.kind is RowKind.SLOW:
+            return [
+                sample for sample in series.samples if sample.start < end and start < sample.end
+            ]
+        return [sample for sample in series.samples if start <= sample.start < end]
 
 
-def _longest(seconds: Sequence[float]) -> float:
-    return round(max(seconds, default=0.0), 2)
+def count_failures(samples: Sequence[Sample]) -> dict[str, int]:
+    """Return how many requests failed in each way."""
+    return dict(Counter(sample.failure for sample in samples if sample.outcome != "ok"))
+
+
+def measure_rows(
+    lanes: Sequence[Lane], samples: Mapping[str, Sequence[Sample]], evidence: Evidence
+) -> list[MeasuredRow]:
+    """Return each row of a run with its evidence. A lane without samples has no requests."""
+    by_name = {lane.name: lane for lane in lanes}
+    starts = [event.window[0] for event in evidence.played.events if event.parts]
+    rows = []
+    for row in evidence.rows:
+        pods = [pod for pod in evidence.played.pods if row.name in pod.rows]
+        names = [row.lane]
+        if row.kept_lane and evidence.played.conditions.kept_connections:
+            names.append(row.kept_lane)
+        series = []
+        for name in names:
+            lane = by_name.get(name) or Lane(name, row.name, 0.1, "service", "new")
+            series.append(Series(lane, _prepare(row, samples.get(name, ()), pods)))
+        usual = _find_usual_latency(series[0].samples, min(starts, default=0))
+        rows.append(MeasuredRow(row, series, pods, usual))
+    return rows
+
+
+def _prepare(row: TableRow, samples: Sequence[Sample], pods: Sequence[PodLife]) -> list[Sample]:
+    prepared = []
+    for sample in sorted(samples, key=lambda sample: sample.start):
+        if sample.outcome != "ok" and not sample.failure:
+            failure = old_rehearsals.read_failure(sample.outcome, sample.detail)
+            sample = replace(sample, failure=failure)
+        # A pod that stops should say that it is not ready. That shows nothing about the others.
+        says_not_ready = row.kind is RowKind.HEALTH and sample.failure in _NOT_READY
+        if not (says_not_ready and any(_is_stopping(pod, sample.end) for pod in pods)):
+            prepared.append(sample)
+    return prepared
+
+
+def _is_stopping(pod: PodLife, time: float) -> bool:
+    return pod.stopping is not None and pod.stopping[0] - LAG <= time <= pod.stopping[1] + LAG
+
+
+def _find_usual_latency(samples: Sequence[Sample], until: float) -> float:
+    good = [sample for sample in samples if sample.outcome == "ok" and sample.end < until]
+    return percentile([sample.end - sample.start for sample in good] or [0], 50)

@@ -1,147 +1,332 @@
-"""Hold the samples of a row against one limit, by the same rules as a drill does. Pure."""
+"""Hold the requests of a row against one limit. Pure.
+
+The evidence gives each figure two bounds. The lower one has only what is certain, and leaves out
+the timeouts that a wait for a core explains. The upper one has all failures, and assumes the worst
+of a time without requests. A limit is missed if the lower bound exceeds it, and met if the upper
+one does not. So no excuse and no lack of evidence can lead to a pass.
+"""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from itertools import groupby
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from itertools import groupby, pairwise
+from typing import Literal, NamedTuple
 
-from kubedrill.host.cpu import CpuLog
-from kubedrill.rehearsal.event_kinds import EventKind, Nature
+from kubedrill.rehearsal.event_kinds import Nature
 from kubedrill.rehearsal.evidence import (
     CLIENT_PATIENCE,
-    RECOVERY_SECONDS,
     Conditions,
     EventPart,
+    PlayedEvent,
     RowKind,
     Window,
 )
-from kubedrill.rehearsal.judge.limits import DOWNTIME, RECOVERY
-from kubedrill.rehearsal.judge.measured_row import MeasuredRow
-from kubedrill.results.run import Requirement, Sample
-from kubedrill.scenario import excuses, watched
-from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
-from kubedrill.scenario.run_verdict import busy
+from kubedrill.rehearsal.judge import limits
+from kubedrill.rehearsal.judge.busy import CoreWaits
+from kubedrill.rehearsal.judge.measured_row import MeasuredRow, Series, count_failures
+from kubedrill.results import availability, failures
+from kubedrill.results.cell_sentences import DOWNTIME, FAILURES, RECOVERY
+from kubedrill.results.run import Cell, Gap, Sample
+from kubedrill.scenario.request_rules import FEWEST
+from kubedrill.scenario.requirement_rules import IN_A_ROW, UNSEEN
 
 # Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
 _RECOVERED = 20
+# Seconds at the end of a crash in which requests must succeed, however late a recovery may be.
+_LAST = 1.0
+
+
+class Doubt(Enum):
+    """Why the evidence does not decide."""
+
+    BUSY = auto()
+    SLOW_NODES = auto()
+    LATE = auto()  # for a while, no request was sent
+    FEW = auto()
+    CHANCE = auto()  # a few requests in a row may all have gone to dead pods
+    CLOSE = auto()  # the limit is between the bounds of an outage
+    NOT_MEASURED = auto()
+    NO_ROOM = auto()
+    UNWATCHED = auto()
+    STOPPING = auto()  # a pod had not ended yet
+
+
+class Bounds(NamedTuple):
+    """The least and the most that a figure can have been."""
+
+    least: float
+    most: float
 
 
 @dataclass(frozen=True)
-class Period:
-    """A part of the run for which a limit holds.
+class Stretch:
+    """A part of an event for which a limit holds, with its fault if it has only one."""
+
+    window: Window
+    part: EventPart | None = None
+
+
+@dataclass(frozen=True)
+class Ruling:
+    """Whether one series of requests kept one limit in one stretch.
 
     Args:
-        name: words for the report.
-        by_chance: whether single requests fail by chance, since some still go to a dead pod.
+        limit: wider than the user's if the baseline has missed that.
+        state: 'known' if only the wider limit is met.
+        unseen: the longest time without a request, if that is too long; else 0.
     """
 
-    name: str
-    window: Window
-    by_chance: bool = False
+    kind: str
+    limit: float
+    series: Series
+    stretch: Stretch
+    bounds: Bounds
+    state: Literal["met", "known", "undecided", "missed"]
+    doubt: Doubt | None = None
+    unseen: float = 0
 
 
-def periods(
-    row: str, event: EventKind, parts: Sequence[EventPart], kind: str, slowdown: float
-) -> list[Period]:
-    """Return one period for each recovery or fault of a dependency, or else one for the event."""
-    if kind == RECOVERY:
-        return list(_list_recoveries(parts, slowdown))
-    if event.nature is Nature.DEPENDENCY:
-        return [Period(f"while {part.situation}", part.window) for part in parts]
-    return [Period(event.name, (parts[0].start, parts[-1].end), fails_by_chance(row, event, parts))]
+class Referee:
+    """Rules on the requests of one row during one event.
 
-
-def fails_by_chance(row: str, event: EventKind, parts: Sequence[EventPart]) -> bool:
-    """Return whether a row has kept a pod in each crash, so that only some requests fail."""
-    return event.nature is Nature.CRASH and not any(row in part.wiped for part in parts)
-
-
-def is_bad_luck(measured: MeasuredRow, parts: Sequence[EventPart], limit: float) -> bool:
-    """Return whether a row's long outages are few requests that went to dead pods by chance.
-
-    Those end once the node is NotReady. If the row needs a dead pod, its outage lasts until that
-    pod is evicted.
+    Args:
+        parts: those of the event that count for the row.
+        before: the same cell of the baseline, if it has missed a limit.
     """
-    outages = measured.outages_in((parts[0].start, parts[-1].end))
-    long_ones = [outage for outage in outages if outage.longest > limit]
-    evictions = [part.eviction.time for part in parts if part.eviction]
-    for outage in long_ones:
-        lasts = any(outage.start < time < outage.end for time in evictions)
-        if lasts or outage.bad >= rules.IN_A_ROW:
+
+    def __init__(
+        self,
+        measured: MeasuredRow,
+        event: PlayedEvent,
+        parts: Sequence[EventPart],
+        conditions: Conditions,
+        waits: CoreWaits,
+        before: Cell | None,
+    ) -> None:
+        self._measured = measured
+        self._event = event
+        self._parts = parts
+        self._conditions = conditions
+        self._waits = waits
+        self._before = before
+        # After a crash, requests go to dead and living pods by chance until the dead are evicted.
+        self._by_chance: list[Window] = []
+        self._without_pod = list(conditions.nodes_down.get(measured.row.name, ()))
+        for part in parts:
+            is_wiped = measured.row.name in part.wiped
+            if event.kind.nature is Nature.CRASH:
+                window = (part.start, part.eviction.time if part.eviction else part.end)
+                (self._without_pod if is_wiped else self._by_chance).append(window)
+
+    def rule(self, kind: str, wanted: float, *, is_default: bool) -> Iterator[Ruling]:
+        """Yield a ruling on one limit for each stretch and series."""
+        for stretch in self.list_stretches(kind):
+            for series in self._measured.series:
+                yield self._rule(kind, wanted, stretch, series, is_default=is_default)
+
+    def list_stretches(self, kind: str) -> list[Stretch]:
+        """Return one stretch for each recovery or fault of a dependency, or else one in all."""
+        if kind == RECOVERY:
+            stretches = []
+            for part in self._parts:
+                if part.eviction and part.eviction.not_ready:
+                    window = (part.eviction.not_ready, part.eviction.nodes_returned)
+                    stretches.append(Stretch(window, part))
+            return stretches
+        if self._event.kind.nature is Nature.DEPENDENCY:
+            return [Stretch(part.window, part) for part in self._parts]
+        return [Stretch(self._event.window)] if self._parts else []
+
+    def list_outages(self) -> list[Gap]:
+        """Return the outages of all series."""
+        outages = []
+        for stretch in self.list_stretches(DOWNTIME):
+            for series in self._measured.series:
+                samples = self._measured.select(series, stretch.window)
+                outages += self._find_gaps(samples, series, stretch.window)
+        return [outage for outage in outages if outage.bad]
+
+    def is_excused(self, sample: Sample) -> bool:
+        """Return whether a request timed out while its pod, if there was one, waited for a core."""
+        if sample.failure != failures.TIMEOUT or _is_within(sample.start, self._without_pod):
             return False
-    return bool(long_ones and evictions)
+        return self._waits.explains((sample.start, sample.end))
 
+    def _rule(
+        self, kind: str, wanted: float, stretch: Stretch, series: Series, *, is_default: bool
+    ) -> Ruling:
+        seen = self._measured.select(series, stretch.window)
+        if kind == DOWNTIME and is_default and self._measured.row.kind is RowKind.CLIENT:
+            seen = self._without_unavoidable(seen)
+        certain = self._without_waits(seen)
+        unseen = self._list_unseen(seen, series, stretch.window)
 
-def _list_recoveries(parts: Sequence[EventPart], slowdown: float) -> Iterator[Period]:
-    """Yield the end of each crash, in which the application has had time to recover."""
-    for part in parts:
-        if part.eviction and part.eviction.not_ready:
-            start = part.eviction.not_ready + RECOVERY_SECONDS * slowdown
-            name = f"while {part.situation}, {RECOVERY_SECONDS} s after NotReady"
-            yield Period(name, (start, part.eviction.nodes_returned))
+        def bound(samples: Sequence[Sample], limit: float) -> Bounds:
+            return self._bound(kind, limit, samples, series, stretch.window, unseen)
 
+        def is_missed(samples: Sequence[Sample], limit: float) -> bool:
+            return bound(samples, limit).least > _ceiling(kind, limit)
 
-def require(
-    measured: MeasuredRow, kind: str, limit: float, period: Period, conditions: Conditions
-) -> Requirement:
-    """Return whether a row kept a limit. That is undecided if the host may be to blame."""
-    if kind == RECOVERY:
-        return _require_recovery(measured, period, conditions)
-    if kind == DOWNTIME:
-        is_client = measured.row.kind is RowKind.CLIENT
-        requirement = rules.gap(
-            measured.title,
-            measured.figures,
-            limit,
-            period.window,
-            period.name,
-            # A client sends nothing while it waits for a result.
-            unseen=(2 * CLIENT_PATIENCE if is_client else rules.UNSEEN) * conditions.slowdown,
-            in_a_row=rules.IN_A_ROW if period.by_chance else 0,
+        strict = self._allow(kind, wanted, seen)
+        lenient = self._allow(kind, wanted, certain)
+        bounds = bound(seen, strict)
+        ruling = Ruling(kind, strict, series, stretch, bounds, "met", unseen=max(unseen, default=0))
+        if bounds.most <= _ceiling(kind, strict):
+            is_known = strict > wanted and bound(seen, wanted).most > _ceiling(kind, wanted)
+            return replace(ruling, state="known") if is_known else ruling
+        if not is_missed(seen, strict):
+            doubt = self._find_doubt(ruling, seen)
+        elif self._conditions.slowdown > 1:
+            doubt = Doubt.SLOW_NODES
+        elif is_missed(certain, lenient):
+            return replace(ruling, state="missed")
+        else:
+            doubt = Doubt.BUSY
+        return replace(ruling, state="undecided", doubt=doubt)
+
+    def _allow(self, kind: str, wanted: float, samples: Sequence[Sample]) -> float:
+        """Return a limit, widened if the baseline has missed it in the same way."""
+        before = self._before
+        if before is None:
+            return wanted
+        if not limits.has_failed_alike(before, self._measured.row, count_failures(samples)):
+            return wanted
+        return limits.widen(before, self._event.kind, kind, wanted)
+
+    def _without_unavoidable(self, samples: Sequence[Sample]) -> list[Sample]:
+        """A client has one operation open, so a single wait for a dead pod looks like an outage."""
+        windows = []
+        for part in self._parts:
+            if part.eviction and self._measured.row.name not in part.wiped:
+                windows.append((part.start, part.eviction.not_ready))
+        changed = []
+        for sample in samples:
+            is_unavoidable = _is_within(sample.start, windows)
+            changed.append(replace(sample, outcome="ok") if is_unavoidable else sample)
+        return changed
+
+    def _without_waits(self, samples: Sequence[Sample]) -> list[Sample]:
+        """Return the requests as they might have been on free cores."""
+        quicker = []
+        for sample in samples:
+            if sample.outcome == "ok" or self.is_excused(sample):
+                waited = self._waits.seconds_in((sample.start, sample.end))
+                sample = Sample(sample.start, sample.end - waited, "ok")
+            quicker.append(sample)
+        return quicker
+
+    def _list_unseen(
+        self, samples: Sequence[Sample], series: Series, window: Window
+    ) -> list[float]:
+        """Return the length of each time without a request that may hide an outage."""
+        kind = self._measured.row.kind
+        if kind is RowKind.SLOW:  # only a few may be open
+            return []
+        # A client sends nothing while it waits for a result.
+        usual = CLIENT_PATIENCE if kind is RowKind.CLIENT else series.lane.interval
+        moments = [window[0], *(sample.start for sample in samples), window[1]]
+        pauses = [later - earlier for earlier, later in pairwise(moments)]
+        return [pause for pause in pauses if pause > usual + UNSEEN * self._conditions.slowdown]
+
+    def _bound(
+        self,
+        kind: str,
+        limit: float,
+        samples: Sequence[Sample],
+        series: Series,
+        window: Window,
+        unseen: Sequence[float],
+    ) -> Bounds:
+        """Return the bounds of the figure that a limit is about. `_ceiling` has its unit."""
+        if kind == RECOVERY and limit == limits.NEVER:
+            return Bounds(0, 0)
+        if not samples:
+            return Bounds(0, math.inf)
+        failed = sum(sample.outcome != "ok" for sample in samples)
+        unsent = sum(unseen) / series.lane.interval
+        if kind == DOWNTIME and limit == 0:
+            return Bounds(failed, failed + unsent)
+        if kind == DOWNTIME:
+            return self._bound_outage(samples, series, window)
+        if kind == RECOVERY:
+            least, most = self._bound_recovery(samples, series, window, limit)
+            return Bounds(least, most + len(unseen))
+        if len(samples) < FEWEST and self._measured.row.kind is not RowKind.SLOW:
+            return Bounds(0, math.inf)
+        if kind == FAILURES:
+            due = len(samples) + unsent
+            return Bounds(100 * failed / due, 100 * (failed + unsent) / due)
+        latency = _find_p99(samples)
+        return Bounds(latency, math.inf if unseen else latency)
+
+    def _bound_outage(self, samples: Sequence[Sample], series: Series, window: Window) -> Bounds:
+        gaps = self._find_gaps(samples, series, window)
+        proven = [gap.shortest for gap in gaps if not self._may_be_chance(gap)]
+        return Bounds(max(proven, default=0), max((gap.longest for gap in gaps), default=0))
+
+    def _may_be_chance(self, gap: Gap) -> bool:
+        return gap.bad < IN_A_ROW and any(
+            start <= gap.start and gap.end <= end for start, end in self._by_chance
         )
-        bad_times = rules.gaps(measured.figures, period.window, limit)
-        return _excuse(requirement, measured, bad_times, limit, conditions)
-    request_limit = RequestLimit(kind, measured.row.lane, limit, period.window, period.name)
-    requirement = request_limit.judge(measured.title, measured.samples)
-    bad_times = tuple(request_limit.offending(measured.samples))
-    seconds = limit if kind == LATENCY else 0
-    return _excuse(requirement, measured, bad_times, seconds, conditions)
+
+    def _find_gaps(self, samples: Sequence[Sample], series: Series, window: Window) -> list[Gap]:
+        """While requests fail by chance, a success over any connection shows a living pod."""
+        beside = []
+        for sample in self._list_others(series, window):
+            if sample.outcome == "ok" and _is_within(sample.start, self._by_chance):
+                beside.append(sample)
+        start, end = window
+        return list(availability.gaps([*samples, *beside], series.lane.interval, end, start))
+
+    def _list_others(self, series: Series, window: Window) -> list[Sample]:
+        others = [other for other in self._measured.series if other is not series]
+        return [sample for other in others for sample in self._measured.select(other, window)]
+
+    def _bound_recovery(
+        self, samples: Sequence[Sample], series: Series, window: Window, seconds: float
+    ) -> Bounds:
+        """Requests may fail again later, as when new pods take the CPU. The outage judges that."""
+        not_ready, end = window
+        deadline = min(not_ready + seconds * self._conditions.slowdown, end - _LAST)
+        # Requests over kept connections alone are often too few for a series.
+        is_kept = series is not self._measured.series[0]
+        both = sorted([*samples, *self._list_others(series, window)], key=lambda one: one.start)
+        if _has_good_series(samples, deadline) or (is_kept and _has_good_series(both, deadline)):
+            return Bounds(0, 0)
+        if any(sample.outcome != "ok" and sample.start >= deadline for sample in samples):
+            return Bounds(1, 1)
+        is_shown = any(sample.outcome == "ok" and sample.end >= deadline for sample in samples)
+        return Bounds(0, not is_shown)
+
+    def _find_doubt(self, ruling: Ruling, samples: Sequence[Sample]) -> Doubt:
+        if ruling.unseen:
+            return Doubt.LATE
+        if ruling.kind != DOWNTIME or not samples:
+            return Doubt.FEW
+        gaps = self._find_gaps(samples, ruling.series, ruling.stretch.window)
+        if any(gap.shortest > ruling.limit for gap in gaps):
+            return Doubt.CHANCE
+        return Doubt.CLOSE
 
 
-def _require_recovery(measured: MeasuredRow, period: Period, conditions: Conditions) -> Requirement:
-    """Return whether requests succeeded again in time, while the fault still lasted.
-
-    They may fail again later, as when new pods take the host's CPU. The longest outage judges that.
-    """
-    deadline, end = period.window
-    requests = measured.sent_in(period.window)
-    bad_times = [(sample.start, sample.end) for sample in requests if sample.outcome != "ok"]
-    not_ready = deadline - RECOVERY_SECONDS * conditions.slowdown
-    window = (not_ready, end)
-    recovered = not bad_times or _has_good_series(measured.sent_in(window), deadline)
-    if measured.is_kept:  # these requests alone are often too few for a series
-        recovered = recovered or _has_good_series(measured.both_sent_in(window), deadline)
-    text = f"{measured.title}: it has recovered ({period.name})"
-    failures = f"{len(bad_times)} of {len(requests)} requests failed from then on"
-    limit = RequestLimit(FAILURES, measured.row.lane, 0, period.window, period.name)
-    rule = {**vars(limit), "between": list(period.window)}
-    requirement = Requirement(text, failures, recovered, rule)
-    if not requests:
-        return rules.excused(requirement, "no request was sent then")
-    return _excuse(requirement, measured, bad_times, 0, conditions)
+def _ceiling(kind: str, limit: float) -> float:
+    """Return a limit in the unit of its figure. That of a recovery is 1 if it is missing."""
+    return 0 if kind == RECOVERY else limit
 
 
-def require_survival(measured: MeasuredRow, percent: float, period: Period) -> Requirement:
-    """Return whether slow requests have ended well. They are few, and a busy host cuts none off."""
-    requests = measured.sent_in(period.window)
-    failed = sum(sample.outcome != "ok" for sample in requests)
-    wanted = f"at most {percent:g} % are" if percent else "no request is"
-    text = f"{measured.title}: {wanted} cut off ({period.name})"
-    is_met = 100 * failed <= percent * len(requests)
-    requirement = Requirement(text, f"{failed} of {len(requests)} failed", is_met)
-    return requirement if requests else rules.excused(requirement, "no request was sent then")
+def _is_within(time: float, windows: Sequence[Window]) -> bool:
+    return any(start <= time < end for start, end in windows)
+
+
+def _find_p99(samples: Sequence[Sample]) -> float:
+    """A failed request is beyond any limit. Otherwise an outage would look fast."""
+    latencies = []
+    for sample in samples:
+        latencies.append(sample.end - sample.start if sample.outcome == "ok" else math.inf)
+    return availability.percentile(latencies, 99)
 
 
 def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
@@ -151,35 +336,3 @@ def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
         if succeeded and series[0].start <= deadline and len(series) >= _RECOVERED:
             return True
     return False
-
-
-def _excuse(
-    requirement: Requirement,
-    measured: MeasuredRow,
-    bad_times: Sequence[Window],
-    seconds: float,
-    conditions: Conditions,
-) -> Requirement:
-    """Return a requirement with the excuse of the host, if there is one.
-
-    Args:
-        seconds: the limit, if it is a time.
-    """
-    row = measured.row.name
-    if requirement.state == "undecided" and row in conditions.unsampled:
-        return rules.excused(requirement, conditions.unsampled[row])
-
-    def had_no_pod() -> bool:
-        nodes_down = watched.overlap(bad_times, conditions.nodes_down.get(row, ()))
-        return bool(nodes_down) or measured.was_refused(bad_times)
-
-    slow_nodes = excuses.of_nodes(conditions.slowdown)
-    if not excuses.may_apply(requirement, slow_nodes, had_no_pod):
-        return requirement
-    cores = CpuLog.replay(conditions.cpu)
-    busy_cpu = excuses.of_cpu(cores, bad_times, seconds)
-    starved_pods = busy(cores.full(measured.find_stalls(bad_times)))
-    excuse = slow_nodes or busy_cpu or starved_pods or conditions.heavy_samplers
-    if excuse is None:
-        return requirement
-    return rules.excused(requirement, excuse.reason, excuse.cause)

@@ -1,283 +1,343 @@
-"""Judge each cell of a rehearsal's table. Pure."""
+"""Make the cells of a rehearsal's table. Pure.
+
+Each cell has some claims, such as a limit on its requests. Its state is that of its worst claim,
+and nothing takes a claim away. Causes are added afterwards, and never change a state.
+"""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.checkup.findings import Disruption
-from kubedrill.rehearsal.event_kinds import EventKind, Nature
-from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, EventPart, Evidence, PlayedEvent, RowKind
-from kubedrill.rehearsal.judge import causes, limits, rulings
-from kubedrill.rehearsal.judge.measured_row import MeasuredRow
-from kubedrill.results.run import Cell, CellState, Requirement
-from kubedrill.scenario.request_rules import FAILURES
+from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.evidence import Evidence, PlayedEvent, RowKind, Setback
+from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits, wording
+from kubedrill.rehearsal.judge.busy import CoreWaits
+from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
+from kubedrill.rehearsal.judge.rulings import Doubt, Referee
+from kubedrill.results import cell_sentences, failures
+from kubedrill.results.availability import percentile
+from kubedrill.results.cell_sentences import CHECK, COMPLETES, CONTAINERS, FAILURES, VERIFY
+from kubedrill.results.run import Cause, Cell, CellState, Requirement, Sample
 
-# Rows that are checks, and no Services.
-VERIFY = "--verify"
-COMPLETES = "the event ends"
-# The key in `Requirement.rule` that ties a requirement to an event.
-_EVENT = "event"
+# Seconds at the end of an event whose requests show why it did not complete.
+_LAST = 5
 
 
 @dataclass(frozen=True)
-class Table:
-    """The cells of a run, and the requirements behind them."""
+class Claim:
+    """One thing that must be true of a cell.
 
-    cells: tuple[Cell, ...]
-    requirements: tuple[Requirement, ...]
+    Args:
+        kind: that of its limit.
+        is_known: whether it is met only because the baseline has missed it, too.
+    """
+
+    kind: str
+    requirement: Requirement
+    is_known: bool = False
 
 
-def judge_table(rows: Sequence[MeasuredRow], record: Evidence) -> Table:
+@dataclass(frozen=True)
+class JudgedCell:
+    """A cell, with the claims that gave it its state."""
+
+    cell: Cell
+    claims: Sequence[Claim] = ()
+
+
+def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> list[JudgedCell]:
     """Return the cells of each event: one for each row, then those of the checks."""
-    judge = _Judge(rows, record)
-    cells = []
-    for event in record.played.events:
-        for measured in rows:
-            cell = judge.row_cell(measured, event)
-            cells.append(replace(cell, request=measured.row.request))
-        states = {cell.state for cell in cells if cell.event == event.kind.name}
-        cells += judge.check_cells(event, is_measured=not states <= {"not measured", "not hit"})
-    return Table(tuple(cells), tuple(judge.requirements))
+    waits = CoreWaits(evidence.played.conditions)
+    judged = []
+    for event in evidence.played.events:
+        judge = _EventJudge(event, rows, evidence, waits)
+        judged += [judge.judge_row(measured) for measured in rows]
+        judged += [*judge.judge_missing_rows(), *judge.judge_checks()]
+    return judged
 
 
 def is_of_a_cell(requirement: Requirement) -> bool:
     """Return whether `judge_table` made a requirement, and not a drill."""
-    return _EVENT in requirement.rule
+    return wording.EVENT in requirement.rule
 
 
-class _Judge:
-    """Makes cells, and collects their requirements."""
+def _decide(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
+    """Give a cell the state of its worst claim. It keeps its own if all are met."""
+    missed = [claim.kind for claim in claims if claim.requirement.state == "not met"]
+    doubts = [claim.requirement.excuse for claim in claims if claim.requirement.undecided]
+    known = [claim.kind for claim in claims if claim.is_known]
+    state = cell.state
+    if missed:
+        state = "failed"
+    elif doubts:
+        state = "undecided"
+    elif known:
+        state = "known"
+    doubt = doubts[0] if state == "undecided" else ""
+    kinds = tuple(dict.fromkeys([*missed, *known]))
+    return JudgedCell(replace(cell, state=state, missed=kinds, doubt=doubt), claims)
 
-    def __init__(self, rows: Sequence[MeasuredRow], record: Evidence) -> None:
+
+class _EventJudge:
+    """Makes the cells of one event."""
+
+    def __init__(
+        self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence, waits: CoreWaits
+    ) -> None:
+        self._event = event
+        self._kind = event.kind
         self._rows = rows
-        self._record = record
-        self.requirements: list[Requirement] = []
+        self._evidence = evidence
+        self._limits = evidence.limits
+        self._conditions = evidence.played.conditions
+        self._waits = waits
 
-    def row_cell(self, measured: MeasuredRow, event: PlayedEvent) -> Cell:
-        """Return what the clients of a row saw during an event, judged and explained."""
-        if event.parts is None:
-            return Cell(measured.row.name, event.kind.name, "not played")
-        if measured.row.kind is RowKind.SLOW:
-            return self._slow_cell(measured, event.kind, event.parts)
-        new = self._probe_cell(measured, event)
-        # A fault of another Service ends none of a row's own connections.
-        if measured.kept is None or event.kind.nature is Nature.DEPENDENCY:
-            return new
-        kept = self._probe_cell(measured.kept, event)
-        worse = new
-        if _harm(kept) > _harm(new):
-            worse = kept
-            if kept.failed and not new.failed and kept.state in ("failed", "known"):
-                notes = [note for note in kept.notes if note != causes.UNKNOWN]
-                worse = replace(kept, notes=(causes.ONLY_KEPT, *notes))
-        return replace(worse, kept_requests=kept.requests, kept_failed=kept.failed)
-
-    def _slow_cell(
-        self, measured: MeasuredRow, event: EventKind, parts: Sequence[EventPart]
-    ) -> Cell:
-        """Return whether a planned event has cut off requests, also those that were open before."""
-        row = measured.row.name
-        if event.nature is not Nature.PLANNED:
-            return Cell(row, event.name, "not measured", notes=(causes.ONLY_PLANNED,))
-        if not parts:
-            return Cell(row, event.name, "not hit")
-        window = (parts[0].start - measured.usual_latency, parts[-1].end)
-        cell = replace(measured.cell(event.name, [window]), downtime=0, at_least=0, at_most=0)
-        if not cell.failed and not any(row in part.hit for part in parts):
-            return replace(cell, state="not hit")
-        share = self._record.limits.wanted(row, event).get(FAILURES, 0)
-        allowed = self._record.limits.allowed(row, event, FAILURES, share)
-        requirement = rulings.require_survival(
-            measured, allowed, rulings.Period(event.name, window)
-        )
-        self._add(requirement, event)
-        missed = (FAILURES,) if limits.exceeds(cell, FAILURES, share) else ()
-        return replace(
-            cell,
-            state=_state([requirement], missed),
-            missed=missed,
-            notes=(causes.describe_cut_off(measured),) if missed else (),
-            allowed=limits.describe({FAILURES: share} if share else {limits.DOWNTIME: 0}, 0),
-        )
-
-    def _probe_cell(self, measured: MeasuredRow, event: PlayedEvent) -> Cell:
-        row = measured.row.name
-        parts = _parts_for(row, event)
-        cell = measured.cell(event.kind.name, [part.window for part in parts])
-        is_shallow = measured.row.kind in (RowKind.HEALTH, RowKind.CONNECTION)
-        is_dependency = event.kind.nature is Nature.DEPENDENCY
-        if not cell.failed and not any(row in part.hit for part in parts):
-            services = {
-                item.row.service for item in self._rows if item.row.kind is not RowKind.PODS
-            }
-            if is_shallow and is_dependency and len(services) > 1:
-                return replace(cell, state="not measured", notes=(causes.SHALLOW,))
-            return replace(cell, state="not hit")
-
-        sufferings = causes.find_sufferings(measured, parts)
-        before = len(self.requirements)
-        cell = self._hold_against_limits(cell, measured, event.kind, parts)
-        if cell.state == "ok" and is_shallow and is_dependency and not sufferings:
-            del self.requirements[before:]  # they were met, but show nothing
-            return replace(cell, state="not measured", notes=(causes.SHALLOW,))
-        is_bad = cell.state in ("failed", "undecided", "known") and cell.failed > 0
-        if sufferings and cell.state == "ok":
-            cell = replace(cell, state="suffers")
-        notes = [*cell.notes, *(suffering.note for suffering in sufferings)]
-        advice = []
-        if is_bad:
-            advice = causes.cite(self._record.advice, measured.row, event.kind.disruption)
-        evidence = [part.evidence[row] for part in parts if is_bad and row in part.evidence]
-        notes += evidence
-        notes += [item.text for item in advice]
-        notes += causes.describe_defaults(measured, parts)
-        share, seconds = causes.measure_crash(measured, parts)
-        if share and cell.state == "ok":
-            notes.append(causes.UNAVOIDABLE)
-        if is_bad and not is_dependency:
-            needed = self._failed_dependencies(measured, event)
-            notes[:0] = [f"it needs {service}, whose requests failed, too" for service in needed]
-            if not (advice or needed or evidence):
-                notes.append(causes.UNKNOWN)
-        rules = dict.fromkeys(item.rule for item in advice)
-        cell = replace(cell, crash_share=share, crash_seconds=seconds)
-        return replace(cell, rules=tuple(rules), notes=tuple(notes))
-
-    def _hold_against_limits(
-        self, cell: Cell, measured: MeasuredRow, event: EventKind, parts: Sequence[EventPart]
-    ) -> Cell:
-        """Return a cell with its state, its missed limits, and the reasons of undecided ones."""
-        wanted = self._find_limits(measured, event, parts)
-        judged = []
-        missed = []
-        for kind, limit in wanted.items():
-            of_kind, is_known = self._hold_against(kind, limit, cell, measured, event, parts)
-            judged += of_kind
-            if is_known or any(requirement.state == "not met" for requirement in of_kind):
-                missed.append(kind)
-        for requirement in judged:
-            self._add(requirement, event)
-
-        state = _state(judged, missed)
-        # A few failed requests beside a failing dependency are judged: they blame nobody.
-        failures_are_judged = limits.judges_failures(wanted) or event.nature is Nature.DEPENDENCY
-        if state == "ok" and cell.failed and not failures_are_judged:
-            state = "no limit"
-        undecided = [requirement for requirement in judged if requirement.state == "undecided"]
-        notes = tuple(_why_undecided(requirement) for requirement in undecided)
-        allowed = limits.describe(wanted, RECOVERY_SECONDS)
-        return replace(cell, state=state, missed=tuple(missed), notes=notes, allowed=allowed)
-
-    def _find_limits(
-        self, measured: MeasuredRow, event: EventKind, parts: Sequence[EventPart]
-    ) -> dict[str, float]:
+    def judge_row(self, measured: MeasuredRow) -> JudgedCell:
+        """Return what the clients and the pods of a row went through, judged and explained."""
         row = measured.row
-        # Whether anybody notices a workload without a Service, only its user knows.
-        wanted = self._record.limits.wanted(row.name, event, defaults=row.kind is not RowKind.PODS)
-        by_chance = rulings.fails_by_chance(row.name, event, parts)
-        if by_chance and limits.RECOVERY in wanted:
-            # One client that waits for a dead pod is no outage of the Service.
-            is_client = row.kind is RowKind.CLIENT
-            if is_client or rulings.is_bad_luck(measured, parts, wanted[limits.DOWNTIME]):
-                del wanted[limits.DOWNTIME]
-        return wanted
+        cell = Cell(row.name, self._kind.name, "ok", request=row.request, kind=row.kind.value)
+        if self._event.parts is None:
+            why = tuple(filter(None, [self._event.problem]))
+            return JudgedCell(replace(cell, state="not played", notes=why, causes=why))
+        if row.kind is RowKind.SLOW and self._kind.nature is not Nature.PLANNED:
+            return self._leave_unmeasured(cell, wording.ONLY_PLANNED)
 
-    def _hold_against(
+        referee = self._get_referee(measured)
+        parts = dependencies.list_parts_for(row.name, self._event)
+        windows = [stretch.window for stretch in referee.list_stretches(FAILURES)]
+        requests = measured.sent_in(*windows)
+        cell = _add_figures(cell, measured, referee, windows)
+        failed = containers.list_failed(measured.pods, self._event)
+        is_hit = any(row.name in part.hit for part in parts)
+        if self._shows_no_dependency(measured, cell, is_hit=is_hit):
+            return self._leave_unmeasured(_add_warnings(cell, failed), wording.SHALLOW)
+        if not (is_hit or cell.failed or failed):
+            return self._judge_spared(cell, measured, referee)
+
+        wanted = self._list_limits(measured)
+        claims = list(self._claim_requests(measured, referee, wanted))
+        if not requests and row.kind is not RowKind.PODS and not claims:
+            claims.append(self._claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
+        if row.kind is RowKind.PODS and self._kind.nature is not Nature.DRILL:
+            wanted = {**wanted, CONTAINERS: 0}
+            claims += self._claim_containers(measured, failed)
+        allowed = cell_sentences.describe_limits(wanted)
+        cell = replace(cell, limits=wanted, allowed=allowed)
+        judged = _decide(replace(cell, state=self._name_harm(measured, cell)), claims)
+        return replace(judged, cell=self._explain(judged.cell, measured, referee, requests))
+
+    def _get_referee(self, measured: MeasuredRow) -> Referee:
+        name = measured.row.name
+        parts = dependencies.list_parts_for(name, self._event)
+        before = limits.find_baseline(self._limits, name, self._kind)
+        return Referee(measured, self._event, parts, self._conditions, self._waits, before)
+
+    def _list_limits(self, measured: MeasuredRow) -> dict[str, float]:
+        if measured.row.kind is RowKind.SLOW:
+            return {FAILURES: 0} | limits.list_users(self._limits, measured.row.name, self._kind)
+        return limits.list_wanted(self._limits, measured.row, self._kind)
+
+    def _shows_no_dependency(self, measured: MeasuredRow, cell: Cell, *, is_hit: bool) -> bool:
+        if self._kind.nature is not Nature.DEPENDENCY or not measured.row.is_shallow or cell.failed:
+            return False
+        services = {item.row.service for item in self._rows if item.row.kind is not RowKind.PODS}
+        suffers = dependencies.find_sufferings(measured, self._event)
+        return (is_hit or len(services) > 1) and not suffers
+
+    def _leave_unmeasured(self, cell: Cell, why: str) -> JudgedCell:
+        claims = []
+        if limits.list_given(self._limits, cell.service, self._kind.name):
+            claims.append(self._claim_measured(cell.service))
+        return _decide(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
+
+    def _judge_spared(self, cell: Cell, measured: MeasuredRow, referee: Referee) -> JudgedCell:
+        """A fault may harm a row that it does not hit, so the row must have been watched."""
+        claims = list(self._claim_requests(measured, referee, self._list_limits(measured)))
+        open_claims = [claim for claim in claims if not claim.requirement.ok]
+        return _decide(replace(cell, state="not hit"), open_claims)
+
+    def _name_harm(self, measured: MeasuredRow, cell: Cell) -> CellState:
+        """Return the state of a cell whose claims are all met."""
+        if dependencies.find_sufferings(measured, self._event):
+            return "suffers"
+        # A few failed requests beside a failing dependency are judged: they blame nobody.
+        is_judged = limits.judges_failures(cell.limits) or self._kind.nature is Nature.DEPENDENCY
+        return "no limit" if cell.failed and not is_judged else "ok"
+
+    def _claim_requests(
+        self, measured: MeasuredRow, referee: Referee, wanted: dict[str, float]
+    ) -> Iterator[Claim]:
+        row = measured.row
+        users = limits.list_users(self._limits, row.name, self._kind)
+        for kind, limit in wanted.items():
+            for ruling in referee.rule(kind, limit, is_default=kind not in users):
+                requirement = wording.as_requirement(ruling, row, self._kind.name, self._conditions)
+                yield Claim(kind, requirement, ruling.state == "known")
+
+    def _claim_containers(
+        self, measured: MeasuredRow, failed: Sequence[containers.FailedContainer]
+    ) -> Iterator[Claim]:
+        """Nothing else shows whether a workload without requests has lost work."""
+        name = measured.row.name
+        before = limits.find_baseline(self._limits, name, self._kind)
+        start, end = self._event.window
+        is_unwatched = any(since < end and start < to for since, to in self._conditions.unwatched)
+        for failure in (failures.KILLED, failures.CRASHED):
+            if (failure, name) in self._limits.accepted:
+                continue
+            count = sum(item.end.failure == failure for item in failed)
+            is_known = bool(before and CONTAINERS in before.missed and failure in before.failures)
+            doubt = Doubt.SLOW_NODES if count and self._conditions.slowdown > 1 else None
+            if not count and is_unwatched:
+                doubt = Doubt.UNWATCHED
+            elif not count and failure == failures.KILLED:
+                is_unseen = containers.has_unseen_end(measured.pods, self._event)
+                doubt = Doubt.STOPPING if is_unseen else None
+            saw = failures.describe({failure: count}) if count else ""
+            wanted = f"no container is {failure}" if failure == failures.KILLED else "none crashes"
+            yield self._claim(CONTAINERS, name, wanted, saw, doubt, is_known=is_known)
+
+    def _claim_measured(self, name: str) -> Claim:
+        return self._claim(CHECK, name, "it is measured", "no", Doubt.NOT_MEASURED)
+
+    def _claim(
         self,
         kind: str,
-        limit: float,
-        cell: Cell,
-        measured: MeasuredRow,
-        event: EventKind,
-        parts: Sequence[EventPart],
-    ) -> tuple[list[Requirement], bool]:
-        """Return the requirements of one limit, and whether only the baseline lets it pass."""
-        row = measured.row.name
-        conditions = self._record.played.conditions
-        allowed = limit
-        if kind != limits.RECOVERY:
-            allowed = self._record.limits.allowed(row, event, kind, limit)
-        judged = []
-        for period in rulings.periods(row, event, parts, kind, conditions.slowdown):
-            judged.append(rulings.require(measured, kind, allowed, period, conditions))
-        are_met = all(requirement.state == "met" for requirement in judged)
-        if kind == limits.RECOVERY and self._record.limits.excuses_no_recovery(row, event):
-            return [], not are_met
-        return judged, are_met and allowed > limit and limits.exceeds(cell, kind, limit)
+        subject: str,
+        wanted: str,
+        problem: str,
+        doubt: Doubt | None = None,
+        *,
+        is_known: bool = False,
+    ) -> Claim:
+        """Return a claim that is met if there is neither a problem nor a doubt."""
+        text = f"{subject}: {wanted} ({self._kind.name})"
+        rule = {wording.EVENT: self._kind.name}
+        requirement = Requirement(text, problem or "yes", is_known or not (problem or doubt), rule)
+        if doubt and not is_known:
+            excuse = wording.describe_doubt(doubt)
+            cause: Cause = "busy" if doubt is Doubt.BUSY else "other"
+            requirement = replace(requirement, undecided=cause, excuse=excuse)
+        return Claim(kind, requirement, is_known and bool(problem))
 
-    def _failed_dependencies(self, measured: MeasuredRow, event: PlayedEvent) -> list[str]:
-        """Return the Services that a row needs, and whose own requests failed during an event."""
-        needed = []
-        for played in self._record.played.events:
-            sufferings = causes.find_sufferings(measured, _parts_for(measured.row.name, played))
-            needed += [suffering.dependency.service for suffering in sufferings if suffering.needs]
-        windows = [part.window for part in event.parts or ()]
-        failing = [row.row.service for row in self._rows if row.cell("", windows).failed]
-        return [service for service in needed if service in failing]
+    def _explain(
+        self, cell: Cell, measured: MeasuredRow, referee: Referee, requests: Sequence[Sample]
+    ) -> Cell:
+        parts = dependencies.list_parts_for(cell.service, self._event)
+        failed = [request for request in requests if request.outcome != "ok"]
+        ended = containers.list_failed(measured.pods, self._event)
+        sufferings = [item.note for item in dependencies.find_sufferings(measured, self._event)]
+        is_bad = cell.state in ("failed", "undecided", "known")
+        found = causes.Explanation()
+        if is_bad and failed and self._kind.nature is Nature.DEPENDENCY:
+            found = causes.Explanation(tuple(sufferings))
+        elif is_bad and failed and cell.missed != (CONTAINERS,):
+            found = causes.explain(measured, self._event, failed, self._rows, self._evidence)
+        if CONTAINERS in cell.missed:
+            counts = Counter(item.end.failure for item in ended)
+            cell = replace(cell, failures={**cell.failures, **counts})
+            found = replace(found, causes=(*containers.describe(ended), *found.causes))
+        all_causes = tuple(dict.fromkeys(found.causes))
+        share, seconds = crashes.measure_loss(measured, parts)
+        notes = [failures.describe(cell.failures) if is_bad else "", cell.doubt]
+        notes += [*all_causes, *sufferings]
+        notes += crashes.describe_defaults(cell.service, referee.list_outages(), parts)
+        if share and cell.state == "ok":
+            notes.append(crashes.UNAVOIDABLE)
+        cell = replace(cell, causes=all_causes, rules=found.rules)
+        cell = replace(cell, crash_share=share, crash_seconds=seconds)
+        return _add_warnings(replace(cell, notes=tuple(dict.fromkeys(filter(None, notes)))), ended)
 
-    def check_cells(self, event: PlayedEvent, *, is_measured: bool) -> list[Cell]:
-        """Return a cell for an event that did not end, and one for `--verify`."""
-        cells = []
-        if event.problem:
-            cells.append(self._check(COMPLETES, event.kind, COMPLETES, event.problem))
-        elif is_measured and any(part.hit for part in event.parts or ()):
-            self._check(COMPLETES, event.kind, COMPLETES, "")
+    def judge_missing_rows(self) -> Iterator[JudgedCell]:
+        """Yield a cell for each limit whose row was planned, but could not be measured."""
+        present = {"", *(measured.row.name for measured in self._rows)}
+        for name in dict.fromkeys(limit.row for limit in self._limits.given):
+            if name not in present and limits.list_users(self._limits, name, self._kind):
+                judged = _decide(Cell(name, self._kind.name, "ok"), [self._claim_measured(name)])
+                yield replace(judged, cell=replace(judged.cell, notes=(judged.cell.doubt,)))
+
+    def judge_checks(self) -> Iterator[JudgedCell]:
+        """Yield a cell for an event that did not complete, and one for `--verify`."""
+        event = self._event
+        advice = self._evidence.advice
+        if event.problem and event.parts is not None:
+            found = [*self._describe_last_failures(), *causes.explain_setback(event, advice)]
+            yield self._check(COMPLETES, event.problem, event.setback, found, self._doubt_setback())
         if event.verify_problem is not None:
-            cells.append(self._check(VERIFY, event.kind, f"{VERIFY} passes", event.verify_problem))
-        return cells
+            found = []
+            if event.verify_problem and self._kind.disruption is Disruption.RELEASE:
+                found = [item.text for item in causes.list_release_advice(advice)]
+            yield self._check(VERIFY, event.verify_problem, event.verify_failure, found, None)
 
-    def _check(self, row: str, event: EventKind, text: str, problem: str) -> Cell:
-        """Require that a check had no problem, unless it had one in the baseline too."""
-        known = self._record.limits.excuses_check(row, event)
-        passes = known or not problem
-        self._add(Requirement(f"{event.name}: {text}", problem or "yes", passes), event)
+    def _check(
+        self, row: str, problem: str, kind: str, found: Sequence[str], doubt: Doubt | None
+    ) -> JudgedCell:
+        is_known = limits.excuses_check(self._limits, row, self._kind, kind)
+        claim = self._claim(CHECK, row, "it passes", problem, doubt, is_known=is_known)
+        judged = _decide(Cell(row, self._kind.name, "ok", kind=CHECK), [claim])
         if not problem:
-            return Cell(row, event.name, "ok")
-        state: CellState = "known" if known else "failed"
-        notes = (problem, *self._explain_check(row, event))
-        return Cell(row, event.name, state, missed=(limits.CHECK,), notes=notes)
+            return judged
+        notes = tuple(filter(None, [problem, judged.cell.doubt, *found]))
+        cell = replace(judged.cell, problem=str(kind), notes=notes, causes=notes)
+        return replace(judged, cell=cell)
 
-    def _explain_check(self, row: str, event: EventKind) -> list[str]:
-        """Return the findings that may explain why a check failed."""
-        advice = self._record.advice
-        if event.disruption is Disruption.RELEASE:
-            return [item.text for item in causes.cite_release(advice)]
-        if row != COMPLETES or event.disruption is not Disruption.DRAIN:
-            return []
-        return [item.text for item in advice if Disruption.BLOCKED_DRAIN in item.explains]
+    def _list_last_failures(self) -> Iterator[tuple[MeasuredRow, list[Sample]]]:
+        start, end = self._event.window
+        for measured in self._rows:
+            if measured.row.name in self._event.failing_rows:
+                requests = measured.sent_in((max(start, end - _LAST), end))
+                yield measured, [request for request in requests if request.outcome != "ok"]
 
-    def _add(self, requirement: Requirement, event: EventKind) -> None:
-        rule = {**requirement.rule, _EVENT: event.name}
-        self.requirements.append(replace(requirement, rule=rule))
+    def _describe_last_failures(self) -> Iterator[str]:
+        for measured, failed in self._list_last_failures():
+            if failed:
+                how = failures.describe(count_failures(failed))
+                yield f"{measured.row.name} in the last {_LAST} s: {how}"
 
-
-def _parts_for(row: str, event: PlayedEvent) -> list[EventPart]:
-    """Return the parts of an event that count for a row: all but the faults of its own pods."""
-    return [part for part in event.parts or () if part.dependency is None or row in part.hit]
-
-
-def _harm(cell: Cell) -> tuple[int, bool]:
-    """Return a key by which a worse cell sorts after a better one."""
-    states = ("no limit", "known", "undecided", "failed")
-    return states.index(cell.state) if cell.state in states else -1, cell.failed > 0
-
-
-def _state(judged: Sequence[Requirement], missed: Sequence[str]) -> CellState:
-    states = {requirement.state for requirement in judged}
-    if "not met" in states:
-        return "failed"
-    if "undecided" in states:
-        return "undecided"
-    return "known" if missed else "ok"
+    def _doubt_setback(self) -> Doubt | None:
+        """Return why the application may not be to blame if the time of an event ran out."""
+        setback = self._event.setback
+        if setback is Setback.NO_ROOM:
+            return Doubt.NO_ROOM
+        if setback not in (Setback.NOT_READY, Setback.STILL_FAILING):
+            return None
+        if self._conditions.slowdown > 1:
+            return Doubt.SLOW_NODES
+        if containers.list_failed(self._evidence.played.pods, self._event):
+            return None
+        for measured, failed in self._list_last_failures():
+            if not all(map(self._get_referee(measured).is_excused, failed)):
+                return None
+        start, end = self._event.window
+        since = start if setback is Setback.NOT_READY else end - _LAST
+        return Doubt.BUSY if self._waits.explains((since, end)) else None
 
 
-def _why_undecided(requirement: Requirement) -> str:
-    inherited = re.search(r"an outage from before went on for (\S+) s", requirement.measured)
-    if inherited:
-        back = f"came back {float(inherited[1]):.1f} s later"
-        return f"it was already down when this event began, and {back}; fix the earlier event first"
-    if requirement.excuse:
-        return f"{requirement.measured}; {requirement.excuse}"
-    return requirement.measured
+def _add_figures(
+    cell: Cell, measured: MeasuredRow, referee: Referee, windows: Sequence[tuple[float, float]]
+) -> Cell:
+    requests = measured.sent_in(*windows)
+    kept = replace(measured, series=measured.series[1:]).sent_in(*windows)
+    latencies = [sample.end - sample.start for sample in requests if sample.outcome == "ok"]
+    outages = [] if measured.row.kind is RowKind.SLOW else referee.list_outages()
+    return replace(
+        cell,
+        requests=len(requests),
+        failed=len(requests) - len(latencies),
+        failures=count_failures(requests),
+        kept_requests=len(kept),
+        kept_failed=sum(sample.outcome != "ok" for sample in kept),
+        downtime=round(max((outage.measured for outage in outages), default=0.0), 2),
+        at_least=round(max((outage.shortest for outage in outages), default=0.0), 2),
+        at_most=round(max((outage.longest for outage in outages), default=0.0), 2),
+        p99=round(percentile(latencies, 99), 4) if latencies else None,
+    )
+
+
+def _add_warnings(cell: Cell, failed: Sequence[containers.FailedContainer]) -> Cell:
+    """Name the failed containers that are no cause of the cell's state."""
+    warnings = tuple(text for text in containers.describe(failed) if text not in cell.causes)
+    return replace(cell, warnings=warnings, notes=(*cell.notes, *warnings))

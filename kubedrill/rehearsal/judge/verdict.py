@@ -1,114 +1,103 @@
-"""Step 4: judge a run from stored values. Pure, so `report --again` gives the same result."""
+"""The one judge of a rehearsal. Pure, so `report --again` gives the same result.
+
+tests/unit/rehearsal/test_laws.py holds the laws that `judge` obeys.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill.rehearsal.event_kinds import Nature
-from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome, TableRow
-from kubedrill.rehearsal.judge import table
-from kubedrill.rehearsal.judge.measured_row import MeasuredRow
+from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
+from kubedrill.rehearsal.judge import containers, table
+from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
 from kubedrill.results import notes
-from kubedrill.results.run import Cell, Run, Sample
+from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
 from kubedrill.scenario import run_verdict
+from kubedrill.scenario.requirement_rules import AWAKE
 
-_WORST_FIRST = ("failed", "inconclusive", "passed")
+WORST_FIRST = ("failed", "inconclusive", "passed")
+# The states of cells that have shown something.
+_SHOWN = {"ok", "suffers", "known", "no limit"}
 # Seconds. Quicker requests mostly wait for each other, and take little of a core.
 _SLOW = 0.05
+# The share of the wanted requests below which the result says so.
+_FEWER = 0.8
 _OVERLOAD = (
     "the probes' requests are slow even at rest, and may overload this host; "
     "to send fewer: --interval"
 )
 
 
-def judge(run: Run, samples: Mapping[str, Sequence[Sample]], record: Evidence) -> Run:
+def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence) -> Run:
     """Return a run with its table and its verdict, which is the worst of it and its later runs.
 
     The run may have been judged before: its verdict and its table are replaced.
     """
-    rows = _measured_rows(run, samples, record)
-    judged_table = table.judge_table(rows, record)
-    of_the_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
-    requirements = (*of_the_drill, *judged_table.requirements)
-    judged = run_verdict.judge(record.ending, requirements, record.doubts)
+    rows = measure_rows(run.lanes, samples, evidence)
+    judged = table.judge_table(rows, evidence)
+    of_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
+    of_cells = [claim.requirement for cell in judged for claim in cell.claims]
+    own = _judge_run(tuple(item.cell for item in judged), of_cells, of_drill, evidence)
 
-    own = RunOutcome(judged.verdict, judged.cause, judged.reason, judged_table.cells)
-    outcomes = [own, *record.later_runs]
-    worst = min(outcomes, key=lambda outcome: _WORST_FIRST.index(outcome.verdict))
-    cells: list[Cell] = []
-    for outcome in outcomes:
-        cells += outcome.cells
-    reason = worst.reason
-    if reason == _count(worst.cells) or (worst is own and _cells_tell_all(own, record)):
-        reason = _count(cells)
-    elif (
-        worst is own
-        and own.cells
-        and not requirements
-        and not (record.ending.error or record.doubts)
-    ):
-        reason = "no event has reached a row that could measure it"
-
+    outcomes = [own, *evidence.later_runs]
+    worst = min(outcomes, key=lambda outcome: WORST_FIRST.index(outcome.verdict))
+    cells = tuple(cell for outcome in outcomes for cell in outcome.cells)
+    reason = _count(cells) if worst.by_cells else worst.reason
     run = replace(
         notes.drop_failed_requests(run),
         verdict=worst.verdict,
         cause=worst.cause,
         reason=reason,
         bare_reason=reason,
-        lanes_in_reason=judged.lanes,
-        requirements=requirements,
-        cells=tuple(cells),
+        lanes_in_reason=(),
+        requirements=(*of_drill, *of_cells),
+        cells=cells,
+        by_cells=worst.by_cells,
     )
-    if not cells:  # only a note can tell of failed requests
-        return notes.noted(run)
-    is_news = _overloads_host(rows) and _OVERLOAD not in run.notes
-    return notes.add_notes(run, [_OVERLOAD] if is_news else [])
+    remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
+    return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
 
 
 def outcome_of(run: Run) -> RunOutcome:
     """Return what a judged run adds to the first run of its rehearsal."""
-    return RunOutcome(run.verdict, run.cause, notes.bare(run), run.cells)
+    return RunOutcome(run.verdict, run.cause, notes.bare(run), run.cells, run.by_cells)
 
 
-def _measured_rows(
-    run: Run, samples: Mapping[str, Sequence[Sample]], record: Evidence
-) -> list[MeasuredRow]:
-    if not record.played.events:
-        return []
-    titles = {lane.name: lane.title for lane in run.lanes}
-    figures = {item.lane: item for item in run.figures}
-
-    def measure(row: TableRow) -> MeasuredRow:
-        behind = tuple(figures[other.lane] for other in _list_rows_behind(row, record.rows))
-        lane = row.lane
-        return MeasuredRow(row, titles[lane], samples[lane], figures[lane], behind=behind)
-
-    rows = []
-    for row in record.rows:
-        measured = measure(row)
-        if row.kept_lane and record.played.conditions.kept_connections:
-            kept = replace(measure(replace(row, lane=row.kept_lane)), beside=measured.samples)
-            measured = replace(measured, kept=kept, beside=kept.samples)
-        rows.append(measured)
-    return rows
+def _judge_run(
+    cells: tuple[Cell, ...],
+    of_cells: Sequence[Requirement],
+    of_drill: Sequence[Requirement],
+    evidence: Evidence,
+) -> RunOutcome:
+    """Return the worse of what the table says, and what a drill or the run itself says."""
+    by_table = _judge_table(cells, of_cells, has_drill=bool(of_drill))
+    if not (of_drill or evidence.ending.error or evidence.doubts):
+        return by_table
+    rest = run_verdict.judge(evidence.ending, of_drill, evidence.doubts)
+    has_slept = any(item.kind == AWAKE for item in of_drill)
+    is_void = evidence.ending.untrustworthy or evidence.doubts or has_slept
+    is_worse = WORST_FIRST.index(rest.verdict) < WORST_FIRST.index(by_table.verdict)
+    if is_void or is_worse or evidence.ending.error or not cells:
+        return RunOutcome(rest.verdict, rest.cause, rest.reason, cells)
+    return by_table
 
 
-def _list_rows_behind(row: TableRow, rows: Sequence[TableRow]) -> list[TableRow]:
-    """Return the rows that call the Service of a route directly."""
-    if row.kind is not RowKind.ROUTE:
-        return []
-    direct = [other for other in rows if other.kind is not RowKind.ROUTE]
-    return [other for other in direct if other.service == row.service]
-
-
-def _cells_tell_all(outcome: RunOutcome, record: Evidence) -> bool:
-    """Return whether a verdict has no other reason than the cells."""
-    natures = {event.kind.nature for event in record.played.events}
-    if not natures or Nature.DRILL in natures or record.ending.error:
-        return False
-    return outcome.verdict != "inconclusive" or outcome.cause == "busy"
+def _judge_table(
+    cells: tuple[Cell, ...], requirements: Sequence[Requirement], *, has_drill: bool
+) -> RunOutcome:
+    states = {cell.state for cell in cells}
+    if "failed" in states:
+        return RunOutcome("failed", "", _count(cells), cells, by_cells=True)
+    if states & {"undecided", "not played"}:
+        causes = {item.undecided for item in requirements if item.undecided}
+        cause: Cause = "busy" if causes == {"busy"} else "other"
+        return RunOutcome("inconclusive", cause, _count(cells), cells, by_cells=True)
+    if states & _SHOWN or has_drill:
+        return RunOutcome("passed", "", _count(cells), cells, by_cells=True)
+    reason = "no event has reached a row that could measure it"
+    return RunOutcome("inconclusive", "other", reason, cells)
 
 
 def _count(cells: Sequence[Cell]) -> str:
@@ -117,9 +106,31 @@ def _count(cells: Sequence[Cell]) -> str:
     return f"{counts} of {len(cells)} cells"
 
 
-def _overloads_host(rows: Sequence[MeasuredRow]) -> bool:
-    """Return whether the slow requests of one round take longer than the time between rounds."""
+def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[str]:
+    """Yield a note if the probes sent fewer requests than wanted, or should have."""
     others = (RowKind.CLIENT, RowKind.PODS, RowKind.SLOW)
-    probed = [row for row in rows if row.row.kind not in others]
-    slow = [row.usual_latency for row in probed if row.usual_latency > _SLOW]
-    return bool(slow) and sum(slow) > probed[0].figures.interval
+    probed = [measured for measured in rows if measured.row.kind not in others]
+    windows = [event.window for event in evidence.played.events if event.parts]
+    seconds = sum(end - start for start, end in windows)
+    if not probed or not seconds:
+        return
+    new = probed[0].series[0]
+    sent = sum(len(probed[0].select(new, window)) for window in windows)
+    rate = min(1 / new.lane.interval, sent / seconds / _FEWER)
+    wanted = evidence.played.conditions.interval
+    if wanted and rate < _FEWER / wanted:
+        yield (
+            f"to spare the host, each row got {sent / seconds:.1f} new requests a second instead "
+            f"of {1 / wanted:.3g}, so a short outage may have gone unseen"
+        )
+    slow = [measured.usual_latency for measured in probed if measured.usual_latency > _SLOW]
+    if sum(slow) > new.lane.interval:
+        yield _OVERLOAD
+
+
+def _describe_other_containers(evidence: Evidence) -> Iterator[str]:
+    """Yield a warning for the failed containers of pods that no row measures."""
+    pods = [pod for pod in evidence.played.pods if not pod.rows]
+    for event in evidence.played.events:
+        for text in containers.describe(containers.list_failed(pods, event)):
+            yield f"during {event.kind.name}, {text}"

@@ -71,10 +71,10 @@ class Manifests:
         return tuple(advice)
 
     def _services(self, finding: Finding) -> tuple[str, ...]:
-        """Return the Services that send requests to the subject of a finding."""
+        """Return the workload of a finding, and the Services that send requests to it."""
         for workload in self.inventory.serving:
             if workload.item is finding.subject:
-                return tuple(named(service) for service in workload.services)
+                return tuple(dict.fromkeys([*map(named, workload.services), str(workload)]))
         return ()
 
     @property

@@ -67,23 +67,20 @@ class Upgrade:
     def narrow_rows(self, rows: Rows, old: Inventory) -> Rows:
         """Return the old version's rows whose clients a release must not hurt."""
         staying = []
-        found = dict(rows.probes)
         notes = list(rows.notes)
         for row in rows.all:
             if self._is_removed(row, old):
                 notes.append(f"{row.name} is not measured: the new version lacks its pods")
-                continue
+            else:
+                staying.append(row)
+        narrowed = replace(rows, all=tuple(staying), notes=tuple(notes))
+        for row in staying:
             new_probe = self.rows.probes.get(row.name)
             is_derived = row.kind in (RowKind.HEALTH, RowKind.REQUEST)
-            if is_derived and new_probe and new_probe.text != found[row.name].text:
+            if is_derived and new_probe and new_probe.text != rows.probes[row.name].text:
                 # The kubelet asks each pod for the path of its own version, but a probe cannot.
-                port = own_service.port(found[row.name], None)
-                found[row.name] = probe = own_service.of_service(f"{row.service}:{port}")
-                row = TableRow(
-                    row.name, row.service, probe.lane, "only connects", RowKind.CONNECTION
-                )
-            staying.append(row)
-        return replace(rows, all=tuple(staying), probes=found, notes=tuple(notes))
+                narrowed = narrowed.only_connecting(row.name)
+        return narrowed
 
     def _is_removed(self, row: TableRow, old: Inventory) -> bool:
         """A Service that is only renamed keeps its row: its old clients would notice."""
@@ -121,16 +118,26 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
     def of_old(texts: Sequence[str]) -> tuple[str, ...]:
         staying = []
         for text in texts:
-            probe = own_service.of_service(text)
+            probe = service_probes.parse_request(text, settings)
             key = ("Service", *own_service.place(probe))
             port = own_service.port(probe, old.by_key.get(key) or new.by_key.get(key))
             if (service_probes.service_of(probe), port) not in added:
                 staying.append(text)
         return tuple(staying)
 
-    clients = tuple(client for client in settings.clients if of_old([client.service]))
+    new_workloads = set(map(str, new.workloads)) - set(map(str, old.workloads))
+    clients = []
+    for client in settings.clients:
+        is_service = not client.is_for_workload and ("Service", *client.service.split("/")) in (
+            old.by_key.keys() | new.by_key.keys()
+        )
+        if of_old([client.service]) if is_service else client.service not in new_workloads:
+            clients.append(client)
     return replace(
-        settings, service=of_old(settings.service), slow=of_old(settings.slow), clients=clients
+        settings,
+        service=of_old(settings.service),
+        slow=of_old(settings.slow),
+        clients=tuple(clients),
     )
 
 

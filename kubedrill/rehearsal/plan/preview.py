@@ -61,7 +61,7 @@ def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
     if plan and plan.upgrade:
         tool = "helm upgrade" if plan.upgrade.uses_helm(plan.manifests) else "kubectl apply --prune"
         yield f"from {_count(plan.manifests.placed)}, by {tool}"
-        yield from (item.text for item in causes.cite_release(plan.advice))
+        yield from (item.text for item in causes.list_release_advice(plan.advice))
         yield from plan.omissions
 
 

@@ -13,10 +13,8 @@ from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube import namespaces
 from kubedrill.probes import own_service
-from kubedrill.rehearsal.evidence import Advice, RowKind
-from kubedrill.rehearsal.judge import limits
-from kubedrill.rehearsal.judge.limits import UserLimits
-from kubedrill.rehearsal.plan import new_version, routing, rows
+from kubedrill.rehearsal.evidence import Advice, RowKind, UserLimits
+from kubedrill.rehearsal.plan import given_limits, new_version, routing, rows
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.new_version import Upgrade
 from kubedrill.rehearsal.plan.routing import Doors
@@ -87,7 +85,12 @@ class RehearsalPlan:
             called.add((service_of(probe), own_service.port(probe, None) if has_port else None))
         for door in self.doors.all:
             called |= {(door.backend, door.backend_port), (door.controller, door.port)}
-        return called | {(client.service, None) for client in self.settings.clients}
+        services = [client.service for client in self.settings.clients]
+        if services:
+            services += map(named, self.needs.inventory.services)
+        if self.rows.clients:  # nobody knows how they reach their workloads
+            services += map(named, self.manifests.inventory.services)
+        return called | {(service, None) for service in services}
 
     @property
     def runs(self) -> list[tuple[RehearsalPlan, Scenario | None]]:
@@ -109,7 +112,8 @@ class RehearsalPlan:
         Raises:
             InvalidSpec: a Service or a limit is not valid.
         """
-        found = rows.of_application(inventory, self.settings, operators=more_rows)
+        needed = list(map(named, self.needs.inventory.services))
+        found = rows.of_application(inventory, self.settings, operators=more_rows, needed=needed)
         controllers = [self.manifests.inventory, self.needs.inventory]
         doors = routing.find_doors(self.manifests.inventory, inventory.services, controllers)
         if self.upgrade:
@@ -119,17 +123,43 @@ class RehearsalPlan:
         names = routing.rows_of(doors.all, self.settings).followed_by(found).by_name()
         names = {name: [] for name in self.old_services} | names
         event_names = [*EVENTS, *(drill.name for drill in self.drills)]
-        given = limits.parse_within(self.settings.within, names, event_names, more_rows=more_rows)
+        given = given_limits.parse_within(
+            self.settings.within, names, event_names, more_rows=more_rows
+        )
         slow_rows = [row.name for row in found.of_kind(RowKind.SLOW)]
         for limit in given:
             if limit.row in slow_rows and limit.kind != FAILURES:
                 example = f'write a percentage: --within "{limit.row} 5%"'
                 raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
-        return replace(self, rows=found, doors=doors, limits=replace(self.limits, given=given))
+        workers = dict.fromkeys(map(str, inventory.workloads), "")
+        workers |= {row.service: row.name for row in found.of_kind(RowKind.PODS)}
+        accepted = given_limits.parse_accept(self.settings.accept, workers, more_rows=more_rows)
+        limits = replace(self.limits, given=given, accepted=accepted)
+        return replace(self, rows=found, doors=doors, limits=limits)
+
+    def require_rows_for_limits(self) -> None:
+        """Raise InvalidSpec if no run has a row for a limit, so that nothing would check it."""
+        plans = [plan for plan, _ in self.runs]
+        events = [event.kind.name for plan in plans for event in plan.events]
+        played = {"", *events, *(drill.name for drill in self.drills)}
+        measured = {limit.name for plan in plans for limit in plan.limits.given if limit.row}
+        for limit in self.limits.given:
+            if limit.event in played and limit.name not in measured:
+                notes = [note for plan in plans for note in (*plan.rows.notes, *plan.doors.notes)]
+                raise InvalidSpec(
+                    f"--within: no row measures {limit.name}, so its limit cannot be checked",
+                    evidence=[note for note in dict.fromkeys(notes) if limit.name in note],
+                    todo=["remove the limit, or name a request with --service"],
+                )
 
     def as_installed(self, inventory: Inventory) -> RehearsalPlan:
         """Return the plan with the Services that operators have created in the cluster."""
-        return self.aimed_at(inventory, more_rows=False) if self.may_get_services else self
+        if not self.may_get_services:
+            return self
+        plan = self.aimed_at(inventory, more_rows=False)
+        if not self.upgrade:
+            plan.require_rows_for_limits()
+        return plan
 
     def with_routes(self, routes: Rows) -> RehearsalPlan:
         """Return the plan with the rows of the doors that work, above all others."""
@@ -143,6 +173,13 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
         InvalidSpec: a file, a Service, a limit or the baseline is not valid.
         NothingToRelease: `--event` asks for a release, and the files show that there is none.
     """
+    plan = _read(settings, drills)
+    if not plan.may_get_services:
+        plan.require_rows_for_limits()
+    return plan
+
+
+def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     needed = _read_needs(settings)
     places = (settings.filename, settings.chart, settings.values, settings.namespace)
     found = versions.read(versions.Sources(*places, settings.from_, needed.objects))
@@ -157,7 +194,7 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     _require_apart(manifests, needs)
     baseline: tuple[Cell, ...] = ()
     if settings.baseline:
-        baseline = limits.read_baseline(Path(settings.baseline).expanduser())
+        baseline = given_limits.read_baseline(Path(settings.baseline).expanduser())
     chosen = [EVENTS[name] for name in dict.fromkeys(settings.event or EVENTS) if name in EVENTS]
     events = [event for event in chosen if not event.needs_old_version]
     left_out = omissions.describe([*needed.omissions, *installation.omissions])

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from urllib.parse import urlsplit
 
 from kubedrill.application.metadata import named
-from kubedrill.application.workloads import Inventory
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.evidence import RowKind, TableRow
-from kubedrill.rehearsal.judge.limits import ALL
 from kubedrill.rehearsal.plan import service_probes
-from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.rehearsal.plan.given_limits import ALL
+from kubedrill.rehearsal.plan.settings import Settings, UserClient
 
 
 @dataclass(frozen=True)
@@ -24,6 +25,7 @@ class Rows:
 
     Args:
         probes: by row. That of a client names its Service, and is not sent. Ready pods have none.
+        clients: by row, the workloads that a client measures, if it names no Service of theirs.
         unprobed: the Services without a row.
         notes: one for each Service or route that is not measured.
     """
@@ -32,6 +34,7 @@ class Rows:
     probes: Mapping[str, OwnService] = field(default_factory=dict)
     unprobed: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    clients: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
     def in_probe_pod(self) -> dict[str, OwnService]:
@@ -65,7 +68,17 @@ class Rows:
             {**self.probes, **other.probes},
             self.unprobed + other.unprobed,
             self.notes + other.notes,
+            {**self.clients, **other.clients},
         )
+
+    def only_connecting(self, name: str) -> Rows:
+        """Return the rows with a mere connection in place of one row's request."""
+        probe = self.probes[name]
+        service = service_probes.service_of(probe)
+        connection = own_service.of_service(f"{service}:{own_service.port(probe, None)}")
+        row = _describe(name, connection, is_given=False)
+        rows = tuple(row if other.name == name else other for other in self.all)
+        return replace(self, all=rows, probes={**self.probes, name: connection})
 
     def by_name(self) -> dict[str, list[str]]:
         """Return the rows that each name in `--within` means. A Service also means its routes."""
@@ -87,17 +100,20 @@ def _list_names(probe: OwnService) -> list[str]:
     return [probe.name, *(probe.text[:end] for end in ends[1:])]
 
 
-def of_application(inventory: Inventory, settings: Settings, *, operators: bool) -> Rows:
+def of_application(
+    inventory: Inventory, settings: Settings, *, operators: bool, needed: Collection[str] = ()
+) -> Rows:
     """Return the rows of an application's Services, and of its workloads without one.
 
     Args:
         operators: whether further Services may appear, so that unknown names are no mistake.
+        needed: the Services of `--needs`.
 
     Raises:
-        InvalidSpec: a setting names none of the Services, or there is nothing to probe.
+        InvalidSpec: a setting names none of the Services, or there is nothing to measure.
     """
     found, notes = service_probes.of(inventory, settings, operators=operators)
-    with_client = {client.service for client in settings.clients}
+    with_client = {client.service for client in settings.clients if not client.is_for_workload}
     given = {probe.text for probe in service_probes.read_given(settings)}
     rows = []
     chosen = {}
@@ -110,24 +126,52 @@ def of_application(inventory: Inventory, settings: Settings, *, operators: bool)
         row = _describe(probe.name, probe, is_given=True)
         rows.append(replace(row, request=f"slow {row.request}", kind=RowKind.SLOW))
         chosen[probe.name] = probe
-    services = [named(service) for service in inventory.services]
+    probed = {row.service for row in rows}
+    measured = {}
     for client in settings.clients:
-        service_probes.require_known(client.service, services, operators=operators)
         name = f"{client.service} (client)" if client.service in chosen else client.service
-        probe = replace(own_service.of_service(client.service), label=f"{client.service} client")
+        address = client.service.replace(".", "-")  # unlike a Service, a workload may have dots
+        probe = replace(own_service.of_service(address), label=f"{client.service} client")
         chosen[name] = probe
         rows.append(TableRow(name, client.service, probe.lane, "your client", RowKind.CLIENT))
+        workloads = _find_measured(client, inventory, needed, operators=operators)
+        if workloads is None:
+            probed.add(client.service)
+        else:
+            measured[name] = workloads
+    with_own_client = {row.service for row in rows if row.name in measured}
+    for workload in _list_unserved(inventory, probed)[: service_probes.MAX_PROBES]:
+        if str(workload) not in with_own_client:
+            rows.append(_describe_pods(workload, {row.service for row in rows}))
     if not rows and not operators:
-        limit = f"a rehearsal probes 1 to {service_probes.MAX_PROBES} Services"
         raise InvalidSpec(
-            f"{limit}, but the manifests have 0 with pods",
+            "the manifests have no Deployment, no StatefulSet, and no Service with pods",
             evidence=notes,
-            todo=["name the files of one application, with its Services"],
+            todo=["name the files of one application"],
         )
-    probed = {row.service for row in rows}
-    rows += _of_unserved_workloads(inventory, probed)
+    services = map(named, inventory.services)
     unprobed = tuple(name for name in services if name not in probed)
-    return Rows(tuple(rows), chosen, unprobed, tuple(notes))
+    return Rows(tuple(rows), chosen, unprobed, tuple(notes), measured)
+
+
+def _find_measured(
+    client: UserClient, inventory: Inventory, needed: Collection[str], *, operators: bool
+) -> list[str] | None:
+    """Return the workloads that a client measures; None if it names one of their Services."""
+    services = [] if client.is_for_workload else list(map(named, inventory.services))
+    workloads = list(map(str, inventory.workloads))
+    if client.service in services:
+        return None
+    if client.service in workloads:
+        return [client.service]
+    if client.service in needed and not client.is_for_workload:
+        return workloads  # any of them may be behind a broker
+    if operators:
+        return [client.service] if client.is_for_workload else None
+    what = "workload" if client.is_for_workload else "Service or workload"
+    guess = nearest(client.service, list(dict.fromkeys([*services, *workloads])))
+    todo = ["name one as NAMESPACE/NAME, or add the missing one"]
+    raise InvalidSpec(f"the manifests have no {what} {client.service}{guess}", todo=todo)
 
 
 def _describe(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
@@ -138,24 +182,25 @@ def _describe(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
         return TableRow(name, service, probe.lane, "only connects", RowKind.CONNECTION)
     if address.scheme.startswith("grpc"):
         return TableRow(name, service, probe.lane, "gRPC health check", RowKind.HEALTH)
+    path = address.path
     if is_given:  # its path may hold a token
-        path = own_service.shown(f"http://{address.netloc}{address.path}").partition(
-            address.netloc
-        )[2]
-        return TableRow(name, service, probe.lane, f"GET {path}")
-    if address.path == "/":
-        return TableRow(name, service, probe.lane, "GET /")
-    return TableRow(name, service, probe.lane, f"health check {address.path}", RowKind.HEALTH)
+        path = own_service.shown(f"http://{address.netloc}{path}").partition(address.netloc)[2]
+    if probe.as_kubelet and address.path != "/":
+        return TableRow(name, service, probe.lane, f"health check {path}", RowKind.HEALTH)
+    return TableRow(name, service, probe.lane, f"{probe.method or 'GET'} {path}")
 
 
-def _of_unserved_workloads(inventory: Inventory, probed: Collection[str]) -> list[TableRow]:
-    rows = {}
+def _list_unserved(inventory: Inventory, probed: Collection[str]) -> list[Workload]:
+    unserved = []
     for workload in inventory.workloads:
         is_served = any(named(service) in probed for service in workload.services)
         # A DaemonSet has a pod on each other node, and a custom kind needs its controller.
-        if is_served or not workload.replicas or workload.kind not in ("Deployment", "StatefulSet"):
-            continue
-        name = f"{workload} (pods)" if str(workload) in probed else str(workload)
-        lane = f"pods-{workload.namespace}.{workload.name}"
-        rows[name] = TableRow(name, str(workload), lane, "a pod is ready", RowKind.PODS)
-    return list(rows.values())[: service_probes.MAX_PROBES]
+        if not is_served and workload.replicas and workload.kind in ("Deployment", "StatefulSet"):
+            unserved.append(workload)
+    return list({str(workload): workload for workload in unserved}.values())
+
+
+def _describe_pods(workload: Workload, taken: Collection[str]) -> TableRow:
+    name = f"{workload} (pods)" if str(workload) in taken else str(workload)
+    lane = f"pods-{workload.namespace}.{workload.name}"
+    return TableRow(name, str(workload), lane, "its pods run, and end cleanly", RowKind.PODS)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -16,11 +18,14 @@ from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.scenario.watching import Watching
 
 # One pod samples all Services, and the dependency event takes its time for each.
 MAX_PROBES = 40
 MAX_SLOW = 5
+# Characters. The body is a part of an argument of the probe.
+MAX_BODY = 10_000
+_REQUEST = re.compile(r"(?:(?P<method>[A-Za-z]+) +)?(?P<address>\S*)(?: +(?P<body>.*))?", re.DOTALL)
+_METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
 
 
 def of(
@@ -47,7 +52,7 @@ def of(
         chosen = [probe for probe in given if service_of(probe) == name]
         port = inventory.best_port(service)
         if chosen:
-            probes += chosen
+            probes += [_mark_health_check(probe, service, inventory) for probe in chosen]
         elif any(workload.canary for workload in inventory.behind(service)):
             notes.append(f"{name} is not probed: only Flagger would create its pods")
         elif _is_for_peers(service, inventory):
@@ -64,7 +69,7 @@ def of(
             probes.append(probe)
     probes += [probe for probe in given if service_of(probe) not in services]
     if len(probes) > MAX_PROBES:
-        limit = f"a rehearsal probes 1 to {MAX_PROBES} Services"
+        limit = f"a rehearsal probes up to {MAX_PROBES} Services"
         raise InvalidSpec(
             f"{limit}, but the manifests have {len(probes)} with pods",
             evidence=notes,
@@ -96,16 +101,61 @@ def service_of(probe: OwnService) -> str:
 
 def read_given(settings: Settings) -> Sequence[OwnService]:
     """Return the probes of `--service`."""
-    if not settings.service:
-        return ()
-    watching = Watching.of(
-        urls=(),
-        services=settings.service,
-        good=settings.good,
-        headers=settings.header,
-        host=settings.host,
-    )
-    return watching.services
+    return [parse_request(text, settings) for text in dict.fromkeys(settings.service)]
+
+
+def parse_request(text: str, settings: Settings) -> OwnService:
+    """Return the probe of '[METHOD] NAMESPACE/NAME:PORT/PATH [BODY]'.
+
+    Raises:
+        InvalidSpec: the text is not valid.
+    """
+    parts = _REQUEST.fullmatch(text.strip())
+    assert parts, "each part may be empty"
+    probe = own_service.of_service(parts["address"], settings.good, settings.header, settings.host)
+    method, body = parts["method"] or "", parts["body"] or ""
+    if not method and not body:
+        return probe
+    todo = [
+        """write METHOD NAMESPACE/NAME:PORT/PATH BODY, such as 'POST shop/web:80/cart {"id": 1}'"""
+    ]
+    if method not in _METHODS:
+        raise InvalidSpec(f"{probe.name} needs one of the methods {', '.join(_METHODS)}", todo=todo)
+    if not own_service.located(probe, None).url.startswith("http"):
+        raise InvalidSpec(f"a {method} to {probe.name} needs an HTTP path", todo=todo)
+    if len(body) > MAX_BODY:
+        raise InvalidSpec(f"the body for {probe.name} has over {MAX_BODY:,} characters")
+    headers = probe.headers
+    if body and not any(name.lower() == "content-type" for name, _ in headers):
+        headers += (("Content-Type", _guess_type(body)),)
+    return replace(probe, method="" if method == "GET" else method, body=body, headers=headers)
+
+
+def _guess_type(body: str) -> str:
+    try:
+        json.loads(body)
+    except (ValueError, RecursionError):
+        return "application/x-www-form-urlencoded"
+    return "application/json"
+
+
+def _mark_health_check(probe: OwnService, service: Object, inventory: Inventory) -> OwnService:
+    """A request is a health check even if the user names it."""
+    port = inventory.best_port(service)
+    if port is None or probe.method:
+        return probe
+    request = derive_request(port)
+    derived = own_service.located(own_service.of_request(request), service)
+    is_same = own_service.located(probe, service).url == derived.url
+    return replace(probe, as_kubelet=is_same and request.path not in ("", "/"))
+
+
+def list_secrets(settings: Settings) -> set[str]:
+    """Return the words of the user's requests that no result may quote."""
+    # Routes and derived requests get the headers, too.
+    probes = [own_service.of_service("any/service", headers=settings.header)]
+    probes += [parse_request(text, settings) for text in (*settings.service, *settings.slow)]
+    return {word for probe in probes for word in probe.secrets}
 
 
 def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> list[OwnService]:
@@ -120,7 +170,7 @@ def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> l
     services = {named(service): service for service in inventory.services}
     probes: list[OwnService] = []
     for text in dict.fromkeys(settings.slow):
-        probe = own_service.of_service(text, settings.good, settings.header, settings.host)
+        probe = parse_request(text, settings)
         _require_service(probe, services, operators=operators)
         if not own_service.located(probe, None).url.startswith("http"):
             example = "write NAMESPACE/NAME:PORT/PATH, such as --slow shop/web:80/export"

@@ -16,15 +16,16 @@ from kubedrill.scenario.measure import duration
 
 MAX_WORKERS = 30
 MAX_CLIENTS = 10
-_CLIENT_KEYS = ("service", "image", "command", "secret")
+_CLIENT_KEYS = ("service", "workload", "image", "command", "secret")
 
 
 @dataclass(frozen=True)
 class UserClient:
-    """A program of the user's that measures a Service.
+    """A program of the user's that measures a Service or a workload.
 
     Args:
-        service: NAMESPACE/NAME.
+        service: NAMESPACE/NAME of either.
+        is_for_workload: whether a workload is meant, even if a Service has its name.
         secret: a Secret of that namespace, whose keys become the client's variables.
     """
 
@@ -32,6 +33,7 @@ class UserClient:
     image: str
     command: tuple[str, ...]
     secret: str = ""
+    is_for_workload: bool = False
 
 
 @dataclass(frozen=True)
@@ -45,6 +47,7 @@ class Settings:
     within: tuple[str, ...] = ()
     header: tuple[str, ...] = ()
     allow: tuple[str, ...] = ()
+    accept: tuple[str, ...] = ()
     good: str = ""
     host: str = ""
     namespace: str = ""
@@ -134,7 +137,7 @@ def _read_clients(entries: object, where: str) -> tuple[UserClient, ...]:
         raise InvalidSpec(f"{where}: clients takes a list of up to {MAX_CLIENTS} entries")
     clients = tuple(_read_client(entry, where) for entry in entries)
     if len({client.service for client in clients}) < len(clients):
-        raise InvalidSpec(f"{where}: two clients name the same Service")
+        raise InvalidSpec(f"{where}: two clients name the same Service or workload")
     return clients
 
 
@@ -145,19 +148,24 @@ def _read_client(entry: object, where: str) -> UserClient:
     for key in map(str, entry):
         if key not in _CLIENT_KEYS:
             raise InvalidSpec(f"{where}: a client has no key '{key}'{nearest(key, _CLIENT_KEYS)}")
-    for key in ("service", "image", "command"):
+    if "service" in entry and "workload" in entry:
+        raise InvalidSpec(f"{where}: a client takes the key service or workload, but not both")
+    target = "workload" if "workload" in entry else "service"
+    for key in (target, "image", "command"):
         if not entry.get(key):
             raise InvalidSpec(f"{where}: a client needs the key {key}", todo=[example])
     texts = {}
-    for key in ("service", "image", "secret"):
+    for key in (target, "image", "secret"):
         texts[key] = str(_convert(entry.get(key) or "", "", f"{where}: {key}"))
-    if not re.fullmatch(r"[a-z0-9-]+/[a-z0-9-]+", texts["service"]):
-        raise InvalidSpec(f"{where}: a client's service is NAMESPACE/NAME", todo=[example])
+    if not re.fullmatch(r"[a-z0-9-]+/[a-z0-9.-]+", texts[target]):
+        raise InvalidSpec(f"{where}: a client's {target} is NAMESPACE/NAME", todo=[example])
     command = entry["command"]
     words = ["sh", "-c", command] if isinstance(command, str) else command
     if not isinstance(words, list) or not all(isinstance(word, str) for word in words):
         raise InvalidSpec(f"{where}: a client's command is text, or a list of words")
-    return UserClient(command=tuple(words), **texts)
+    return UserClient(
+        texts[target], texts["image"], tuple(words), texts["secret"], target == "workload"
+    )
 
 
 def _convert(value: object, default: object, name: str) -> object:

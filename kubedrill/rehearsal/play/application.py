@@ -2,24 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Protocol
 
 from kubedrill.application import workloads
 from kubedrill.application.label_index import selector_of
 from kubedrill.application.metadata import is_deleting, named, selects_pod
+from kubedrill.application.pods import grace_period
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.errors import TimedOut
-from kubedrill.kube import namespaces
+from kubedrill.kube import namespaces, objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
-from kubedrill.rehearsal.evidence import EventPart, RowKind, TableRow
+from kubedrill.rehearsal.evidence import EventPart, PodLife, RowKind, Setback, TableRow
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.play import probe_log, readiness
-from kubedrill.rehearsal.play.sources import SampleSource
+from kubedrill.rehearsal.play.pod_history import PodHistory
+from kubedrill.rehearsal.play.setbacks import Unsettled
+from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
+from kubedrill.results.old_rehearsals import read_failure
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.system.wait import CheckResult
 
 _PATHS = {
@@ -36,6 +42,8 @@ _SERVICES = {"Service": "/api/v1/services"}
 _GOOD_IN_A_ROW = 5
 # Seconds between two looks at a recovering application. A rehearsal has some twenty such waits.
 POLL = 0.25
+# Seconds for which old pods are awaited: a little over the default grace period.
+_OLD_PODS = 35
 
 
 class VersionSwitch(Protocol):
@@ -55,14 +63,16 @@ class Application:
 
     Args:
         timeout: seconds in which pods must get ready.
+        secrets: words that no quote of its output may have.
 
     Attributes:
         sources: by row, what samples it if the probe pod does not.
         release: None unless the old version of `--from` was installed.
     """
 
-    def __init__(self, lab: Lab, timeout: float) -> None:
+    def __init__(self, lab: Lab, timeout: float, secrets: Collection[str]) -> None:
         self._lab = lab
+        self.secrets = secrets
         self.timeout = timeout
         self.rows = Rows()
         self.release: VersionSwitch | None = None
@@ -73,14 +83,17 @@ class Application:
         everything = {**_PATHS, **_MORE_PATHS, **_SERVICES}
         self._foreign = {_uid(item) for item in lab.read(lambda: self._list(everything))}
 
-    def _list(self, paths: Mapping[str, str]) -> list[Object]:
-        """Return objects of some kinds, except those of the system and of drills."""
+    @property
+    def selector(self) -> str:
+        """The field selector that leaves out the objects of the system and of drills."""
         system = (namespaces.SYSTEM, namespaces.FLANNEL, namespaces.STORAGE)
         skipped = (*system, self._lab.namespace, manifest.NAMESPACE)
-        selector = ",".join(f"metadata.namespace!={name}" for name in skipped)
+        return ",".join(f"metadata.namespace!={name}" for name in skipped)
+
+    def _list(self, paths: Mapping[str, str]) -> list[Object]:
         listed: list[Object] = []
         for kind, path in paths.items():
-            for item in self._lab.api.items(path, patience=3, fieldSelector=selector):
+            for item in self._lab.api.items(path, patience=3, fieldSelector=self.selector):
                 listed.append({**item, "kind": kind})
         return listed
 
@@ -110,6 +123,9 @@ class Application:
         for row in rows.all:
             if row.kind is RowKind.PODS:
                 self._selecting[row.name] = [controllers[row.service]]
+            elif row.name in rows.clients:
+                workloads = [name for name in rows.clients[row.name] if name in controllers]
+                self._selecting[row.name] = [controllers[name] for name in workloads]
             else:  # the probe of a route calls the controller's Service
                 names = dict.fromkeys([row.service, service_of(rows.probes[row.name])])
                 self._selecting[row.name] = [services[name] for name in names if name in services]
@@ -149,6 +165,17 @@ class Application:
                 return True
         return False
 
+    def list_lives(self, history: PodHistory) -> list[PodLife]:
+        """Return what has happened to the application's pods."""
+
+        def list_rows(pod: Object) -> list[str]:
+            return [row.name for row in self.rows.all if self._measures(row, [pod])]
+
+        def is_own(pod: Object) -> bool:
+            return _uid(pod) not in self._foreign
+
+        return history.list_lives(is_own, list_rows, self._lab.now())
+
     def rows_of(self, workload: Workload) -> tuple[str, ...]:
         """Return the rows that measure a workload."""
         return self.rows_with([workload.new_pod])
@@ -164,6 +191,16 @@ class Application:
             if sum(sample.outcome == "ok" for sample in last) < _GOOD_IN_A_ROW:
                 failing.append(row.name)
         return failing
+
+    def count_newest_failures(self) -> dict[str, int]:
+        """Return in which ways the newest requests of the probe pod have failed."""
+        is_sampled = self.rows.in_probe_pod and self._lab.monitor.names()
+        kinds = []
+        for samples in probe_log.read_newest(self._lab).values() if is_sampled else ():
+            for sample in samples[-_GOOD_IN_A_ROW:]:
+                if sample.outcome != "ok":
+                    kinds.append(sample.failure or read_failure(sample.outcome, sample.detail))
+        return Counter(kinds)
 
     def await_slow_requests(self) -> list[str]:
         """Wait until the open requests of `--slow` have ended. Say which rows fail after that."""
@@ -182,28 +219,49 @@ class Application:
         self._lab.expect(what, self.inventory, self._is_whole, within=self.timeout, every=1)
 
     def await_turn(self, may_go_on: Callable[[Sequence[Workload]], bool]) -> None:
-        """Wait until the workloads that are not ready allow a step. Raise Unmet if they do not."""
+        """Wait until the workloads that are not ready allow a step, or raise Unsettled."""
 
         def check(inventory: Inventory) -> CheckResult:
             return may_go_on(readiness.list_unready(inventory)), readiness.all_ready(inventory)[1]
 
         if not check(self._lab.read(self.inventory))[0]:
-            what = "enough of the new pods are ready"
-            self._lab.expect(what, self.inventory, check, within=self.timeout, every=POLL)
+            self._await("enough of the new pods are ready", check)
 
     def await_normal(self, what: str) -> None:
-        """Wait until all workloads are ready and each probe succeeds. Raise Unmet if not."""
+        """Wait until all workloads are ready and each probe succeeds, or raise Unsettled."""
+
+        failing: list[str] = []
 
         def check(inventory: Inventory) -> CheckResult:
             ready, why = self._is_whole(inventory)
-            if not ready:
-                return False, why
-            failing = self.failing_rows()
+            failing[:] = self.failing_rows() if ready else []
             if failing:
                 return False, f"requests fail: {', '.join(failing)}"
-            return True, why
+            return ready, why
 
-        self._lab.expect(what, self.inventory, check, within=self.timeout, every=POLL)
+        self._await(what, check, failing)
+
+    def _await(
+        self, what: str, check: Callable[[Inventory], CheckResult], failing: Sequence[str] = ()
+    ) -> None:
+        """`failing` are the rows that the last check saw fail while all pods were ready."""
+        seen = [""]
+
+        def check_and_note(inventory: Inventory) -> CheckResult:
+            holds, seen[0] = check(inventory)
+            return holds, seen[0]
+
+        try:
+            self._lab.expect(what, self.inventory, check_and_note, within=self.timeout, every=POLL)
+        except BrokenSource:
+            raise
+        except (Inconclusive, Unmet) as error:
+            pods = [pod for pod in self._lab.read(self.inventory).pods if not is_deleting(pod)]
+            setback = Setback.STILL_FAILING if failing else Setback.NOT_READY
+            if any(objects.find_obstacle(pod).lacks in ("node", "image") for pod in pods):
+                setback = Setback.NO_ROOM
+            text = f"after {self.timeout:g} s, {seen[0]}" if seen[0] else str(error)
+            raise Unsettled(text, setback, failing or self.failing_rows()) from error
 
     def _is_whole(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))
@@ -212,14 +270,22 @@ class Application:
         return readiness.all_ready(inventory)
 
     def await_old_pods(self) -> None:
-        """Wait until old pods have ended. Clients that keep their connections notice only that."""
+        """Wait until old pods have ended. Clients that keep their connections notice only that.
+
+        Only its end shows whether a worker stops cleanly, so it gets its whole grace period.
+        """
+        workers = self.rows.of_kind(RowKind.PODS)
+        within = float(_OLD_PODS)
+        for pod in self._lab.read(self.inventory).pods if workers else ():
+            if any(self._measures(row, [pod]) for row in workers):
+                within = max(within, min(grace_period(pod["spec"]) + 5, self.timeout))
 
         def none_is_ending(inventory: Inventory) -> CheckResult:
             ending = [pod["metadata"]["name"] for pod in inventory.pods if is_deleting(pod)]
             return not ending, ", ".join(ending)
 
         try:
-            self._lab.expect_quietly(self.inventory, none_is_ending, within=35)
+            self._lab.expect_quietly(self.inventory, none_is_ending, within=within)
         except TimedOut as error:
             self._lab.say(f"old pods are still ending: {'; '.join(error.evidence)}")
 

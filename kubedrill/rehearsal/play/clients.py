@@ -6,11 +6,12 @@ import contextlib
 import json
 import math
 import re
-from collections.abc import Iterable, Iterator, Sequence
+import threading
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any
 
-from kubedrill.errors import TimedOut
+from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod, manifest
@@ -18,16 +19,25 @@ from kubedrill.rehearsal.evidence import CLIENT_PATIENCE, TableRow
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import UserClient
+from kubedrill.rehearsal.play import quotes
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
-from kubedrill.rehearsal.play.user_check import one_line
+from kubedrill.results import failures
 from kubedrill.results.run import Lane, Sample
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive
 
-# A line of a container's log whose text begins with ok, fail or failed.
-_RESULT = re.compile(r"(?P<time>\S+) stdout F (?P<word>ok|fail|failed)\b.*", re.IGNORECASE)
+# The beginning of a line in a container's log that is a result. The rest may hold a password.
+_RESULT = r"^[^ ]+ std(out|err) [FP] (ok\b|fail)"
+# Arguments: the directory of a container's log, and how many of its newest results to print.
+# The kubelet renames full files, compresses older ones, and keeps five.
+_READ = f"""cd "$1" && zcat -f $(ls -tr | grep -v tmp$) | grep -aioE '{_RESULT}' | tail -n "$2"
+date +%s.%N"""
+# Seconds between two reads of all results. The kubelet rotates a log every 10 s at most.
+_SAVE_EVERY = 15
 # Seconds between two results that are usual. A longer wait that fails counts once for each.
 _INTERVAL = 1.0
+# An operation that fails so many seconds later than the last good one ended has timed out.
+_SHORTEST_TIMEOUT = 0.9
 # Seconds in which a client must have its first results, and how many in a row must be good.
 _FIRST = 45
 _GOOD_IN_A_ROW = 3
@@ -37,29 +47,30 @@ _CONTRACT = "it must print a line that begins with 'ok' or 'fail' for each opera
 def parse(lines: Iterable[str], zero: float, now: float) -> list[Sample]:
     """Return a sample for each result from the first good one on. Each begins as the last ends.
 
-    The rest of a line is not kept: it may hold a password.
-
     Args:
         zero: the start of the run by the node's clock.
         now: seconds of the run. An operation without a result by then may be overdue.
     """
-    samples: list[Sample] = []
+    results = []
     for line in lines:
-        result = _RESULT.fullmatch(line)
-        if result is None:
-            continue
-        end = datetime.fromisoformat(result["time"]).timestamp() - zero
-        succeeded = result["word"].lower() == "ok"
+        if found := re.match(_RESULT, line, re.IGNORECASE):
+            end = datetime.fromisoformat(line.partition(" ")[0]).timestamp() - zero
+            results.append((end, found[2].lower() == "ok"))
+    samples: list[Sample] = []
+    usual = 0.0
+    for end, succeeded in sorted(results):
         if samples:
-            samples += _sample(samples[-1].end, end, succeeded=succeeded)
+            start = samples[-1].end
+            samples += _sample(start, end, usual, succeeded=succeeded)
+            usual = end - start if succeeded else usual
         elif succeeded:
             samples.append(Sample(end, end, "ok"))
     if samples and now - samples[-1].end > CLIENT_PATIENCE:
-        samples += _sample(samples[-1].end, now, succeeded=False)
+        samples += _sample(samples[-1].end, now, usual, succeeded=False)
     return samples
 
 
-def _sample(start: float, end: float, *, succeeded: bool) -> list[Sample]:
+def _sample(start: float, end: float, usual: float, *, succeeded: bool) -> list[Sample]:
     """A client sends nothing while it waits, so one failure stands for all that time."""
     took = end - start
     if succeeded and took <= CLIENT_PATIENCE:
@@ -67,9 +78,11 @@ def _sample(start: float, end: float, *, succeeded: bool) -> list[Sample]:
     detail = "the client's operation failed"
     if took > CLIENT_PATIENCE:
         detail = f"the client had no result within {CLIENT_PATIENCE:g} s"
+    has_waited = took > min(usual + _SHORTEST_TIMEOUT, CLIENT_PATIENCE)
+    failure = failures.TIMEOUT if has_waited else failures.OPERATION
     count = max(1, math.floor(took / _INTERVAL))
     moments = [start + took * number / count for number in range(count)]
-    return [Sample(moment, moment + took / count, "failed", detail) for moment in moments]
+    return [Sample(moment, moment + took / count, "failed", detail, failure) for moment in moments]
 
 
 def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
@@ -93,28 +106,37 @@ def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
 class _RunningClient:
     """The source of a client's row."""
 
-    def __init__(self, lab: Lab, row: TableRow, pod_name: str) -> None:
+    def __init__(self, lab: Lab, row: TableRow, pod_name: str, secrets: Collection[str]) -> None:
         self._lab = lab
+        self._secrets = secrets
+        self._saved: set[str] = set()
         self._row = row
         self._pod_name = pod_name
         self.lane = Lane(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
 
     def is_failing(self) -> bool:
         """Raise Inconclusive if the client has ended: then nothing measures its Service."""
-        newest = self._read(lines="50")[-_GOOD_IN_A_ROW:]
+        newest = parse(*self._read(lines="50"))[-_GOOD_IN_A_ROW:]
         good = [sample for sample in newest if sample.outcome == "ok"]
         return len(good) < _GOOD_IN_A_ROW or self._lab.now() - good[-1].end > 2 * _INTERVAL
 
     def collect(self) -> Sequence[Sample]:
-        return self._read(lines="+1")
+        self.save()  # a read may miss a file that the kubelet renames just then
+        lines, zero, now = self._read(lines="+1")
+        return parse(self._saved.union(lines), zero, now)
+
+    def save(self) -> None:
+        """Keep all results, before the kubelet deletes the oldest part of the log."""
+        self._saved.update(self._read(lines="+1")[0])
 
     def explain(self, problem: str) -> BrokenSource:
         """Return the error for a client that does not work, with the end of its output."""
-        arguments = ("logs", self._pod_name, f"--namespace={manifest.NAMESPACE}", "--tail=3")
-        log = self._lab.kubectl(*arguments, check=False).stdout.strip()
-        why = objects.find_obstacle(self._find_pod()).why
+        pod = self._find_pod()
+        lines = quotes.read_log(self._lab, pod, "--tail=3") if pod else []
+        log = quotes.one_line(lines, self._secrets)
+        why = objects.find_obstacle(pod).why
         parts = [f"the client of {self._row.service} {problem}", why]
-        parts.append(f"it printed: {one_line(log.splitlines())}" if log else "it printed nothing")
+        parts.append(f"it printed: {log}" if log else "it printed nothing")
         return BrokenSource("; ".join(filter(None, [*parts, _CONTRACT])))
 
     def _find_pod(self) -> Object:
@@ -123,21 +145,22 @@ class _RunningClient:
         pods = self._lab.read(lambda: self._lab.api.items(path, fieldSelector=selector))
         return pods[0] if pods else {}
 
-    def _read(self, lines: str) -> list[Sample]:
+    def _read(self, lines: str) -> tuple[list[str], float, float]:
+        """Return the arguments of `parse`."""
         pod = self._find_pod()
         if not pod or pod["status"].get("phase") in ("Succeeded", "Failed"):
             raise self.explain("has ended")
         name = f"{manifest.NAMESPACE}_{self._pod_name}_{pod['metadata']['uid']}"
-        script = f"tail -n {lines} {in_pod.LOGS}/{name}/client/0.log; date +%s.%N"
-        output = self._lab.control_planes()[0].run(["sh", "-c", script], show=False).stdout
+        command = ["sh", "-c", _READ, "sh", f"{in_pod.LOGS}/{name}/client", lines]
+        output = self._lab.control_planes()[0].run(command, show=False).stdout
         now = self._lab.now()
         *log, clock = output.splitlines()
-        return parse(log, float(clock) - now, now)
+        return log, float(clock) - now, now
 
 
 @contextlib.contextmanager
 def run(
-    lab: Lab, site: Site, client: UserClient, row: TableRow, number: int
+    lab: Lab, site: Site, client: UserClient, row: TableRow, number: int, secrets: Collection[str]
 ) -> Iterator[SampleSource]:
     """Run a client for the time of a block, which begins once its operations succeed.
 
@@ -149,12 +172,23 @@ def run(
     if client.secret:
         added.insert(0, _copy_secret(lab, client, name))
     with adjustments.add_objects(lab, site.console, added):
-        source = _RunningClient(lab, row, name)
+        source = _RunningClient(lab, row, name, secrets)
         try:
             lab.expect_quietly(source.is_failing, lambda fails: (not fails, ""), within=_FIRST)
         except TimedOut as error:
             raise source.explain("has no good results before any fault") from error
-        yield source
+        stop = threading.Event()
+        threading.Thread(target=_keep_saving, args=(source, stop), name=name, daemon=True).start()
+        try:
+            yield source
+        finally:
+            stop.set()
+
+
+def _keep_saving(source: _RunningClient, stop: threading.Event) -> None:
+    while not stop.wait(_SAVE_EVERY):
+        with contextlib.suppress(KubedrillError, BrokenSource):  # the next wait tells of both
+            source.save()
 
 
 def _copy_secret(lab: Lab, client: UserClient, name: str) -> dict[str, Any]:

@@ -32,6 +32,7 @@ from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.rehearsal.play import node_loss, readiness
 from kubedrill.rehearsal.play.application import Application
+from kubedrill.rehearsal.play.setbacks import Unplayable
 
 # A release restarts all workloads at once, but their starts would take the cores from the probes.
 _PODS_AT_ONCE = 5
@@ -181,9 +182,7 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
         if node.zone and node.name in names(lab.workers()):
             zones.setdefault(node.zone, []).append(node.name)
     if len(zones) < 2:
-        why = "the workers are not in several zones (invoke up --zones 3)"
-        lab.note(f"zone-failure is left out: {why}")
-        return
+        raise Unplayable("the workers are not in several zones (invoke up --zones 3)")
     for zone in node_loss.pick_places(app, zones):
         lost = zones[zone]
         others = tuple(name for name in names(lab.cluster.nodes) if name not in lost)
@@ -216,7 +215,7 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
     asking = {row.name for row in calling if row.kind is not RowKind.CONNECTION}
     dependents = {}
     for row in calling:
-        if row.kind is RowKind.ROUTE or row.service in controllers:
+        if row.kind is RowKind.ROUTE or row.service in controllers or row.name in app.rows.clients:
             continue
         service = row.service
         same_pods = app.rows_with(pods_by_row[row.name])

@@ -77,7 +77,7 @@ def lose(
     pods = app.pods_by_row()
     grace = recovery.node_grace(lab)
     hit, wiped = _effect(pods, lost)
-    part = EventPart(situation, lab.now(), hit, wiped)
+    part = EventPart(situation, lab.now(), hit, wiped, lost_nodes=tuple(lost))
     yield part
     with lab.fault(*faults, role="runs pods of yours"):
         what = f"{', '.join(lost)} {'is' if len(lost) == 1 else 'are'} NotReady"

@@ -11,6 +11,7 @@ from kubedrill.probes import in_pod
 from kubedrill.probes.access import Access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.read import ApiRead
+from kubedrill.providers.base import names
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.evidence import (
     SLOW_PATIENCE,
@@ -18,19 +19,22 @@ from kubedrill.rehearsal.evidence import (
     EventPart,
     Played,
     PlayedEvent,
+    Setback,
     Window,
 )
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.installation import Installed
 from kubedrill.rehearsal.plan.rehearsal_plan import NAME
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play import probe_log
+from kubedrill.rehearsal.play import core_waits, pod_history, probe_log
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.events import Event
-from kubedrill.rehearsal.play.user_check import verify
+from kubedrill.rehearsal.play.setbacks import Unplayable, Unsettled
+from kubedrill.rehearsal.play.sources import BrokenSource
+from kubedrill.rehearsal.play.user_check import CheckProblem, verify
 from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample, write_samples
-from kubedrill.scenario import Scenario, excuses, runner
+from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
@@ -57,17 +61,29 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     """
     application = installed.application
     settings = installed.plan.settings
-    if drill is None:
-        _take_baseline(lab, installed)
-        events = _play_events(lab, application, installed.plan.events, settings)
-    else:
-        events = [_play_drill(lab, application, drill, settings)]
-    more_samples = {source.lane: source.collect() for source in application.sources.values()}
-    lab.verify()
+    watching = pod_history.record_pods(lab, application.selector)
+    with watching as history, core_waits.record_waits(lab) as waits:
+        try:
+            if drill is None:
+                _take_baseline(lab, installed)
+                events = _play_events(lab, application, installed.plan.events, settings)
+            else:
+                events = [_play_drill(lab, application, drill, settings)]
+            sources = application.sources.values()
+            more_samples = {source.lane: source.collect() for source in sources}
+        finally:
+            lab.monitor.stop()  # the removal of the application is no outage
+        lab.verify()
+        pods = tuple(application.list_lives(history))
+        unwatched = tuple(history.list_unwatched(lab.now()))
     for probe in application.rows.in_probe_pod.values():
         lab.figures(probe.lane)  # raises if the probe has no samples
     lab.services.has_table = True
-    return Played(tuple(events), _conditions(lab, application)), more_samples
+    conditions = _read_conditions(lab, application, has_drill=drill is not None)
+    conditions = replace(conditions, waits=tuple(waits.totals), unwatched=unwatched)
+    if drill is None:  # a drill sets its own pace
+        conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
+    return Played(tuple(events), conditions, pods), more_samples
 
 
 def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.Measured:
@@ -92,13 +108,20 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
     adjustments.comfort_probes(lab, _list_lasting_services(installed))
     with installed.start.responding():
         lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
+        _require_methods(lab, application)
         application.await_normal("all Services respond")
     problems = application.await_slow_requests()
-    if problems and not probe_log.knows_modes(lab):
+    if problems and probe_log.read_version(lab) < probe_log.WITH_MODES:
         raise Inconclusive(f"--slow needs a new cluster: {_OLD_PROBE}")
     if problems:
         allowed = f"a slow request may take {SLOW_PATIENCE:g} s"
         raise Inconclusive(f"before any fault, {'; '.join(problems)} ({allowed})")
+
+
+def _require_methods(lab: Lab, application: Application) -> None:
+    has_methods = any(probe.method or probe.body for probe in application.rows.probes.values())
+    if has_methods and probe_log.read_version(lab) < probe_log.WITH_METHODS:
+        raise BrokenSource(f"a method or a body needs a new cluster: {_OLD_PROBE}")
 
 
 def _list_lasting_services(installed: Installed) -> list[Object]:
@@ -115,32 +138,37 @@ def _play_events(
 ) -> list[PlayedEvent]:
     played: list[PlayedEvent] = []
     calm_since = lab.now() - _LEAD * lab.cluster.slow  # the baseline
-    for event in events:
+    for number, event in enumerate(events, 1):
         is_planned = event.kind.nature is Nature.PLANNED
         if is_planned and played and played[-1].kind.nature is not Nature.PLANNED:
             application.await_slow_requests()  # the last event may have left some hanging
         lab.say(f"{event.kind.name}: {event.play.__doc__}")
-        problem_before = _verify_before(lab, settings, event.kind, is_first=not played)
-        parts, error = _play_parts(lab, application, event, calm_since)
+        problem_before = _verify_before(lab, settings, event.kind, is_first=number == 1)
+        try:
+            result, can_go_on = _play_parts(lab, application, event, calm_since)
+        except Unplayable as error:
+            lab.note(f"{event.kind.name} is left out: {error}")
+            if settings.event:  # the user has asked for it
+                played.append(PlayedEvent(event.kind, None, str(error)))
+            continue
         calm_since = lab.now()
-        if error:
-            played.append(PlayedEvent(event.kind, parts, error, problem_before))
-            break  # the application is not as it was, so no other event can follow
+        if not can_go_on:
+            not_played = [PlayedEvent(later.kind, None) for later in events[number:]]
+            return [*played, _add_check(result, problem_before), *not_played]
         if is_planned:
             application.await_slow_requests()  # the next event must not cut them off
-        blocked = [part.blocked for part in parts if part.blocked]
-        verify_problem = problem_before or _verify_after(lab, settings, event.kind)
-        played.append(PlayedEvent(event.kind, parts, next(iter(blocked), ""), verify_problem))
-    not_played = [PlayedEvent(event.kind, None) for event in events[len(played) :]]
-    return played + not_played
+        played.append(
+            _add_check(result, problem_before or _verify_after(lab, settings, event.kind))
+        )
+    return played
 
 
 def _play_parts(
     lab: Lab, application: Application, event: Event, calm_since: float
-) -> tuple[tuple[EventPart, ...], str]:
-    """Return the parts of an event, and why it broke off; '' if it ran to its end."""
+) -> tuple[PlayedEvent, bool]:
+    """Return what happened in an event, and whether another one can follow."""
     parts: list[EventPart] = []
-    problem = ""
+    failure = None
     try:
         for part in event.play(lab, application):
             if parts:
@@ -149,10 +177,25 @@ def _play_parts(
                 _lead_in(lab, part, calm_since)
             parts.append(part)
     except Unmet as error:
-        problem = str(error)
+        failure = error
     if parts:
         parts[-1].end = lab.now()
-    return tuple(parts), problem
+    played = PlayedEvent(event.kind, tuple(parts))
+    if isinstance(failure, Unsettled):
+        played = replace(played, setback=failure.setback, failing_rows=failure.rows)
+        # A rollback may cure a release whose pods are ready.
+        is_curable = event.needs_old_version and failure.setback is Setback.STILL_FAILING
+        return replace(played, problem=str(failure)), is_curable
+    if failure:
+        return replace(played, problem=str(failure)), False
+    blocked = [part.blocked for part in parts if part.blocked]
+    return replace(played, problem=blocked[0], setback=Setback.BLOCKED) if blocked else played, True
+
+
+def _add_check(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent:
+    if problem is None:
+        return played
+    return replace(played, verify_problem=problem.text, verify_failure=problem.kind)
 
 
 def _lead_in(lab: Lab, part: EventPart, calm_since: float) -> None:
@@ -176,42 +219,54 @@ def _play_drill(
     hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.lane)}
     hit = tuple(row.name for row in rows if row.service in hit_services)
     part = EventPart(drill.name, start, hit, end=lab.now())
+    if lanes:  # the drill prepares itself before it samples, and judges itself afterwards
+        sampled = lab.monitor.samples()[min(lanes)]
+        part.start = sampled[0].start if sampled else start
+        part.end = lab.figures(min(lanes)).until or part.end
+    part.lost_nodes = tuple(name for name in names(lab.cluster.nodes) if _is_target(lab, name))
     application.await_ready()
-    return PlayedEvent(kind, (part,), verify_problem=_verify_after(lab, settings, kind))
+    return _add_check(PlayedEvent(kind, (part,)), _verify_after(lab, settings, kind))
 
 
-def _verify_before(lab: Lab, settings: Settings, event: EventKind, *, is_first: bool) -> str | None:
+def _is_target(lab: Lab, node: str) -> bool:
+    return any(node in span.target.replace(",", " ").split() for span in lab.spans)
+
+
+def _verify_before(
+    lab: Lab, settings: Settings, event: EventKind, *, is_first: bool
+) -> CheckProblem | None:
     """Return why the user's check fails before an event; None if it passes, or there is none."""
-    problem = verify(lab, settings, event.name, "before") if settings.verify else ""
-    if not problem:
+    problem = verify(lab, settings, event.name, "before") if settings.verify else CheckProblem()
+    if not problem.text:
         return None
     if is_first:
-        raise Inconclusive(f"before any fault, {problem}")
-    return f"even before the event, {problem}"
+        raise Inconclusive(f"before any fault, {problem.text}")
+    return CheckProblem(f"even before the event, {problem.text}", problem.kind)
 
 
-def _verify_after(lab: Lab, settings: Settings, event: EventKind) -> str | None:
+def _verify_after(lab: Lab, settings: Settings, event: EventKind) -> CheckProblem | None:
     return verify(lab, settings, event.name, "after") if settings.verify else None
 
 
-def _conditions(lab: Lab, application: Application) -> Conditions:
+def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> Conditions:
+    rows = application.rows.all
     unsampled = {}
-    down_times: dict[str, list[Window]] = {}
-    for row in application.rows.all:
+    down_times: dict[str, list[Window]] = {row.service: [] for row in rows}
+    for row in rows:
         reason = lab.monitor.unasked(row.lane)
         if reason:
             unsampled[row.name] = reason
-        down_times.setdefault(row.service, []).extend(lab.services.watched.down_times(row.lane))
-    nodes_down = {row.name: tuple(down_times[row.service]) for row in application.rows.all}
-    keeps = not any(row.kept_lane for row in application.rows.all) or probe_log.knows_modes(lab)
+        if has_drill:  # these are the nodes of the first pods, which events replace
+            down_times[row.service] += lab.services.watched.down_times(row.lane)
+    keeps = not any(row.kept_lane for row in rows)
+    keeps = keeps or probe_log.read_version(lab) >= probe_log.WITH_MODES
     if not keeps:
         lab.note(f"kept connections are not measured: {_OLD_PROBE}")
     return Conditions(
         slowdown=lab.cluster.slow,
         cpu=lab.monitor.cores.notes(),
-        heavy_samplers=excuses.of_samplers(lab.monitor, lab.figures),
         unsampled=unsampled,
-        nodes_down=nodes_down,
+        nodes_down={row.name: tuple(down_times[row.service]) for row in rows},
         kept_connections=keeps,
     )
 

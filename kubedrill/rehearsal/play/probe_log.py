@@ -15,6 +15,10 @@ from kubedrill.system.wait import CheckResult
 
 # Lines for each probe that are read from the end of the log.
 _LINES = 40
+# The first versions of the probe that keep connections and wait for slow requests, and that send
+# methods and bodies.
+WITH_MODES = 1
+WITH_METHODS = 2
 
 
 def _read_end(lab: Lab) -> str:
@@ -29,12 +33,9 @@ def read_newest(lab: Lab) -> dict[str, list[Sample]]:
     return {lane: sorted(lanes[lane], key=lambda sample: sample.end) for lane in lanes}
 
 
-def knows_modes(lab: Lab) -> bool:
-    """Return whether the pod keeps connections, and waits for slow requests.
-
-    The program comes with the nodes. That of an older release ignores both wishes.
-    """
-    return '"mode":' in _read_end(lab)
+def read_version(lab: Lab) -> int:
+    """Return the version of the probe. It comes with the nodes, and ignores unknown wishes."""
+    return in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).version
 
 
 def await_next(lab: Lab, lanes: Collection[str]) -> dict[str, Sample]:

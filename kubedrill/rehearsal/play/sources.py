@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Protocol
 
 from kubedrill.application.workloads import Workload
@@ -11,6 +12,7 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.probes.base import Answered, Probe
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.rehearsal.evidence import TableRow
+from kubedrill.results.failures import NO_POD
 from kubedrill.results.run import Lane, Sample
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive
@@ -69,7 +71,11 @@ class _ReadyPods:
 
     def collect(self) -> Sequence[Sample]:
         """If the API does not respond, nothing is known about the pods."""
-        return [sample for sample in self._sampler.samples() if sample.outcome != "unknown"]
+        samples = []
+        for sample in self._sampler.samples():
+            if sample.outcome != "unknown":
+                samples.append(replace(sample, failure="" if sample.outcome == "ok" else NO_POD))
+        return samples
 
 
 @contextlib.contextmanager

@@ -4,19 +4,28 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from kubedrill.errors import CommandFailed
 from kubedrill.host import cache, kubectl
+from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.rehearsal.play.quotes import one_line
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.system import paths, shell
 
 
-def verify(lab: Lab, settings: Settings, event: str, when: str) -> str:
-    """Run the check once, and return why it failed; '' if it passed.
+class CheckProblem(NamedTuple):
+    """Why the check failed, in words and as a kind. Both are '' if it passed."""
+
+    text: str = ""
+    kind: str = ""
+
+
+def verify(lab: Lab, settings: Settings, event: str, when: str) -> CheckProblem:
+    """Run the check once, and return why it failed.
 
     Its kubectl reaches only the cluster of the rehearsal.
 
@@ -42,18 +51,13 @@ def verify(lab: Lab, settings: Settings, event: str, when: str) -> str:
                 command, env=environment, cwd=settings.directory, check=False, timeout=timeout
             )
         except CommandFailed:
-            return f"--verify did not end within {timeout:g} s"
+            return CheckProblem(f"--verify did not end within {timeout:g} s", "timeout")
     if result.status == 0:
         lab.say(f"{when} {event}, --verify passes")
-        return ""
+        return CheckProblem()
     problem = f"--verify ended with status {result.status}"
     last_lines = result.output.strip().splitlines()[-3:]
     if last_lines:
-        problem += f": {one_line(last_lines)}"
+        problem += f": {one_line(last_lines, list_secrets(settings))}"
     lab.say(f"{when} {event}, {problem}")
-    return problem
-
-
-def one_line(lines: Sequence[str]) -> str:
-    """Return the end of a program's output in one short line."""
-    return " | ".join(lines)[-300:]
+    return CheckProblem(problem, f"status {result.status}")

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from kubedrill.application.metadata import named
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import EventPart
+from kubedrill.rehearsal.play import quotes
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.rehearsal.play.user_check import one_line
 from kubedrill.scenario.lab import Lab
 
 _ERROR = re.compile(r"error|exception|fatal|panic", re.IGNORECASE)
@@ -43,24 +43,24 @@ class Witness:
             self._looks[row] += 1
             logged = self._find_error(pods_by_row[row])
             if logged:
-                self._part.evidence[row] = self._with_jobs(logged)
+                self._part.evidence[row] = logged
         return failing
 
     def _find_error(self, pods: Sequence[Object]) -> str:
         for pod in sorted(pods, key=lambda pod: pod["metadata"]["uid"] not in self._before)[:_PODS]:
             metadata = pod["metadata"]
             seconds = round(self._lab.now() - self._part.start) + 1
-            flags = ["--namespace", metadata["namespace"], f"--since={seconds}s", "--tail=100"]
-            arguments = ("logs", metadata["name"], "--all-containers", *flags, "--ignore-errors")
-            lines = self._lab.kubectl(*arguments, check=False).stdout.splitlines()
+            lines = quotes.read_log(self._lab, pod, f"--since={seconds}s", "--tail=100")
             errors = [line for line in lines if _ERROR.search(line) and not line[:1].isspace()]
             if errors:
-                is_earlier = metadata["uid"] in self._before
-                age = "old" if is_earlier else "new"
-                return f"the {age} pod {metadata['name']} logged: {one_line(errors[-1:])}"
+                quote = quotes.one_line(errors[-1:], self._application.secrets)
+                return self._describe(metadata, quote)
         return ""
 
-    def _with_jobs(self, text: str) -> str:
-        if not self._jobs:
+    def _describe(self, metadata: Object, quote: str) -> str:
+        """Only a pod that worked before a Job can show that the Job has broken something."""
+        is_earlier = metadata["uid"] in self._before
+        text = f"the {'old' if is_earlier else 'new'} pod {metadata['name']} logged: {quote}"
+        if not (self._jobs and is_earlier):
             return f"while requests failed, {text}"
         return f"after the Job {', '.join(self._jobs)} had begun, requests failed, and {text}"

@@ -6,35 +6,35 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.errors import KubedrillError
-from kubedrill.rehearsal import evidence as records
+from kubedrill.rehearsal import evidence as evidence_file
 from kubedrill.rehearsal.judge import table, verdict
 from kubedrill.rehearsal.report import result_files
 from kubedrill.results.run import Run
 from kubedrill.scenario import rejudge
 
 
-def has_record(directory: Path) -> bool:
+def has_evidence(directory: Path) -> bool:
     """Return whether a run is part of a rehearsal, and has the values to judge its cells again."""
-    return (directory / records.FILE).exists()
+    return (directory / evidence_file.FILE).exists()
 
 
 def judge_again(directory: Path) -> tuple[Run, Run]:
     """Judge a saved rehearsal again and rewrite its report. Return it as it was, and as it is.
 
     Raises:
-        KubedrillError: the run, its record or its samples cannot be read. Nothing is changed.
+        KubedrillError: the run, its evidence or its samples cannot be read. Nothing is changed.
     """
     saved, samples = rejudge.read(directory)
     cannot = f"the rehearsal in {directory} cannot be judged again"
     try:
-        record = records.load(directory)
+        evidence = evidence_file.load(directory)
     except (OSError, ValueError) as error:
-        raise KubedrillError(cannot, evidence=[f"{records.FILE} is not readable"]) from error
-    missing = [row.name for row in record.rows if row.lane not in samples]
-    if missing and record.played.events:
+        raise KubedrillError(cannot, evidence=[f"{evidence_file.FILE} is not readable"]) from error
+    missing = [row.name for row in evidence.rows if row.lane not in samples]
+    if missing and evidence.played.events:
         raise KubedrillError(cannot, evidence=[f"the samples of {missing[0]} are missing"])
     of_the_drill = tuple(item for item in saved.requirements if not table.is_of_a_cell(item))
     run = rejudge.recalculate(replace(saved, requirements=of_the_drill), samples, directory)
-    run = verdict.judge(run, samples, record)
-    result_files.write(result_files.RehearsalResult(run, samples, record, directory))
+    run = verdict.judge(run, samples, evidence)
+    result_files.write(result_files.RehearsalResult(run, samples, evidence, directory))
     return saved, run

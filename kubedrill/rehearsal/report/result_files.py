@@ -12,7 +12,7 @@ from kubedrill import report
 from kubedrill.checkup import component
 from kubedrill.checkup.findings import describe_held_back
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.rehearsal import evidence as records
+from kubedrill.rehearsal import evidence as evidence_file
 from kubedrill.rehearsal.evidence import Evidence
 from kubedrill.rehearsal.judge import table
 from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
@@ -36,8 +36,10 @@ class RehearsalResult:
 
     run: Run
     samples: Mapping[str, Sequence[Sample]]
-    record: Evidence
+    evidence: Evidence
     directory: Path
+    old_version_failed: bool = False
+    adaptations: frozenset[str] = frozenset()
 
 
 @contextlib.contextmanager
@@ -63,7 +65,7 @@ def reserve(out: Path | None) -> Iterator[None]:
 
 
 def keep(
-    measured: runner.Measured, run: Run, record: Evidence, console: Console
+    measured: runner.Measured, run: Run, evidence: Evidence, console: Console
 ) -> RehearsalResult:
     """Save a judged run, with the logs if it has not passed. Its steps get the requirements."""
     steps = list(run.steps)
@@ -73,8 +75,8 @@ def keep(
         console.say(narrator.labelled(requirement))
     run = replace(run, steps=tuple(steps))
     measured.keep(run)
-    records.save(record, measured.folder)
-    return RehearsalResult(run, measured.samples, record, measured.folder)
+    evidence_file.save(evidence, measured.folder)
+    return RehearsalResult(run, measured.samples, evidence, measured.folder)
 
 
 def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
@@ -129,7 +131,7 @@ def finish(
 def write(result: RehearsalResult) -> RehearsalResult:
     """Write all files of a report anew."""
     runs.save(result.run, result.directory)
-    records.save(result.record, result.directory)
+    evidence_file.save(result.evidence, result.directory)
     report.write(result.run, result.samples, result.directory)
     summary = cells.markdown(result.run).encode("utf-8", "replace")
     (result.directory / "summary.md").write_bytes(summary)

@@ -26,11 +26,11 @@ from rehearsed import (
     by_lane,
     cell,
     event,
+    evidence_of,
     judge,
     kind_of,
     manifests,
     measured,
-    record_of,
     requests,
 )
 from shop_objects import BUDGET, SERVICE, deployment
@@ -197,7 +197,7 @@ class TestExcuses:
             CART: requests(TWO_SECONDS, detail="HTTP 503"),
             DB: requests(TWO_SECONDS, detail="connection refused"),
         }
-        record = record_of(samples, event("drain"), conditions=BUSY)
+        record = evidence_of(samples, event("drain"), conditions=BUSY)
         route = replace(record.rows[0], kind=RowKind.ROUTE, service=service)
         record = replace(record, rows=(route, record.rows[1]))
         run = verdict.judge(measured(samples), by_lane(samples), record)

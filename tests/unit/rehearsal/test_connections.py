@@ -10,7 +10,7 @@ from kubedrill.probes.in_pod import Comfort
 from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, RowKind
 from kubedrill.rehearsal.judge import causes, verdict
 from kubedrill.results.run import Cell, Run, Sample
-from rehearsed import CART, DB, PROBES, by_lane, cell, event, measured, record_of, requests
+from rehearsed import CART, DB, PROBES, by_lane, cell, event, evidence_of, measured, requests
 from scripted_cluster import ScriptedCluster, application
 
 EXPORT = "shop/web:80/export"
@@ -19,7 +19,7 @@ EXPORT = "shop/web:80/export"
 def judge_both(new: list[Sample], kept: list[Sample], name: str = "rollout", **more: object) -> Run:
     """Judge the cart, whose kept connections borrow the lane of the database."""
     samples = {CART: new, DB: kept}
-    record = record_of([CART], event(name), **more)
+    record = evidence_of([CART], event(name), **more)
     rows = (replace(record.rows[0], kept_lane=PROBES[DB].lane),)
     return verdict.judge(measured(samples), by_lane(samples), replace(record, rows=rows))
 
@@ -41,7 +41,7 @@ def judge_crash(new: set[int], kept: set[int]) -> Cell:
     """The node is NotReady at 15 s, and back at 22 s. Kept connections send half as often."""
     crash = EventPart("it dies", 10, (CART,), end=50, eviction=Eviction(17, 22, {CART: 0}, (), 15))
     samples = {CART: requests(new)[::2], DB: requests(kept)[::4]}
-    record = record_of([CART], event("node-failure", crash))
+    record = evidence_of([CART], event("node-failure", crash))
     record = replace(record, rows=(replace(record.rows[0], kept_lane=PROBES[DB].lane),), advice=())
     return verdict.judge(measured(samples), by_lane(samples), record).cells[0]
 
@@ -103,7 +103,7 @@ def test_a_slow_row_that_no_fault_reached_does_not_pass() -> None:
 
 def test_a_slow_request_has_a_row_beside_that_of_its_service(cluster: ScriptedCluster) -> None:
     result = cluster.rehearse(*application("web", 2), slow=(EXPORT,), event=("rollout", "drain"))
-    rows = [(row.name, row.request, bool(row.kept_lane)) for row in result.record.rows]
+    rows = [(row.name, row.request, bool(row.kept_lane)) for row in result.evidence.rows]
     assert rows == [("shop/web", "GET /", True), ("shop/web:slow", "slow GET /...", False)]
     assert result.run.verdict == "passed"
 

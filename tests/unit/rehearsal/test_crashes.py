@@ -137,7 +137,7 @@ def test_the_node_with_most_pods_of_each_workload_dies(cluster: ScriptedCluster)
 
 def test_a_crash_lasts_until_a_recovery_can_be_seen(cluster: ScriptedCluster) -> None:
     result = cluster.rehearse(*application("web", 2), event=("node-failure",))
-    eviction = result.record.played.events[0].parts[0].eviction
+    eviction = result.evidence.played.events[0].parts[0].eviction
     assert eviction.nodes_returned - eviction.not_ready >= 7
 
 

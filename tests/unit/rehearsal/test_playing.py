@@ -62,7 +62,7 @@ class TestEvents:
         result = cluster.rehearse(*LONE, event=("drain", "node-failure", "zone-failure"))
         assert result.run.verdict == "failed"
         assert list(states(result).values()) == 3 * ["failed"]
-        crash = result.record.played.events[1].parts[0]
+        crash = result.evidence.played.events[1].parts[0]
         assert (crash.hit, crash.wiped) == (("shop/web",), ("shop/web",))
         assert crash.eviction.default_delays == {"shop/web": 340}
         assert "would be down for about 6 minutes" in notes_of(result, "shop/web")[-1]
@@ -72,7 +72,7 @@ class TestEvents:
     def test_parts_follow_each_other_without_a_gap(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*WEB, event=("drain",))
         assert cluster.did == ["Drain worker-1", "Drain worker-2", "Drain worker-3"]
-        first, second, last = result.record.played.events[0].parts
+        first, second, last = result.evidence.played.events[0].parts
         assert (first.end, second.end) == (second.start, last.start)
         assert last.end == result.run.duration
 
@@ -119,7 +119,7 @@ class TestEvents:
         monkeypatch.setattr(cluster, "change", lambda _: faults.append(cluster.now()))
         monkeypatch.setattr(events, "require_drainable", lambda *_: faults.append(cluster.now()))
         result = cluster.rehearse(*LONE, BUDGET, event=TWO_EVENTS)
-        rollout, drain = result.record.played.events
+        rollout, drain = result.evidence.played.events
         assert faults[:2] == [rollout.parts[0].start + 1, drain.parts[0].start + 1]
         assert drain.parts[0].start == rollout.parts[-1].end
 
@@ -147,7 +147,7 @@ class TestEvents:
         assert states(result) == {"dependency": "suffers", "node-failure": "failed"}
         assert states(result, "shop/db")["dependency"] == "ok"
         assert "it needs shop/db, whose requests failed, too" in notes_of(result, "shop/web")
-        assert result.record.played.events[0].parts[-1].dependency == Dependency("shop/db", 0.25)
+        assert result.evidence.played.events[0].parts[-1].dependency == Dependency("shop/db", 0.25)
 
     def test_a_second_service_of_the_same_pods_is_no_dependency(
         self, cluster: ScriptedCluster
@@ -267,7 +267,7 @@ class TestFurtherDrills:
         assert result.run.reason.startswith("not met: DNS works: so it seems; dns: failed;")
         assert states(result) == {"rollout": "ok", "dns": "ok", "access": "ok"}
         assert (out / "drill-dns.html").read_text() == "page of dns"
-        assert len(result.record.later_runs) == 2
+        assert len(result.evidence.later_runs) == 2
 
     def test_only_the_last_run_leaves_the_application(self, cluster: ScriptedCluster) -> None:
         cluster.rehearse(*WEB, event=("rollout",), drills=[drill("dns")])

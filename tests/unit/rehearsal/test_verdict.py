@@ -23,7 +23,7 @@ from kubedrill.results.run import Cell, Requirement, Run
 from kubedrill.scenario import runner
 from kubedrill.scenario.run_verdict import Ending, Excuse
 from kubedrill.terminal.console import Console
-from rehearsed import CART, DB, DRILL, HIT, by_lane, event, judge, measured, record_of, requests
+from rehearsed import CART, DB, DRILL, HIT, by_lane, event, evidence_of, judge, measured, requests
 
 OUTAGE = requests(range(200, 220))
 LATE = requests(unsent=range(200, 250))
@@ -77,7 +77,7 @@ def test_without_a_table_a_note_tells_of_failed_requests() -> None:
 def test_a_drill_fails_by_its_own_requirements() -> None:
     samples = {CART: requests()}
     run = measured(samples, requirements=(Requirement("DNS works", "no", False),))
-    judged = verdict.judge(run, by_lane(samples), record_of(samples, event(DRILL)))
+    judged = verdict.judge(run, by_lane(samples), evidence_of(samples, event(DRILL)))
     assert verdict.outcome_of(judged) == RunOutcome(
         "failed", "", "not met: DNS works: no", judged.cells
     )
@@ -90,7 +90,7 @@ def test_the_outcome_of_a_run_has_its_cause_but_not_its_notes() -> None:
 
 def test_judging_twice_changes_nothing() -> None:
     samples = {CART: requests(range(200, 220), slow=range(600))}
-    stored = record_of(samples, DRAIN, later_runs=(PASSED,))
+    stored = evidence_of(samples, DRAIN, later_runs=(PASSED,))
     run = measured(samples, notes=("a note",))
     once = verdict.judge(run, by_lane(samples), stored)
     assert once.reason.startswith(
@@ -113,7 +113,7 @@ def test_a_record_is_read_as_it_was_written(tmp_path: Path) -> None:
     conditions = Conditions(
         2, ((0, CpuTime(1, 2, 3)),), Excuse("heavy", "other"), {DB: "down"}, {CART: ((1, 2),)}
     )
-    written = record_of(
+    written = evidence_of(
         [CART],
         *events,
         within=["drain all 1%"],
@@ -145,13 +145,13 @@ class TestAgain:
 
     def test_the_same_files_give_the_same_run(self, directory: Path) -> None:
         own = (Requirement("DNS works", "yes", True),)
-        run = self.save(directory, OUTAGE, record_of([CART], DRAIN), requirements=own)
+        run = self.save(directory, OUTAGE, evidence_of([CART], DRAIN), requirements=own)
         saved, now = again.judge_again(directory)
         assert (saved.cells, now.cells, now.reason) == (run.cells, run.cells, run.reason)
         assert now.requirements == run.requirements
 
     def test_other_samples_give_another_table_in_each_file(self, directory: Path) -> None:
-        self.save(directory, requests(), record_of([CART], DRAIN))
+        self.save(directory, requests(), evidence_of([CART], DRAIN))
         for lane, samples in by_lane({CART: OUTAGE}).items():
             runs.write_samples(samples, directory, lane)
         saved, now = again.judge_again(directory)
@@ -161,7 +161,7 @@ class TestAgain:
 
     @pytest.mark.parametrize("release", ["today", "e010544"])
     def test_a_failed_later_drill_still_fails(self, directory: Path, release: str) -> None:
-        self.save(directory, requests(), record_of([CART], DRAIN, later_runs=(FAILED,)))
+        self.save(directory, requests(), evidence_of([CART], DRAIN, later_runs=(FAILED,)))
         if release == "e010544":
             (directory / evidence.FILE).unlink()
         drills.report(Console(), "rehearse", index=False, again=True)
@@ -169,7 +169,7 @@ class TestAgain:
         assert (run.verdict, notes.bare(run), len(run.cells)) == ("failed", FAILED.reason, 2)
 
     def test_a_run_that_did_not_start_needs_no_samples(self, directory: Path) -> None:
-        self.save(directory, requests(), record_of([CART], ending=Ending("it does not start")))
+        self.save(directory, requests(), evidence_of([CART], ending=Ending("it does not start")))
         next(directory.glob("samples/*")).unlink()
         assert again.judge_again(directory)[1].reason == "it does not start"
 
@@ -178,7 +178,7 @@ class TestAgain:
         [("rehearsal.json", "rehearsal.json is not readable"), ("samples/*", "shop/cart are")],
     )
     def test_a_damaged_run_is_left_as_it_is(self, directory: Path, broken: str, words: str) -> None:
-        self.save(directory, OUTAGE, record_of([CART], DRAIN))
+        self.save(directory, OUTAGE, evidence_of([CART], DRAIN))
         before = (directory / "report.json").read_text()
         file = next(directory.glob(broken))
         if file.name == evidence.FILE:

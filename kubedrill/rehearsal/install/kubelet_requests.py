@@ -1,0 +1,67 @@
+"""Find the requests of readiness probes that work only for the kubelet.
+
+A kubelet calls a pod by its own address, which a server may demand in the header Host.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import replace
+
+from kubedrill.application import ports
+from kubedrill.kube.objects import Object
+from kubedrill.probes import own_service
+from kubedrill.probes.own_service import OwnService
+from kubedrill.rehearsal.install.site import Site
+from kubedrill.rehearsal.plan import service_probes
+from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
+from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.scenario.lab import Lab
+
+
+def keep_working(lab: Lab, site: Site, plan: RehearsalPlan, services: Mapping[str, Object]) -> Rows:
+    """Return the rows of a plan. One whose derived request is rejected only connects."""
+    given = {probe.text for probe in service_probes.read_given(plan.settings)}
+    requests = {}
+    for name, probe in plan.rows.in_probe_pod.items():
+        service = services.get(service_probes.service_of(probe))
+        if probe.as_kubelet and probe.text not in given and service:
+            requests[name] = _write_request(own_service.located(probe, service), service)
+    requests = {name: request for name, request in requests.items() if request}
+    rows = plan.rows
+    if not requests:
+        return rows
+    with site.console.keeping_no_commands():  # a header may hold a token
+        configuration = "next\n".join(requests.values())
+        result = lab.control_planes()[0].run(["curl", "-K", "-"], stdin=configuration, check=False)
+    for name, status in zip(requests, result.stdout.split(), strict=False):
+        if status.startswith("4") and not rows.probes[name].is_good(int(status)):
+            note = (
+                f"{name} only gets connections: through its Service, the request of its "
+                f"readiness probe gives {status}; name another with --service"
+            )
+            rows = replace(rows.only_connecting(name), notes=(*rows.notes, note))
+    return rows
+
+
+def _write_request(probe: OwnService, service: Object) -> str:
+    """Return curl's configuration for a request; '' if a node cannot send it."""
+    address = service["spec"].get("clusterIP")
+    if not address or ports.is_headless(service) or not probe.url.startswith("http"):
+        return ""
+    headers = [f"{name}: {value}" for name, value in probe.headers]
+    options = [
+        ("url", probe.url),
+        ("connect-to", f"::[{address}]:" if ":" in address else f"::{address}:"),
+        ("user-agent", "kube-probe/1"),
+        *(("header", header) for header in headers),
+        *([("header", f"Host: {probe.host}")] if probe.host else []),
+        ("output", "/dev/null"),
+        ("noproxy", "*"),
+        # A network policy may keep the node out. The probe then tells what is wrong.
+        ("max-time", "1"),
+        ("write-out", "%{http_code}\n"),
+    ]
+    lines = [f"{option} = {json.dumps(value, ensure_ascii=False)}\n" for option, value in options]
+    return "".join([*lines, "silent\ninsecure\ngloboff\n"])

@@ -1,0 +1,66 @@
+"""Evidence from the server's side: containers that were killed, or that crashed. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from kubedrill.rehearsal.evidence import ContainerEnd, PlayedEvent, PodLife
+from kubedrill.rehearsal.judge.measured_row import LAG
+from kubedrill.results import failures
+
+
+@dataclass(frozen=True)
+class FailedContainer:
+    """A container that failed during an event, with its pod."""
+
+    pod: PodLife
+    end: ContainerEnd
+
+
+def list_failed(pods: Sequence[PodLife], event: PlayedEvent) -> list[FailedContainer]:
+    """Return the containers that failed during an event, except on the nodes that it took away."""
+    start, end = event.window
+    found = []
+    for pod in pods:
+        for failed in pod.ends:
+            # A node tells of its containers when it is back, which may be in a later part.
+            earlier = [part for part in event.parts or () if part.start <= failed.time]
+            is_lost = any(pod.node in part.lost_nodes for part in earlier)
+            if start <= failed.time <= end and not is_lost:
+                found.append(FailedContainer(pod, failed))
+    return found
+
+
+def has_unseen_end(pods: Sequence[PodLife], event: PlayedEvent) -> bool:
+    """Return whether an event has deleted a pod that outlived it, on a node that it left alone."""
+    start, end = event.window
+    lost = {node for part in event.parts or () for node in part.lost_nodes}
+    for pod in pods:
+        if pod.stopping is None or pod.node in lost:
+            continue
+        deleted, gone = pod.stopping
+        if start <= deleted <= end and (not pod.is_gone or gone > end + LAG):
+            return True
+    return False
+
+
+def describe(failed: Sequence[FailedContainer]) -> list[str]:
+    """Return a sentence for each kind of failure of each container, with its first pod."""
+    by_container: dict[tuple[str, str], list[FailedContainer]] = {}
+    for item in failed:
+        by_container.setdefault((item.end.container, item.end.failure), []).append(item)
+    sentences = []
+    for first, *others in by_container.values():
+        subject = f"the container {first.end.container} of {first.pod.name}"
+        more = f" (and {len(others)} more like it)" if others else ""
+        if first.end.failure == failures.KILLED:
+            sentences.append(
+                f"{subject} was killed at the end of its grace period of {first.pod.grace:g} s"
+                f"{more}; fix: let SIGTERM reach the program (in a shell script, start it with "
+                "exec), and give it enough terminationGracePeriodSeconds"
+            )
+        else:
+            reason = f", {first.end.reason}" if first.end.reason not in ("", "Error") else ""
+            sentences.append(f"{subject} crashed with status {first.end.status}{reason}{more}")
+    return sentences

@@ -1,0 +1,101 @@
+"""Read what the user accepts: `--within`, `--accept` and `--baseline`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from pydantic import TypeAdapter
+
+from kubedrill.config.spec import nearest
+from kubedrill.errors import InvalidSpec
+from kubedrill.rehearsal.evidence import GivenLimit
+from kubedrill.results import failures, old_rehearsals
+from kubedrill.results.cell_sentences import DOWNTIME
+from kubedrill.results.run import Cell
+from kubedrill.scenario.stop_when import Limit
+
+ALL = "all"
+_ACCEPTABLE = (failures.KILLED, failures.CRASHED)
+
+
+def parse_within(
+    texts: Sequence[str],
+    rows_by_name: Mapping[str, Sequence[str]],
+    events: Sequence[str],
+    *,
+    more_rows: bool = False,
+) -> tuple[GivenLimit, ...]:
+    """Return the limits in texts such as 'shop/cart 5s', 'drain shop/cart 1%' or 'all p99 200ms'.
+
+    A name without rows gives one limit, whose row is ''.
+
+    Args:
+        more_rows: whether Services may still appear, so that an unknown one is no mistake.
+
+    Raises:
+        InvalidSpec: a text names no Service or no limit.
+    """
+    given = []
+    for text in texts:
+        words = text.split()
+        event = words.pop(0) if words and words[0] in events else ""
+        name = words.pop(0) if words else ""
+        rows = rows_by_name.get(name, ())
+        if name not in rows_by_name and not (more_rows and "/" in name):
+            # A longer name may have a token in its path.
+            known = [row for row in rows_by_name if ":" not in row]
+            guess = nearest(name, [*known, *events])
+            raise InvalidSpec(
+                f"--within: there is no Service or event '{name}'{guess}",
+                todo=['write "[EVENT] NAMESPACE/NAME LIMIT", such as "drain shop/cart 5s"'],
+            )
+        # `Limit` reads the name of a probe first, and every run has `api`.
+        limit = Limit.within(" ".join(["api", *words]))
+        shown = name.partition(":")[0]
+        for row in rows or [""]:
+            given.append(GivenLimit(event, row, limit.kind or DOWNTIME, limit.seconds, shown))
+    return tuple(given)
+
+
+def parse_accept(
+    texts: Sequence[str], workers: Mapping[str, str], *, more_rows: bool = False
+) -> tuple[tuple[str, str], ...]:
+    """Return the kinds of failure and the rows in texts such as 'killed:shop/mailer'.
+
+    Args:
+        workers: by NAMESPACE/NAME of a workload, its row; '' if its requests judge it.
+
+    Raises:
+        InvalidSpec: a text names no kind of failure, or no workload.
+    """
+    todo = ["write killed:NAMESPACE/NAME or crashed:NAMESPACE/NAME"]
+    accepted = []
+    for text in texts:
+        failure, _, name = text.partition(":")
+        if failure not in _ACCEPTABLE:
+            raise InvalidSpec(f"--accept takes killed or crashed, not '{failure}'", todo=todo)
+        if name not in workers and not more_rows:
+            guess = nearest(name, list(workers)) if workers else ""
+            raise InvalidSpec(f"--accept: there is no workload '{name}'{guess}", todo=todo)
+        accepted.append((failure, workers.get(name, "")))
+    return tuple(accepted)
+
+
+def read_baseline(path: Path) -> tuple[Cell, ...]:
+    """Return the cells in a report.json, or in the directory that holds it.
+
+    Raises:
+        InvalidSpec: the file cannot be read, or is not the report of a rehearsal.
+    """
+    todo = ["name the report.json of an earlier rehearsal, which --out keeps"]
+    file = path / "report.json" if path.is_dir() else path
+    try:
+        cells = map(old_rehearsals.upgrade_cell, json.loads(file.read_bytes())["cells"])
+        return TypeAdapter(tuple[Cell, ...]).validate_python(list(cells))
+    except OSError as error:
+        what = f"cannot read the baseline {path}: {error.strerror}"
+        raise InvalidSpec(what, todo=todo) from error
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
+        raise InvalidSpec(f"{path} has no table of a rehearsal", todo=todo) from error

@@ -1,0 +1,78 @@
+"""Measure for how long the containers of a cluster wait for a core, whoever has taken it.
+
+https://docs.kernel.org/accounting/psi.html
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.scenario.lab import Lab
+
+CGROUPS = Path("/sys/fs/cgroup")
+# Where Docker has the cgroup of a container: with cgroup v2, and beside v1.
+_PLACES = (
+    "system.slice/docker-{}.scope",
+    "docker/{}",
+    "unified/system.slice/docker-{}.scope",
+    "unified/docker/{}",
+)
+_EVERY = 0.25
+
+
+class WaitLog:
+    """The seconds in which the most starved node has waited, added up.
+
+    Attributes:
+        totals: times, each with the seconds until then. Empty if the kernel does not tell.
+    """
+
+    def __init__(self, files: Sequence[Path], now: Callable[[], float]) -> None:
+        self._files = files
+        self._now = now
+        self._last: dict[Path, float] = {}
+        self.totals: list[tuple[float, float]] = []
+
+    def note(self) -> None:
+        """Add the waits since the last call."""
+        seconds = {}
+        for file in self._files:
+            # A dead node has no cgroup, and a kernel may have the file without its content.
+            with contextlib.suppress(OSError):
+                seconds[file] = int(file.read_text().splitlines()[0].rpartition("=")[2]) / 1e6
+        if seconds:
+            waits = [total - self._last.get(file, total) for file, total in seconds.items()]
+            before = self.totals[-1][1] if self.totals else 0.0
+            self.totals.append((round(self._now(), 3), round(before + max(0, *waits), 3)))
+        self._last = seconds
+
+
+def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Path]:
+    """Return the files with the CPU pressure of containers."""
+    files = []
+    for container in container_ids:
+        files += [cgroups / place.format(container) / "cpu.pressure" for place in _PLACES]
+    return [file for file in files if file.exists()]
+
+
+@contextlib.contextmanager
+def record_waits(lab: Lab) -> Iterator[WaitLog]:
+    """Note the waits of the nodes for the time of a block, if they are containers on this host."""
+    nodes = lab.cluster.nodes if lab.cluster.shares_kernel else ()
+    container_ids = [Engine().inspect_container(node.name)["Id"] for node in nodes]
+    log = WaitLog(find_files(container_ids), lab.now)
+    stop = threading.Event()
+
+    def follow() -> None:
+        while not stop.wait(_EVERY):
+            log.note()
+
+    threading.Thread(target=follow, name="core-waits", daemon=True).start()
+    try:
+        yield log
+    finally:
+        stop.set()
