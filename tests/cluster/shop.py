@@ -39,13 +39,19 @@ def images() -> Path:
 
 
 def _build(suite: rootfs.Suite, target: Path) -> None:
-    context, files, base = target.parent / "context", target.parent / "files.tar", f"shop-{uuid.uuid4().hex}"
+    context, files = target.parent / "context", target.parent / "files.tar"
     shutil.copytree(FOLDER / "images", context)
     shutil.move(program("traefik", target.parent), context)
     hooks = [f"--essential-hook={_USER}", f"--customize-hook={_TRIM}"]
     rootfs.bootstrap(suite, files, _PACKAGES, hooks)
+    build_stages(files, context, target)
+
+
+def build_stages(files: Path, context: Path, target: Path) -> None:
+    """Save an image for each stage of a Dockerfile, whose argument BASE is a tar of a root file system."""
+    base = f"base-{uuid.uuid4().hex}"
     shell.run(["docker", "import", str(files), base])
-    stages = re.findall(r"^FROM .* AS (\w+)$", (context / "Dockerfile").read_text(), flags=re.MULTILINE)
+    stages = re.findall(r"^FROM .* AS ([\w-]+)$", (context / "Dockerfile").read_text(), flags=re.MULTILINE)
     names = [f"kubedrill.local/{stage}:1" for stage in stages]
     try:
         for stage, name in zip(stages, names, strict=True):

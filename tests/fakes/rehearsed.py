@@ -112,6 +112,7 @@ def evidence_of(
 ) -> Evidence:
     described = {name: TableRow(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()}
     names = Rows(tuple(described.values()), PROBES).by_name()
+    names["all"] = [row for row in names["all"] if row in rows]
     given = given_limits.parse_within(within, names, [*EVENTS, DRILL])
     return Evidence(
         rows=tuple(described[row] for row in rows),

@@ -417,7 +417,9 @@ class ScriptedCluster:
         elif verb == "delete" and stdin:
             titles = [_title(item) for item in yaml.safe_load_all(stdin)]
             self.pruned += titles
-            self._objects = [item for item in self._objects if _title(item) not in titles]
+            gone = [f"Pod {title.split()[1]}-" for title in titles if title.startswith("Deployment ")]
+            staying = [item for item in self._objects if _title(item) not in titles]
+            self._objects = [item for item in staying if not _title(item).startswith((*gone,))]
             return shell.Result(0, "", "")
         elif verb == "delete" and arguments[0] == "namespaces":
             self.early_deletions.append((arguments[1:], len(self.removed)))

@@ -274,12 +274,17 @@ class Referee:
 
     def _find_gaps(self, samples: Sequence[Sample], series: Series, window: Window) -> list[Gap]:
         """While requests fail by chance, a success over any connection shows a living pod."""
-        beside = []
-        for sample in self._list_others(series, window):
-            if sample.outcome == "ok" and _is_within(sample.start, self._by_chance):
-                beside.append(sample)
+        interval = series.lane.interval
+        successes = []
+        for other in self._list_others(series, window):
+            if other.outcome == "ok" and _is_within(other.start, self._by_chance):
+                successes.append((other.start - interval / 2, other.start + interval / 2))
+        changed = []
+        for sample in samples:
+            is_covered = sample.outcome != "ok" and _is_within(sample.start, successes)
+            changed.append(Sample(sample.start, sample.start, "ok") if is_covered else sample)
         start, end = window
-        return list(availability.gaps([*samples, *beside], series.lane.interval, end, start))
+        return list(availability.gaps(changed, interval, end, start))
 
     def _list_others(self, series: Series, window: Window) -> list[Sample]:
         others = [other for other in self._measured.series if other is not series]

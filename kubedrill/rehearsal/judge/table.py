@@ -42,10 +42,15 @@ class Claim:
 
 @dataclass(frozen=True)
 class JudgedCell:
-    """A cell, with the claims that gave it its state."""
+    """A cell, with the claims that gave it its state.
+
+    Args:
+        is_tested: whether a fault has reached a row that could notice it.
+    """
 
     cell: Cell
     claims: Sequence[Claim] = ()
+    is_tested: bool = False
 
 
 def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> list[JudgedCell]:
@@ -121,19 +126,25 @@ class _EventJudge:
         claims = list(self._claim_requests(measured, referee, wanted))
         if not requests and row.kind is not RowKind.PODS and not claims:
             claims.append(self._claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
-        if row.kind is RowKind.PODS and self._kind.nature is not Nature.DRILL:
+        if self._judges_containers(measured):
             wanted = {**wanted, CONTAINERS: 0}
             claims += self._claim_containers(measured, failed)
         allowed = cell_sentences.describe_limits(wanted)
         cell = replace(cell, limits=wanted, allowed=allowed)
         judged = _decide(replace(cell, state=self._name_harm(measured, cell)), claims)
-        return replace(judged, cell=self._explain(judged.cell, measured, referee, requests))
+        cell = self._explain(judged.cell, measured, referee, requests)
+        is_blind = row.is_shallow and self._kind.nature is Nature.DEPENDENCY
+        return JudgedCell(cell, claims, is_tested=is_hit and not is_blind)
 
     def _get_referee(self, measured: MeasuredRow) -> Referee:
         name = measured.row.name
         parts = dependencies.list_parts_for(name, self._event)
         before = limits.find_baseline(self._limits, name, self._kind)
         return Referee(measured, self._event, parts, self._conditions, self._waits, before)
+
+    def _judges_containers(self, measured: MeasuredRow) -> bool:
+        """A drill may kill containers on purpose."""
+        return measured.row.kind is RowKind.PODS and self._kind.nature is not Nature.DRILL
 
     def _list_limits(self, measured: MeasuredRow) -> dict[str, float]:
         if measured.row.kind is RowKind.SLOW:
@@ -156,6 +167,8 @@ class _EventJudge:
     def _judge_spared(self, cell: Cell, measured: MeasuredRow, referee: Referee) -> JudgedCell:
         """A fault may harm a row that it does not hit, so the row must have been watched."""
         claims = list(self._claim_requests(measured, referee, self._list_limits(measured)))
+        if self._judges_containers(measured):
+            claims += self._claim_containers(measured, ())
         open_claims = [claim for claim in claims if not claim.requirement.ok]
         return _decide(replace(cell, state="not hit"), open_claims)
 

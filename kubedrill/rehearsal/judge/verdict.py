@@ -18,8 +18,6 @@ from kubedrill.scenario import run_verdict
 from kubedrill.scenario.requirement_rules import AWAKE
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
-# The states of cells that have shown something.
-_SHOWN = {"ok", "suffers", "known", "no limit"}
 # Seconds. Quicker requests mostly wait for each other, and take little of a core.
 _SLOW = 0.05
 # The share of the wanted requests below which the result says so.
@@ -39,7 +37,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     judged = table.judge_table(rows, evidence)
     of_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
     of_cells = [claim.requirement for cell in judged for claim in cell.claims]
-    own = _judge_run(tuple(item.cell for item in judged), of_cells, of_drill, evidence)
+    own = _judge_run(judged, of_drill, evidence)
 
     outcomes = [own, *evidence.later_runs]
     worst = min(outcomes, key=lambda outcome: WORST_FIRST.index(outcome.verdict))
@@ -66,13 +64,13 @@ def outcome_of(run: Run) -> RunOutcome:
 
 
 def _judge_run(
-    cells: tuple[Cell, ...],
-    of_cells: Sequence[Requirement],
+    judged: Sequence[table.JudgedCell],
     of_drill: Sequence[Requirement],
     evidence: Evidence,
 ) -> RunOutcome:
     """Return the worse of what the table says, and what a drill or the run itself says."""
-    by_table = _judge_table(cells, of_cells, has_drill=bool(of_drill))
+    by_table = _judge_table(judged, has_drill=bool(of_drill))
+    cells = by_table.cells
     if not (of_drill or evidence.ending.error or evidence.doubts):
         return by_table
     rest = run_verdict.judge(evidence.ending, of_drill, evidence.doubts)
@@ -84,17 +82,16 @@ def _judge_run(
     return by_table
 
 
-def _judge_table(
-    cells: tuple[Cell, ...], requirements: Sequence[Requirement], *, has_drill: bool
-) -> RunOutcome:
+def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunOutcome:
+    cells = tuple(item.cell for item in judged)
     states = {cell.state for cell in cells}
     if "failed" in states:
         return RunOutcome("failed", "", _count(cells), cells, by_cells=True)
     if states & {"undecided", "not played"}:
-        causes = {item.undecided for item in requirements if item.undecided}
+        causes = {claim.requirement.undecided for item in judged for claim in item.claims} - {""}
         cause: Cause = "busy" if causes == {"busy"} else "other"
         return RunOutcome("inconclusive", cause, _count(cells), cells, by_cells=True)
-    if states & _SHOWN or has_drill:
+    if has_drill or any(item.is_tested for item in judged):
         return RunOutcome("passed", "", _count(cells), cells, by_cells=True)
     reason = "no event has reached a row that could measure it"
     return RunOutcome("inconclusive", "other", reason, cells)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from kubedrill.kube import objects
+from kubedrill.application.pods import all_containers
 from kubedrill.kube.objects import Object
 from kubedrill.probes import url_secrets
 from kubedrill.scenario.lab import Lab
@@ -27,13 +27,9 @@ def one_line(lines: Sequence[str], secrets: Collection[str]) -> str:
 def read_log(lab: Lab, pod: Object, *flags: str) -> list[str]:
     """Return the lines that the containers of a pod have printed. `flags` are those of kubectl."""
     metadata = pod["metadata"]
-    statuses = [
-        *(pod.get("status", {}).get("initContainerStatuses") or ()),
-        *objects.containers(pod),
-    ]
     lines = []
-    for status in statuses:
-        which = (f"--namespace={metadata['namespace']}", f"--container={status['name']}")
+    for container in all_containers(pod["spec"]):
+        which = (f"--namespace={metadata['namespace']}", f"--container={container['name']}")
         result = lab.kubectl("logs", metadata["name"], *which, *flags, check=False)
         if result.status == 0 and not result.stdout.startswith(_OF_KUBELET):
             lines += result.stdout.strip().splitlines()

@@ -8,7 +8,10 @@ from pathlib import Path
 
 import pytest
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal.judge.limits import UserLimits, read_baseline
+from kubedrill.rehearsal.evidence import PlayedEvent, RowKind, Setback
+from kubedrill.rehearsal.judge import limits
+from kubedrill.rehearsal.plan.given_limits import read_baseline
+from kubedrill.results import sentences
 from kubedrill.results.run import Cell
 from rehearsed import CART, DB, cell, event, judge, kind_of, requests
 
@@ -48,8 +51,7 @@ def test_a_known_cell_keeps_its_findings_and_serves_as_the_next_baseline() -> No
     ],
 )
 def test_how_far_a_limit_is_widened(name: str, kind: str, wanted: float, allowed: float) -> None:
-    limits = UserLimits(baseline=(replace(BAD, event=name),))
-    assert limits.allowed(CART, kind_of(name), kind, wanted) == pytest.approx(allowed, abs=0.011)
+    assert limits.widen(BAD, kind_of(name), kind, wanted) == pytest.approx(allowed, abs=0.011)
 
 
 def test_a_single_failed_request_can_be_known() -> None:
@@ -89,6 +91,36 @@ def test_a_check_that_failed_before_is_known() -> None:
     assert known.verdict == "passed"
     rollout = event("rollout", verify_problem="lost")
     assert judge(requests(), rollout, baseline=before).verdict == "failed"
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "kind", "state"),
+    [
+        ("refused", "timeout", RowKind.REQUEST, "known"),
+        ("refused", "404", RowKind.REQUEST, "failed"),
+        ("refused", "503", RowKind.REQUEST, "failed"),
+        ("timeout", "503", RowKind.ROUTE, "known"),
+        ("404", "404", RowKind.REQUEST, "known"),
+        ("404", "500", RowKind.REQUEST, "failed"),
+        ("404", "refused", RowKind.REQUEST, "failed"),
+    ],
+)
+def test_requests_must_fail_in_the_same_way(
+    before: str, now: str, kind: RowKind, state: str
+) -> None:
+    baseline = [cell(requests([200], failure=before), "drain", kind=kind)]
+    assert cell(requests([200], failure=now), "drain", kind=kind, baseline=baseline).state == state
+
+
+def test_a_blocked_drain_does_not_excuse_pods_that_never_return() -> None:
+    before = judge(requests(), event("drain", problem="blocked", setback=Setback.BLOCKED)).cells
+    assert judge(requests(), event("drain", problem="gone"), baseline=before).verdict == "failed"
+
+
+def test_a_known_problem_does_not_pass_the_events_that_it_prevents() -> None:
+    events = (event("drain", problem="gone"), PlayedEvent(kind_of("node-failure"), None))
+    run = judge(requests(), *events, baseline=judge(requests(), *events).cells)
+    assert sentences.headline(run) == "INCONCLUSIVE: not all events were played: node-failure"
 
 
 def test_a_baseline_is_a_report_or_its_directory(tmp_path: Path) -> None:

@@ -12,26 +12,24 @@ from kubedrill.rehearsal.evidence import (
     EventPart,
     Eviction,
     PlayedEvent,
-    RowKind,
+    Setback,
 )
-from kubedrill.rehearsal.judge import causes, verdict
+from kubedrill.rehearsal.judge import causes
 from kubedrill.report import cells
+from kubedrill.results import sentences
 from kubedrill.results.run import Cell
-from kubedrill.scenario.run_verdict import Excuse
 from rehearsed import (
     CART,
     DB,
     DRILL,
     HIT,
-    by_lane,
     cell,
     event,
-    evidence_of,
     judge,
     kind_of,
     manifests,
-    measured,
     requests,
+    waiting,
 )
 from shop_objects import BUDGET, SERVICE, deployment
 
@@ -48,10 +46,8 @@ CART_DOWN = EventPart(
     "shop/cart is down", 30, (DB,), end=40, held=(30, 35), dependency=Dependency(CART, 0)
 )
 DEPENDENCY = event("dependency", DB_DOWN, DB_SLOW, CART_DOWN)
-# The cores were busy all the time, and the hypervisor took half of them.
-BUSY = Conditions(cpu=((0, CpuTime(0, 0, 0)), (60, CpuTime(12000, 0, 0))))
-STOLEN = Conditions(cpu=((0, CpuTime(0, 0, 0)), (60, CpuTime(12000, 3000, 6000))))
-IDLE = Conditions(cpu=((0, CpuTime(0, 0, 0)), (60, CpuTime(12000, 9000, 0))))
+TIMEOUTS = requests(TWO_SECONDS, failure="timeout")
+BUSY = waiting(0.6)
 
 
 class TestFigures:
@@ -68,9 +64,8 @@ class TestFigures:
         assert shown.p99 == 0.5
 
     def test_a_cell_without_failures_has_only_a_latency(self) -> None:
-        assert cell(requests(), "drain") == Cell(
-            CART, "drain", "ok", 400, p99=0.01, allowed="no failed request"
-        )
+        limit = {"allowed": "no failed request", "limits": {"downtime": 0}}
+        assert cell(requests(), "drain") == Cell(CART, "drain", "ok", 400, p99=0.01, **limit)
 
     def test_without_any_response_there_is_no_latency(self) -> None:
         assert cell(requests(range(100, 500)), "drain").p99 is None
@@ -103,6 +98,7 @@ class TestLimits:
             ("drain", TWO_SECONDS, ["all 10%"], "ok"),
             ("drain", TWO_SECONDS, ["all 1%"], "failed"),
             ("drain", TWO_SECONDS, ["all p99 1s"], "failed"),
+            ("drain", TWO_SECONDS, ["all 1m", "all p99 1s"], "failed"),
             ("drain", [], ["all p99 5ms"], "failed"),
             ("drain", [], ["all p99 50ms"], "ok"),
             ("drain", TWO_SECONDS, ["all 2.05s"], "undecided"),
@@ -118,9 +114,8 @@ class TestLimits:
         judged = cell(requests(TWO_SECONDS), "drain", within=["all 2.05s", "all 1%"])
         assert (judged.state, judged.missed) == ("failed", ("failures",))
 
-    @pytest.mark.parametrize("within", [[], ["all p99 1s"]])
-    def test_an_outage_that_no_limit_judges_is_not_called_a_pass(self, within: list[str]) -> None:
-        judged = cell(requests(range(100, 480)), DRILL, within=within)
+    def test_an_outage_that_no_limit_judges_is_not_called_a_pass(self) -> None:
+        judged = cell(requests(range(100, 480)), DRILL)
         assert judged.state == "no limit"
         assert cells.lines(judged)[0] == "no limit: down 38.0 s"
 
@@ -128,7 +123,7 @@ class TestLimits:
         samples, within = requests(range(200, 240)), ["all 2s"]
         judged = cell(samples, "node-failure", within=within)
         assert judged.state == "undecided"
-        assert judged.notes[0].startswith("longest outage 4.01 s, but 40 requests in a row may")
+        assert judged.doubt.endswith("may all have gone to dead pods by chance")
         assert cell(samples, event("node-failure", CRASH), within=within).state == "failed"
         assert cell(samples, "drain", within=within).state == "failed"
 
@@ -139,6 +134,17 @@ class TestLimits:
         assert (run.verdict, run.requirements) == ("inconclusive", ())
         assert cell(requests(TWO_SECONDS), elsewhere).state == "failed"
 
+    def test_a_row_that_was_spared_must_have_been_watched(self) -> None:
+        elsewhere = event("drain", replace(HIT, hit=()))
+        assert cell(requests(unsent=range(200, 250)), elsewhere).state == "undecided"
+
+    def test_a_limit_on_a_row_that_is_missing_is_undecided(self) -> None:
+        run = judge(requests(), event("drain"), within=["shop/db 1m"])
+        assert [judged.state for judged in run.cells] == ["ok", "undecided"]
+        why = "--within sets a limit for it, and it was not measured"
+        assert sentences.headline(run) == f"INCONCLUSIVE: shop/db has no verdict for drain: {why}"
+        assert judge(requests(), event("drain"), within=["rollout shop/db 1m"]).verdict == "passed"
+
     def test_an_event_that_was_not_played_has_no_figures(self) -> None:
         unplayed = PlayedEvent(kind_of("drain"), None)
         assert cell(requests(TWO_SECONDS), unplayed) == Cell(CART, "drain", "not played")
@@ -147,99 +153,91 @@ class TestLimits:
         run = judge(requests(), event("drain"), event("node-failure"), within=["drain all 1%"])
         assert [requirement.text for requirement in run.requirements] == [
             "shop/cart: at most 1 % of requests fail (drain)",
-            "drain: the event ends",
-            "shop/cart: no outage longer than 5 s (node-failure)",
-            "node-failure: the event ends",
+            "shop/cart: no outage over 5 s (node-failure)",
         ]
         first = run.requirements[0].rule
         assert (first["lane"], first["event"]) == ("own-shop-cart-80", "drain")
 
 
 class TestExcuses:
-    def test_a_busy_host_leaves_a_missed_limit_undecided(self) -> None:
-        run = judge(requests(TWO_SECONDS), event("drain"), conditions=BUSY)
+    def test_waits_for_a_core_leave_timeouts_undecided(self) -> None:
+        run = judge(TIMEOUTS, event("drain"), conditions=BUSY)
         assert (run.verdict, run.cause, run.cells[0].state) == ("inconclusive", "busy", "undecided")
-        assert run.cells[0].notes[0].startswith("longest outage 2.01 s")
-        assert "; the host's CPU was 100% busy" in run.cells[0].notes[0]
-        assert cell(requests(TWO_SECONDS), "drain", conditions=IDLE).state == "failed"
+        assert sentences.verdict(run).endswith("waited for a core: too busy for a verdict")
         assert cell(requests(), "drain", conditions=BUSY).state == "ok"
 
     @pytest.mark.parametrize(
-        ("limit", "when_busy"),
+        "conditions",
+        [waiting(0.4), waiting(1, until=21), waiting(1, since=21), Conditions()],
+        ids=["short waits", "only at first", "only later", "none"],
+    )
+    def test_each_timeout_needs_its_own_wait(self, conditions: Conditions) -> None:
+        assert cell(TIMEOUTS, "drain", conditions=conditions).state == "failed"
+
+    @pytest.mark.parametrize(
+        ("idle", "stolen", "waits", "state"),
         [
-            ("1s", "undecided"),
-            ("0.1s", "failed"),
-            ("0.001%", "undecided"),
-            ("p99 200ms", "undecided"),
-            ("p99 20ms", "failed"),
+            pytest.param(0, 0, (), "undecided", id="full cores, if the kernel tells no more"),
+            pytest.param(3000, 0, (), "failed", id="there was CPU to spare"),
+            pytest.param(0, 0, ((0, 0), (60, 6)), "failed", id="full cores that gave way"),
+            pytest.param(3000, 6000, ((0, 0), (60, 6)), "undecided", id="the hypervisor"),
         ],
     )
-    def test_only_stolen_cores_explain_a_long_delay(self, limit: str, when_busy: str) -> None:
-        samples = requests(TWO_SECONDS, slow=range(300, 320))
-        within = ["all 1m", f"all {limit}"]
-        assert cell(samples, "drain", within=within, conditions=BUSY).state == when_busy
-        assert cell(samples, "drain", within=within, conditions=STOLEN).state == "undecided"
+    def test_who_took_the_cores(self, idle: int, stolen: int, waits: tuple, state: str) -> None:
+        cpu = ((0, CpuTime(0, 0, 0)), (60, CpuTime(12000, idle, stolen)))
+        assert cell(TIMEOUTS, "drain", conditions=Conditions(cpu=cpu, waits=waits)).state == state
 
-    def test_a_busy_host_refuses_no_connection(self) -> None:
-        samples = requests(TWO_SECONDS, detail="connection refused")
-        assert cell(samples, "drain", conditions=BUSY).state == "failed"
+    @pytest.mark.parametrize(("limit", "state"), [("250ms", "undecided"), ("150ms", "failed")])
+    def test_a_wait_excuses_only_its_own_part_of_a_latency(self, limit: str, state: str) -> None:
+        samples = requests(slow=range(300, 320))
+        assert cell(samples, "drain", within=[f"all p99 {limit}"], conditions=BUSY).state == state
 
     @pytest.mark.parametrize(("down", "state"), [((19, 30), "failed"), ((30, 40), "undecided")])
     def test_a_busy_host_does_not_excuse_dead_nodes(self, down: tuple, state: str) -> None:
         conditions = replace(BUSY, nodes_down={CART: (down,)})
-        assert cell(requests(TWO_SECONDS), "drain", conditions=conditions).state == state
+        assert cell(TIMEOUTS, "drain", conditions=conditions).state == state
 
-    @pytest.mark.parametrize(("service", "state"), [(DB, "failed"), (CART, "undecided")])
-    def test_busy_cores_do_not_excuse_a_route_whose_service_refuses(
-        self, service: str, state: str
-    ) -> None:
-        samples = {
-            CART: requests(TWO_SECONDS, detail="HTTP 503"),
-            DB: requests(TWO_SECONDS, detail="connection refused"),
-        }
-        record = evidence_of(samples, event("drain"), conditions=BUSY)
-        route = replace(record.rows[0], kind=RowKind.ROUTE, service=service)
-        record = replace(record, rows=(route, record.rows[1]))
-        run = verdict.judge(measured(samples), by_lane(samples), record)
-        assert run.cells[0].state == state
-
-    @pytest.mark.parametrize(
-        ("outcome", "slow", "idle", "state"),
-        [
-            pytest.param("unknown", [205], 0, "undecided", id="a starved pod"),
-            pytest.param("unknown", [205], 500, "failed", id="there was CPU to spare"),
-            pytest.param("unknown", [230], 0, "failed", id="the other requests were fast"),
-            pytest.param("failed", [205], 0, "failed", id="an error is no timeout"),
-        ],
-    )
-    def test_a_timeout_beside_slow_responses_on_full_cores(
-        self, outcome: str, slow: list[int], idle: int, state: str
-    ) -> None:
-        samples = requests(slow=slow)
-        samples[200] = replace(samples[200], end=21, outcome=outcome)
-        full = ((15, CpuTime(3000, 3000, 0)), (25, CpuTime(5000, 3000 + idle, 0)))
-        cpu = ((0, CpuTime(0, 0, 0)), *full, (60, CpuTime(12000, 9000, 0)))
-        assert cell(samples, "drain", conditions=Conditions(cpu=cpu)).state == state
+    def test_a_busy_host_does_not_excuse_the_loss_of_all_pods(self) -> None:
+        samples = requests(range(100, 300), failure="timeout")
+        assert cell(samples, event("node-failure", CRASH), conditions=BUSY).state == "failed"
 
     def test_slow_nodes_excuse_every_missed_limit_and_later_requests(self) -> None:
         slow = Conditions(slowdown=4)
-        refused = requests(TWO_SECONDS, detail="connection refused")
-        run = judge(refused, event("drain"), conditions=slow)
+        run = judge(requests(TWO_SECONDS), event("drain"), conditions=slow)
         assert (run.cause, run.cells[0].state) == ("other", "undecided")
         late = requests(unsent=range(200, 250))
         assert cell(late, "drain").state == "undecided"
         assert cell(late, "drain", conditions=slow).state == "ok"
 
-    def test_heavy_samplers_excuse_a_missed_limit(self) -> None:
-        conditions = Conditions(heavy_samplers=Excuse("the sampler was heavy", "other"))
-        judged = cell(requests(TWO_SECONDS), "drain", conditions=conditions)
-        assert judged.notes[0].endswith("; the sampler was heavy")
-
     def test_a_dead_probe_node_explains_missing_samples_but_no_failure(self) -> None:
         conditions = Conditions(unsampled={CART: "its node was down"})
         run = judge(requests(unsent=range(200, 250)), event("drain"), conditions=conditions)
-        assert (run.cause, run.requirements[0].excuse) == ("other", "its node was down")
+        doubt = "no request was sent for 5.1 s: its node was down"
+        assert (run.cause, run.requirements[0].excuse) == ("other", doubt)
         assert cell(requests(TWO_SECONDS), "drain", conditions=conditions).state == "failed"
+
+    def test_a_probe_that_has_ended_is_no_busy_host(self) -> None:
+        assert judge(requests(unsent=range(200, 600)), event("drain")).cause == "other"
+
+    @pytest.mark.parametrize(
+        ("setback", "failure", "state"),
+        [
+            (Setback.STILL_FAILING, "timeout", "undecided"),
+            (Setback.STILL_FAILING, "500", "failed"),
+            (Setback.NOT_READY, "timeout", "undecided"),
+            (Setback.NOT_STARTED, "timeout", "failed"),
+            (Setback.BLOCKED, "timeout", "failed"),
+        ],
+    )
+    def test_an_event_whose_time_ran_out(self, setback: Setback, failure: str, state: str) -> None:
+        stuck = event(DRILL, problem="stuck", setback=setback, failing_rows=(CART,))
+        samples = requests(range(400, 500), failure=failure)
+        assert judge(samples, stuck, conditions=BUSY).cells[-1].state == state
+        assert judge(samples, stuck).cells[-1].state == "failed"
+
+    def test_a_pod_without_a_node_blames_nobody(self) -> None:
+        run = judge(requests(), event("rollout", problem="stuck", setback=Setback.NO_ROOM))
+        assert (run.verdict, run.cause) == ("inconclusive", "other")
 
 
 class TestExplanations:
@@ -247,6 +245,7 @@ class TestExplanations:
         judged = cell(requests(range(100, 300)), event("node-failure", CRASH))
         assert judged.rules == ("one-replica",)
         assert judged.notes == (
+            "200 refused",
             "shop/cart: it has one pod (one-replica, a.yaml:1); "
             "fix: two replicas on different nodes",
             "with Kubernetes' defaults it would be down for about 6 minutes",
@@ -257,9 +256,9 @@ class TestExplanations:
     def test_findings_are_cited_only_for_failed_requests_of_their_own_service(self) -> None:
         assert cell(requests(TWO_SECONDS), "drain", within=["all 5s"]).notes == ()
         assert cell(requests(), "drain", within=["all p99 5ms"]).notes == ()
-        assert cell(requests(TWO_SECONDS), "drain", conditions=BUSY).rules
+        assert cell(TIMEOUTS, "drain", conditions=BUSY).rules
         database = judge({DB: requests(TWO_SECONDS)}, event("drain")).cells[0]
-        assert (database.rules, database.notes) == ((), (causes.UNKNOWN,))
+        assert (database.rules, database.causes) == ((), (causes.UNKNOWN,))
 
     @pytest.mark.parametrize(
         ("failed", "eviction", "words"),
@@ -277,7 +276,7 @@ class TestExplanations:
 
     @pytest.mark.parametrize("failed", [range(100, 240), range(241, 340)])
     def test_an_outage_that_did_not_wait_for_the_eviction_is_no_longer(self, failed: range) -> None:
-        assert len(cell(requests(failed), event("node-failure", CRASH)).notes) == 1
+        assert len(cell(requests(failed), event("node-failure", CRASH)).notes) == 2
 
     def test_the_outage_that_waited_counts_among_others(self) -> None:
         samples = requests([*range(100, 110), *range(235, 340)])
@@ -313,10 +312,10 @@ class TestDependencies:
         assert cell(samples, DEPENDENCY, within=["all 1s"]).state == "suffers"
         run = judge(samples, DEPENDENCY, within=["dependency all 1s"], application=NO_FINDINGS)
         assert run.cells[0].state == "failed"
-        assert run.cells[0].notes == ("while shop/db is down, 50 of 50 requests fail",)
+        assert run.cells[0].causes == ("while shop/db is down, 50 of 50 requests fail",)
         first = run.requirements[0]
-        assert first.text == "shop/cart: no outage longer than 1 s (while shop/db is down)"
-        assert [requirement.ok for requirement in run.requirements] == [False, True, True]
+        assert first.text == "shop/cart: no outage over 1 s (while shop/db is down)"
+        assert [requirement.ok for requirement in run.requirements] == [False, True]
 
     @pytest.mark.parametrize(
         ("cart_fails", "database_fails", "is_named"),
@@ -334,21 +333,25 @@ class TestDependencies:
         drain = event("drain", replace(HIT, start=40))
         run = judge(samples, drain, DEPENDENCY, application=NO_FINDINGS)
         needs = "it needs shop/db, whose requests failed, too"
-        assert run.cells[0].notes == (needs if is_named else causes.UNKNOWN,)
+        assert run.cells[0].causes == (needs if is_named else causes.UNKNOWN,)
 
 
 class TestChecks:
     def test_a_blocked_drain_fails_and_cites_the_budget(self) -> None:
         budget = {**BUDGET, "spec": {**BUDGET["spec"], "maxUnavailable": 0}}
         application = manifests(deployment(1), SERVICE, budget)
-        run = judge(requests(), event("drain", problem="blocked"), application=application)
+        run = judge(
+            requests(),
+            event("drain", problem="blocked", setback=Setback.BLOCKED),
+            application=application,
+        )
         served, ended = run.cells
         assert (run.verdict, served.state) == ("failed", "ok")
         assert (ended.service, ended.event, ended.state) == ("the event ends", "drain", "failed")
         problem, finding = ended.notes
         assert (problem, "(never-evicted, a.yaml:" in finding) == ("blocked", True)
         last = run.requirements[-1]
-        assert (last.text, last.measured) == ("drain: the event ends", "blocked")
+        assert (last.text, last.measured) == ("the event ends: it passes (drain)", "blocked")
         stuck = judge(requests(), event("rollout", problem="stuck"), application=application)
         assert stuck.cells[-1].notes == ("stuck",)
 
@@ -359,11 +362,12 @@ class TestChecks:
             event("node-failure"),
         ]
         run = judge(requests(), *events)
-        assert [judged for judged in run.cells if judged.service != CART] == [
-            Cell("--verify", "rollout", "ok"),
-            Cell("--verify", "drain", "failed", missed=("check",), notes=("data is lost",)),
+        found = [judged for judged in run.cells if judged.service == "--verify"]
+        assert [(judged.event, judged.state, judged.missed, judged.notes) for judged in found] == [
+            ("rollout", "ok", (), ()),
+            ("drain", "failed", ("check",), ("data is lost",)),
         ]
-        checks = [item for item in run.requirements if "--verify passes" in item.text]
+        checks = [item for item in run.requirements if item.text.startswith("--verify")]
         assert [(item.ok, item.measured) for item in checks] == [
             (True, "yes"),
             (False, "data is lost"),

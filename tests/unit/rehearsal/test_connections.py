@@ -28,13 +28,27 @@ def test_a_reset_of_a_kept_connection_fails_a_rollout() -> None:
     run = judge_both(requests(), requests({200, 300}))
     (found,) = run.cells
     assert (run.verdict, found.state, found.failed, found.kept_failed) == ("failed", "failed", 2, 2)
-    assert found.notes[0] == causes.ONLY_KEPT
 
 
-def test_the_figures_are_those_of_new_connections_unless_kept_ones_fare_worse() -> None:
-    (found,) = judge_both(requests({200, 201, 202}), requests({200})).cells
-    assert (found.failed, found.kept_failed, found.kept_requests) == (3, 1, 400)
-    assert causes.ONLY_KEPT not in found.notes
+def test_a_cell_counts_the_requests_of_both_kinds_of_connection() -> None:
+    (found,) = judge_both(requests({200, 201, 202}), requests({200}, failure="cut-off")).cells
+    assert (found.failed, found.requests, found.kept_failed, found.kept_requests) == (
+        4,
+        800,
+        1,
+        400,
+    )
+    assert found.notes[0] == "3 refused, 1 cut off"
+
+
+def test_a_share_holds_for_each_kind_of_connection_alone() -> None:
+    assert judge_both(requests(), requests(range(200, 206)), within=["all 1%"]).verdict == "failed"
+
+
+@pytest.mark.parametrize(("name", "state"), [("node-failure", "ok"), ("drain", "failed")])
+def test_after_a_crash_any_success_shows_a_living_pod(name: str, state: str) -> None:
+    unlucky = requests(range(110, 180))
+    assert judge_both(requests(), unlucky, name, within=["all 5s"]).cells[0].state == state
 
 
 def judge_crash(new: set[int], kept: set[int]) -> Cell:
@@ -80,12 +94,6 @@ def test_a_slow_request_counts_if_it_is_open_during_the_event(start: int, state:
     assert slow_cell(start).state == state
 
 
-def test_a_request_that_was_cut_off_names_the_grace_period() -> None:
-    (note,) = slow_cell(20).notes
-    assert note.startswith("a request of 4 s was cut off; fix: ")
-    assert "terminationGracePeriodSeconds" in note
-
-
 def test_a_percentage_excuses_slow_requests() -> None:
     assert slow_cell(20, within=[f"{CART} 5%"]).state == "ok"
     assert slow_cell(20, within=[f"{CART} 1%"]).state == "failed"
@@ -122,14 +130,15 @@ def test_mistakes(cluster: ScriptedCluster, settings: dict[str, object], reason:
         cluster.rehearse(*application("web", 2), **settings)
 
 
-@pytest.mark.parametrize(("evicted", "state"), [(20, "ok"), (16, "undecided")])
-def test_a_few_unlucky_requests_before_the_eviction_are_no_outage(evicted: int, state: str) -> None:
-    """Two requests a second, of which those from 11 s to 18 s fail."""
-    samples = requests(range(110, 180))[::5]
-    crash = EventPart(
-        "it dies", 10, (CART,), end=50, eviction=Eviction(evicted, 40, {CART: 0}, (), 15)
-    )
-    assert cell(samples, event("node-failure", crash)).state == state
+@pytest.mark.parametrize(("evicted", "state"), [(20, "undecided"), (16, "failed")])
+def test_a_few_failures_before_the_eviction_prove_no_outage(evicted: int, state: str) -> None:
+    """Five requests a second, of which those from 11 s to 18 s fail."""
+    samples = requests(range(110, 180))[::2]
+    crash = EventPart("it dies", 10, (CART,), end=50, eviction=Eviction(evicted, 40, {CART: 0}))
+    record = evidence_of([CART], event("node-failure", crash))
+    run = measured({CART: samples})
+    run = replace(run, lanes=(replace(run.lanes[0], interval=0.2),))
+    assert verdict.judge(run, by_lane({CART: samples}), record).cells[0].state == state
 
 
 def test_the_probe_pod_gets_the_addresses_of_services(cluster: ScriptedCluster) -> None:

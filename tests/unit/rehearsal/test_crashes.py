@@ -6,11 +6,10 @@ from dataclasses import replace
 
 import pytest
 from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, RowKind
-from kubedrill.rehearsal.judge import causes
+from kubedrill.rehearsal.judge import crashes, wording
 from kubedrill.report import cells
 from kubedrill.results import sentences
 from kubedrill.results.run import Cell
-from kubedrill.scenario.request_rules import RequestLimit
 from rehearsed import CART, DB, HIT, cell, event, judge, requests
 from scripted_cluster import ScriptedCluster, application
 
@@ -26,7 +25,7 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
     run = judge(requests(range(120, 180, 4)), CRASH)
     (judged,) = run.cells
     assert (judged.crash_share, judged.crash_seconds) == (25, 6)
-    assert (cells.line(judged), judged.notes) == ("PASS 25 % lost for 6 s", (causes.UNAVOIDABLE,))
+    assert (cells.line(judged), judged.notes) == ("PASS 25% for 6 s", (crashes.UNAVOIDABLE,))
     assert (
         judged.allowed == "no outage over 5 s, and recovery within 5 s after the node is NotReady"
     )
@@ -52,16 +51,14 @@ def test_an_application_must_recover_while_the_node_is_dead(failed: range, state
 def test_no_recovery_is_named_as_the_reason() -> None:
     run = judge(NEVER_RECOVERS, CRASH)
     assert (run.verdict, cells.line(run.cells[0])) == ("failed", "FAIL no recovery")
-    assert causes.UNAVOIDABLE not in run.cells[0].notes
+    assert crashes.UNAVOIDABLE not in run.cells[0].notes
     harm = "shop/cart went on losing requests during node-failure"
     assert sentences.verdict(run).startswith(
         f"{harm} (allowed: until 5 s after the node is NotReady)"
     )
     missed = run.requirements[1]
-    assert missed.text == "shop/cart: it has recovered (while it happens, 5 s after NotReady)"
-    assert missed.measured == "17 of 70 requests failed from then on"
-    limit = RequestLimit.of(missed)
-    assert (limit.kind, limit.lane, limit.between) == ("failures", "own-shop-cart-80", (23, 30))
+    assert missed.text.endswith("within 5 s after the node is NotReady (while it happens)")
+    assert (missed.measured, missed.rule["between"]) == ("requests went on failing", [18, 30])
 
 
 def test_slow_nodes_get_more_time_to_recover() -> None:
@@ -82,12 +79,29 @@ def test_a_users_limit_replaces_both_defaults_of_a_crash() -> None:
 
 
 @pytest.mark.parametrize(
-    ("missed", "state"), [("recovery", "known"), ("downtime", "known"), ("latency", "failed")]
+    ("missed", "limits", "state"),
+    [
+        pytest.param("recovery", {"recovery": 5}, "known", id="the same"),
+        pytest.param("downtime", {"recovery": 5}, "failed", id="an outage that ended"),
+        pytest.param("downtime", {}, "known", id="e010544 did not tell these apart"),
+        pytest.param("latency", {}, "failed", id="another limit"),
+    ],
 )
-def test_a_baseline_that_did_not_recover_excuses_it(missed: str, state: str) -> None:
-    baseline = [Cell(CART, "node-failure", "failed", 400, 50, 9, missed=(missed,))]
+def test_a_baseline_that_did_not_recover_excuses_it(missed: str, limits: dict, state: str) -> None:
+    baseline = [Cell(CART, "node-failure", "failed", 400, 50, 9, missed=(missed,), limits=limits)]
     assert cell(NEVER_RECOVERS, CRASH, baseline=baseline).state == state
     assert cell(requests(UNTIL_NOT_READY), CRASH, baseline=baseline).state == "ok"
+
+
+def test_a_known_outage_may_end_a_little_after_the_time_to_recover() -> None:
+    before = cell(requests(range(100, 220)), CRASH)
+    assert before.missed == ("downtime",)
+    assert cell(requests(range(100, 250)), CRASH, baseline=[before]).state == "known"
+
+
+def test_a_client_that_is_down_again_after_its_recovery_fails() -> None:
+    samples = requests([*range(100, 180), *range(210, 490)])
+    assert cell(samples, CRASH, kind=RowKind.CLIENT).missed == ("downtime",)
 
 
 def test_a_client_may_wait_for_a_dead_pod_while_another_one_is_left() -> None:
@@ -115,7 +129,7 @@ def test_ready_pods_are_judged_only_by_a_limit_with_their_name() -> None:
 @pytest.mark.parametrize("kind", [RowKind.HEALTH, RowKind.CONNECTION])
 def test_a_shallow_request_cannot_pass_a_dependency(kind: RowKind) -> None:
     run = judge(requests(), DB_IS_DOWN, kind=kind)
-    assert (run.cells[0].state, run.cells[0].notes) == ("not measured", (causes.SHALLOW,))
+    assert (run.cells[0].state, run.cells[0].notes) == ("not measured", (wording.SHALLOW,))
     assert (run.verdict, run.reason) == (
         "inconclusive",
         "no event has reached a row that could measure it",
@@ -152,7 +166,7 @@ class TestResult:
         [
             ({}, "FAIL down 2.0 s"),
             ({"downtime": 0.4}, "FAIL 20 lost"),
-            ({"missed": ("failures",)}, "FAIL 20.0 % lost"),
+            ({"missed": ("failures",)}, "FAIL 20.0% lost"),
             ({"missed": ("latency",), "p99": 0.5}, "FAIL p99 500 ms"),
             ({"state": "ok", "failed": 0, "missed": ()}, "PASS"),
             ({"state": "suffers"}, "suffers"),
@@ -178,7 +192,8 @@ class TestResult:
     def test_the_first_sentence_is_about_the_first_row_that_failed(self) -> None:
         samples = {CART: requests(range(200, 220)), DB: requests(range(200, 300))}
         sentence = (
-            "shop/cart was down for 2.0 s during drain (allowed: 0 s); 2 cells of the table failed"
+            "shop/cart was down for 2.0 s during drain (allowed: 0 s); 20 refused; "
+            "2 cells of the table failed"
         )
         assert sentences.verdict(judge(samples, event("drain"))) == sentence
         sound = judge(requests(), event("drain"))

@@ -67,7 +67,7 @@ class TestEvents:
         assert crash.eviction.default_delays == {"shop/web": 340}
         assert "would be down for about 6 minutes" in notes_of(result, "shop/web")[-1]
         told = [step for step in result.run.steps if step.kind == "fail"]
-        assert told[0].text.startswith("NOT MET: own-shop-web-80: never down (drain)")
+        assert told[0].text.startswith("NOT MET: own-shop-web-80: no failed request (drain)")
 
     def test_parts_follow_each_other_without_a_gap(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*WEB, event=("drain",))
@@ -134,11 +134,23 @@ class TestEvents:
         cluster.rehearse(*DATABASE, event=("zone-failure",))
         assert cluster.did[:2] == ["Partition worker-2", "Partition worker-3"]
 
-    def test_without_zones_nothing_passes(self, cluster: ScriptedCluster) -> None:
+    def test_without_zones_their_event_is_left_out_unless_the_user_asks_for_it(
+        self, cluster: ScriptedCluster
+    ) -> None:
         cluster.zones = {"worker-1": "a", "worker-2": "a"}
-        result = cluster.rehearse(*WEB, event=("zone-failure",))
-        assert (result.run.verdict, cluster.did) == ("inconclusive", [])
+        result = cluster.rehearse(*WEB, event=("zone-failure", "rollout"))
+        assert states(result) == {"zone-failure": "not played", "rollout": "ok"}
+        assert result.run.verdict == "inconclusive"
+        result = cluster.rehearse(*WEB)
+        assert (result.run.verdict, "zone-failure" in states(result)) == ("passed", False)
         assert result.run.notes[0].startswith("zone-failure is left out")
+
+    def test_sampling_ends_before_the_application_is_removed(
+        self, cluster: ScriptedCluster
+    ) -> None:
+        cluster.never_ready = {"all Services respond"}
+        cluster.rehearse(*WEB, name="lab")
+        assert (cluster.stopped_after, bool(cluster.removed)) == ([0], True)
 
     def test_a_service_suffers_from_the_one_that_it_needs(self, cluster: ScriptedCluster) -> None:
         cluster.needs = {"web": "db"}
@@ -199,7 +211,7 @@ class TestEventsThatDoNotEnd:
 
     @pytest.mark.parametrize(
         ("wait", "verdict"),
-        [("all workloads are ready", "inconclusive"), ("all Services respond", "failed")],
+        [("all workloads are ready", "inconclusive"), ("all Services respond", "inconclusive")],
     )
     def test_nothing_is_played_on_an_application_that_does_not_start(
         self, cluster: ScriptedCluster, wait: str, verdict: str

@@ -91,6 +91,30 @@ def test_objects_of_only_one_version_are_pruned_and_cleaned_up(cluster: Scripted
     assert result.run.verdict == "passed"
 
 
+def test_a_release_deletes_no_namespace(cluster: ScriptedCluster) -> None:
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "extra"}}
+    release(cluster, [namespace, *WEB], NEW_WEB, event=BOTH)
+    assert cluster.pruned == []
+
+
+def test_a_release_whose_requests_go_on_failing_is_rolled_back(cluster: ScriptedCluster) -> None:
+    cluster.needs = {"web": "cache"}
+    result = release(cluster, [*WEB, *CACHE], NEW_WEB, event=BOTH)
+    failed, ended, back = result.run.cells
+    assert (failed.state, ended.problem, back.event) == ("failed", "still-failing", "rollback")
+    assert ended.notes[0] == "all pods are ready, but requests still fail: shop/web"
+
+
+@pytest.mark.parametrize(("is_new", "verdict"), [(False, "failed"), (True, "inconclusive")])
+def test_only_a_new_object_without_its_crd_excuses_a_release(
+    cluster: ScriptedCluster, is_new: bool, verdict: str
+) -> None:
+    custom = {"apiVersion": "a.example/v1", "kind": "Bucket", "metadata": WEB[0]["metadata"]}
+    cluster.statuses["queue"] = NEVER_READY
+    old, new = [*WEB, *([] if is_new else [custom])], [*WEB, custom, *application("queue", 1)]
+    assert release(cluster, old, new, event=BOTH, timeout="20s").run.verdict == verdict
+
+
 def test_large_requests_are_lowered_alike_in_both_versions(cluster: ScriptedCluster) -> None:
     """Otherwise the database would restart, although the release does not touch it."""
     request = '"resources": {"requests": {"cpu": "8"}}, "ports": [{"containerPort"'
@@ -103,13 +127,14 @@ def test_large_requests_are_lowered_alike_in_both_versions(cluster: ScriptedClus
 
 def test_a_new_version_that_never_gets_ready_fails(cluster: ScriptedCluster) -> None:
     cluster.statuses["queue"] = NEVER_READY
+    cluster.log = ""
     result = release(cluster, WEB, [*WEB, *application("queue", 1)], event=BOTH, timeout="20s")
     assert states(result) == [
         ("release", "shop/web", "ok"),
         ("release", "the event ends", "failed"),
         ("rollback", "shop/web", "not played"),
     ]
-    why = "after 20 s, shop/queue: 0 of 1 pods ready"
+    why = "after 20 s, shop/queue: 0 of 1 pods ready; to wait longer: --timeout"
     sentence = f"the release did not complete: {why}; no request failed meanwhile"
     assert sentences.verdict(result.run) == sentence
 
@@ -231,6 +256,6 @@ def test_an_old_version_that_no_event_uses_is_named(tmp_path: Path) -> None:
 
 
 def test_a_long_limit_accepts_a_service_that_is_gone_for_good() -> None:
-    gone = requests(range(200, 600), detail="no such host")
+    gone = requests(range(200, 600), failure="refused")
     assert cell(gone, "release").state == "failed"
     assert cell(gone, "release", within=[f"{CART} 10m"]).state == "ok"

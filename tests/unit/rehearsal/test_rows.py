@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,13 +13,13 @@ from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal import steps
 from kubedrill.rehearsal.evidence import RowKind
-from kubedrill.rehearsal.plan import preview, rehearsal_plan, rows, settings
+from kubedrill.rehearsal.plan import preview, rehearsal_plan, rows, service_probes, settings
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.rehearsal.play import clients
 from kubedrill.results.run import Sample
 from rehearsed import manifests
-from scripted_cluster import Item, application
+from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)
 CLIENT = UserClient("shop/web", "curl", ("sh", "-c", "echo $(date) $$"))
@@ -60,7 +61,7 @@ def test_a_named_request_is_a_real_one_and_keeps_its_token_to_itself() -> None:
     assert "shop" not in found.by_name()
 
 
-def test_a_service_for_peers_has_no_row_but_may_keep_its_limit() -> None:
+def test_a_service_for_peers_has_no_row() -> None:
     found = rows_of(*WEB, headless("peers"))
     assert found.notes == (
         "shop/peers is not probed: it is headless, and its pods have another Service",
@@ -73,7 +74,7 @@ def test_a_service_for_peers_has_no_row_but_may_keep_its_limit() -> None:
 def test_a_workload_without_a_service_has_a_row_that_only_its_name_means() -> None:
     others = [application("worker", 1), application("off", 0), application("agent", 1, "DaemonSet")]
     found = rows_of(*WEB, *(workload for workload, _ in others))
-    assert described(found)[1:] == [("shop/worker", "a pod is ready", RowKind.PODS)]
+    assert described(found)[1:] == [("shop/worker", "its pods run, and end cleanly", RowKind.PODS)]
     assert (found.by_name()["all"], found.by_name()["shop/worker"]) == (
         ["shop/web"],
         ["shop/worker"],
@@ -94,6 +95,96 @@ def test_a_client_replaces_the_default_probe_but_no_named_one() -> None:
         rows_of(*WEB, clients=(replace(CLIENT, service="shop/wep"),))
 
 
+def test_a_client_may_name_a_workload_or_a_service_that_is_needed() -> None:
+    worker, _ = application("worker", 1)
+    of_worker = replace(CLIENT, service="shop/worker")
+    found = rows_of(worker, clients=(of_worker,))
+    assert described(found) == [("shop/worker", "your client", RowKind.CLIENT)]
+    assert found.clients == {"shop/worker": ["shop/worker"]}
+
+    both = rows_of(*WEB, clients=(replace(CLIENT, is_for_workload=True),))
+    assert [row.name for row in both.all] == ["shop/web", "shop/web (client)"]
+
+    wanted = Settings(("-",), clients=(replace(CLIENT, service="shop/broker"),))
+    inventory = manifests(worker).inventory
+    found = rows.of_application(inventory, wanted, operators=False, needed=["shop/broker"])
+    assert [row.kind for row in found.all] == [RowKind.CLIENT, RowKind.PODS]
+    assert found.clients == {"shop/broker": ["shop/worker"]}
+
+
+def test_files_without_pods_are_refused() -> None:
+    with pytest.raises(InvalidSpec, match="no Deployment, no StatefulSet, and no Service"):
+        rows_of(WEB[1])
+
+
+def test_a_limit_for_a_service_without_a_row_is_refused(tmp_path: Path) -> None:
+    file = tmp_path / "a.yaml"
+    file.write_text(yaml.safe_dump_all([*WEB, headless("peers")]))
+    with pytest.raises(InvalidSpec, match="no row measures shop/peers") as raised:
+        rehearsal_plan.read(Settings((str(file),), within=("shop/peers 5s",)), [])
+    assert "it is headless" in raised.value.evidence[0]
+    unplayed = Settings((str(file),), within=("drain shop/peers 5s",), event=("rollout",))
+    assert rehearsal_plan.read(unplayed, []).events
+
+
+def test_a_readiness_path_is_a_health_check_even_if_the_user_names_it() -> None:
+    workload, service = application("web", 1)
+    probe = {"httpGet": {"port": 80, "path": "/readyz"}}
+    workload["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] = probe
+    found = rows_of(workload, service, service=("shop/web:80/readyz", "shop/web:80/api"))
+    assert [row.kind for row in found.all] == [RowKind.HEALTH, RowKind.REQUEST]
+
+
+@pytest.mark.parametrize(
+    ("text", "headers", "wanted"),
+    [
+        ('POST shop/web:80/api {"a": "b c"}', (), ("POST", '{"a": "b c"}', "application/json")),
+        ("PUT shop/web:80/api a=b", (), ("PUT", "a=b", "application/x-www-form-urlencoded")),
+        ("POST shop/web:80/api <a/>", ("Content-Type: text/xml",), ("POST", "<a/>", "text/xml")),
+        ("DELETE shop/web:80/api", (), ("DELETE", None, None)),
+    ],
+)
+def test_a_request_has_a_method_and_a_body(text: str, headers: tuple, wanted: tuple) -> None:
+    found = rows_of(*WEB, service=(text,), header=headers)
+    asked = json.loads(found.probes["shop/web"].question())
+    assert (asked["method"], asked.get("body"), asked["headers"].get("Content-Type")) == wanted
+    assert found.all[0].request == f"{wanted[0]} /api"
+    assert found.probes["shop/web"].confidential == bool(wanted[1])
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("post shop/web:80/api", "needs one of the methods"),
+        ("shop/web:80/api a=b", "needs one of the methods"),
+        ("POST shop/web:80", "needs an HTTP path"),
+        ("POST shop/web:80:grpc", "needs an HTTP path"),
+        ("POST /api", "names no Service"),
+        ("POST shop/web:80/api " + "x" * 10_001, "over 10,000 characters"),
+    ],
+    ids=range(6),
+)
+def test_a_wrong_request_is_refused(text: str, words: str) -> None:
+    with pytest.raises(InvalidSpec, match=words):
+        rows_of(*WEB, service=(text,))
+
+
+def test_the_values_of_a_body_are_secrets() -> None:
+    wanted = Settings(("-",), service=('POST shop/web:80/api {"password": "opensesame"}',))
+    assert service_probes.list_secrets(wanted) == {"opensesame", '{"password": "opensesame"}'}
+
+
+@pytest.mark.parametrize(("status", "request_text"), [("200", "GET /"), ("400", "only connects")])
+def test_a_request_that_works_only_for_the_kubelet_gives_way_to_a_connection(
+    cluster: ScriptedCluster, status: str, request_text: str
+) -> None:
+    cluster.status_for_nodes = status
+    items = application("web", 2)
+    items[1]["spec"]["clusterIP"] = "10.0.0.7"
+    run = cluster.rehearse(*items, event=("rollout",)).run
+    assert (run.cells[0].request, len(run.notes)) == (request_text, int(status == "400"))
+
+
 def test_a_clients_command_reaches_its_shell_unchanged() -> None:
     (container,) = clients.pod_of(CLIENT, "client-1", "plane")["spec"]["containers"]
     assert container["command"] == ["sh", "-c", "echo $$(date) $$$$"]
@@ -105,15 +196,35 @@ def results(*lines: tuple[float, str], now: float = 0) -> list[Sample]:
 
 
 def test_each_line_with_a_result_is_an_operation_from_the_first_good_one_on() -> None:
-    texts = ["F fail", "F OK", "F okay", "F ok 3 ms", "F FAILED: password=x", "P ok", "F fail"]
-    lines = [(number / 4, f"stdout {text}") for number, text in enumerate(texts)]
-    failure = "the client's operation failed"
-    assert results(*lines, (2, "stderr F ok")) == [
-        Sample(0.25, 0.25, "ok"),
-        Sample(0.25, 0.75, "ok"),
-        Sample(0.75, 1, "failed", failure),
-        Sample(1, 1.5, "failed", failure),
+    texts = [
+        "stdout F fail",
+        "stdout F OK",
+        "stdout F okay",
+        "stdout F ok 3 ms",
+        "stdout F note: fail",
     ]
+    texts += [
+        "stdout F FAILURE: password=x",
+        "stderr F fail",
+        "stdout P failing at len",
+        "stderr F ok",
+    ]
+    samples = results(*reversed([(number / 4, text) for number, text in enumerate(texts)]))
+    assert [(sample.start, sample.end, sample.failure) for sample in samples] == [
+        (0.25, 0.25, ""),
+        (0.25, 0.75, ""),
+        (0.75, 1.25, "operation"),
+        (1.25, 1.5, "operation"),
+        (1.5, 1.75, "operation"),
+        (1.75, 2, ""),
+    ]
+    assert "password" not in repr(samples)
+
+
+@pytest.mark.parametrize(("end", "failure"), [(5.5, "operation"), (6.5, "timeout")])
+def test_a_failure_after_an_unusual_wait_is_a_timeout(end: float, failure: str) -> None:
+    lines = [(1, "stdout F ok"), (3, "stdout F ok"), (end, "stdout F fail")]
+    assert results(*lines)[-1].failure == failure
 
 
 @pytest.mark.parametrize(
@@ -162,6 +273,7 @@ def test_a_file_has_a_chart_needs_and_clients(tmp_path: Path) -> None:
         ("[{service: a/b, image: [c], command: d}]", "image takes text"),
         ("[{service: a/b, image: c, command: {d: e}}]", "text, or a list of words"),
         ("[&a {service: a/b, image: c, command: d}, *a]", "the same Service"),
+        ("[{service: a/b, workload: a/b, image: c, command: d}]", "but not both"),
     ],
 )
 def test_a_wrong_client_is_refused_with_its_line(tmp_path: Path, text: str, words: str) -> None:

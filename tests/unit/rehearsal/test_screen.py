@@ -6,6 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from kubedrill.rehearsal.evidence import RowKind
+from kubedrill.rehearsal.judge import causes
 from kubedrill.rehearsal.report import result_screen
 from kubedrill.report import cells
 from kubedrill.results.run import Run
@@ -45,17 +47,29 @@ def test_verbose_has_every_cause(tmp_path: Path, capsys: Capture) -> None:
     assert "must have: no failed request" in printed
 
 
-def test_a_pass_shows_its_share_and_its_weak_request(tmp_path: Path, capsys: Capture) -> None:
-    run = six_weak_services()
-    crash = replace(run.cells[2], state="ok", missed=(), crash_share=40, crash_seconds=8)
-    run = replace(run, verdict="passed", cells=(replace(crash, request="health check /healthz"),))
+@pytest.mark.parametrize(
+    ("kind", "word", "saw"),
+    [
+        (RowKind.HEALTH, "ok (health)", "a health check"),
+        (RowKind.CONNECTION, "ok (TCP)", "a connection"),
+        (RowKind.PODS, "ok (pods)", "its pods"),
+    ],
+)
+def test_a_row_without_real_requests_has_no_pass(
+    tmp_path: Path, capsys: Capture, kind: RowKind, word: str, saw: str
+) -> None:
+    run = judge(requests(), event("drain"), kind=kind)
     result_screen.show(run, tmp_path, Console())
     printed = capsys.readouterr().out
-    assert "PASS 40% for 8 s" in printed
-    assert (
-        "only a health check was tested (to send another request, add --service): shop/web-0"
-        in printed
-    )
+    assert printed.splitlines()[2].split(maxsplit=1)[1].strip() == word
+    assert f"not tested with real requests: shop/cart (only {saw})" in printed
+    assert (run.verdict, word in cells.markdown(run).replace("\\", "")) == ("passed", True)
+
+
+def test_a_failure_first_says_how_requests_failed(tmp_path: Path, capsys: Capture) -> None:
+    run = judge(requests(range(200, 437), failure="404"), event("drain"))
+    result_screen.show(run, tmp_path, Console())
+    assert f"shop/cart: 237 × 404 in drain\n- {causes.UNKNOWN}\n" in capsys.readouterr().out
 
 
 def test_the_summary_keeps_the_advice_of_a_run_without_a_table() -> None:
@@ -67,10 +81,9 @@ def test_the_summary_keeps_the_advice_of_a_run_without_a_table() -> None:
 def test_the_legend_explains_only_the_words_of_the_table(tmp_path: Path, capsys: Capture) -> None:
     run = six_weak_services()
     result_screen.show(run, tmp_path, Console())
-    assert "(lost" not in capsys.readouterr().out
-    single_losses = replace(run.cells[0], downtime=0, failed=2, missed=("failures",))
-    undecided = replace(run.cells[1], state="undecided")
-    result_screen.show(replace(run, cells=(single_losses, undecided)), tmp_path, Console())
+    assert "(known" not in capsys.readouterr().out
+    known = replace(run.cells[0], state="known", downtime=0, failed=2)
+    result_screen.show(replace(run, cells=(known, run.cells[1])), tmp_path, Console())
     printed = capsys.readouterr().out
-    assert "FAIL 2 lost" in printed
-    assert "(lost: failed requests; UNDECIDED: no verdict, " in printed
+    assert "known 2 lost" in printed
+    assert "(known: it misses a limit" in printed

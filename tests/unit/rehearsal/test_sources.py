@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 import contextlib
+import gzip
+import time
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from kubedrill.errors import InvalidSpec
+from kubedrill.probes import in_pod
 from kubedrill.rehearsal.evidence import TableRow
 from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.results import run as runs
 from kubedrill.results.run import Lane, Sample
+from kubedrill.system import shell
 from scripted_cluster import ScriptedCluster, application
 
 WEB = application("web", 2)
@@ -39,7 +46,7 @@ def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[s
         yield SimpleNamespace(lane=lane, collect=collect, is_failing=lambda: fails(lab.now()))
         lab.did.append(f"stop {what}")
 
-    def run(lab: Any, site: Any, client: UserClient, row: TableRow, number: int) -> Any:
+    def run(lab: Any, site: Any, client: UserClient, row: TableRow, number: int, _: set) -> Any:
         assert site.cluster is cluster
         return sample(lab, row, f"{client.image} {number}")
 
@@ -58,15 +65,70 @@ def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
     result = cluster.rehearse(*WEB, WORKER, clients=(CLIENT,), event=("drain",))
     client, worker = result.run.cells
     assert (client.request, client.state, client.downtime) == ("your client", "failed", 2.01)
-    assert (worker.request, worker.state) == ("a pod is ready", "ok")
+    assert (worker.request, worker.state) == ("its pods run, and end cleanly", "ok")
     assert cluster.did[:2] == ["start curl 1", "start worker"]
     assert cluster.did[-2:] == ["stop worker", "stop curl 1"]
     assert cluster.watched == [("own-shop-web-client", "web")]
-    assert "probes: shop/web (your client); shop/worker (a pod is ready)" in cluster.said
+    assert (
+        "probes: shop/web (your client); shop/worker (its pods run, and end cleanly)"
+        in cluster.said
+    )
     figures = {item.lane: item for item in result.run.figures}["own-shop-web-client"]
     stored = runs.read_samples(result.directory, figures.lane)
     assert (figures.samples, figures.failed, figures.until) == (len(stored), 20, stored[-1].end)
     assert set(figures.latency) == {"before"}
+
+
+@pytest.mark.parametrize(
+    ("status", "accept", "verdict"),
+    [(0, (), "passed"), (137, (), "failed"), (137, ("killed:shop/worker",), "passed")],
+)
+@pytest.mark.usefixtures("failing")
+def test_an_application_may_be_only_a_worker(
+    cluster: ScriptedCluster, status: int, accept: tuple, verdict: str
+) -> None:
+    cluster.exit_codes["worker"] = status
+    run = cluster.rehearse(WORKER, event=("drain",), accept=accept).run
+    assert (run.verdict, len(run.cells[0].warnings)) == (verdict, len(accept))
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [("kiled:shop/worker", "killed or crashed"), ("killed:shop/wrker", "did you")],
+)
+def test_a_wrong_accept_is_refused(cluster: ScriptedCluster, text: str, words: str) -> None:
+    with pytest.raises(InvalidSpec, match=words):
+        cluster.rehearse(WORKER, accept=(text,))
+
+
+def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The script runs on real files, named as the kubelet names them."""
+    directory = tmp_path / "kubedrill_client-1_7" / "client"
+    directory.mkdir(parents=True)
+    began = time.time() - 1
+
+    def write(name: str, first: int, results: list[str]) -> None:
+        lines = []
+        for number, result in enumerate(results, first):
+            when = datetime.fromtimestamp(began + number / 1000, UTC).isoformat()
+            lines.append(f"{when} stdout F {result} with a password\n")
+        content = "".join(lines).encode()
+        (directory / name).write_bytes(gzip.compress(content) if ".gz" in name else content)
+
+    pod = {"metadata": {"uid": "7"}, "status": {"phase": "Running"}}
+    node = SimpleNamespace(run=lambda command, show: shell.run(command))
+    lab: Any = SimpleNamespace(read=lambda _: [pod], now=lambda: 9, control_planes=lambda: [node])
+    monkeypatch.setattr(in_pod, "LOGS", str(tmp_path))
+    source = clients._RunningClient(lab, TableRow("a/b", "a/b", "lane"), "client-1", ())
+    write("0.log", 0, ["ok", "fail"])
+    source.save()
+    write("0.log.20260101-000010.gz", 100, ["fail"])
+    write("0.log.20260101-000020", 200, ["fail"])
+    write("0.log", 300, ["fail", *60 * ["ok"]])
+    outcomes = [sample.outcome for sample in source.collect()]
+    assert outcomes == ["ok", *4 * ["failed"], *60 * ["ok"]]
 
 
 def test_no_event_begins_while_the_client_fails(
@@ -74,7 +136,7 @@ def test_no_event_begins_while_the_client_fails(
 ) -> None:
     failing["shop/web"] = lambda _: True
     run = cluster.rehearse(*WEB, clients=(CLIENT,), event=("drain",), timeout="5s").run
-    assert (run.verdict, run.reason) == ("failed", "all Services respond: requests fail: shop/web")
+    assert (run.verdict, run.reason) == ("inconclusive", "after 5 s, requests fail: shop/web")
 
 
 def test_a_client_that_ends_before_the_first_event_blames_nobody(

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 import yaml
 from kubedrill.rehearsal.install import hindrances, stages
+from kubedrill.results import failures
 from kubedrill.results.run import Run
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive
 from rehearsed import manifests
@@ -114,16 +115,48 @@ def test_a_pod_may_be_a_hook(
     assert (run.verdict, run.reason.startswith(words)) == (verdict, True)
 
 
-@pytest.mark.parametrize(("cause", "verdict"), [("busy", "inconclusive"), ("other", "failed")])
-def test_only_a_busy_host_excuses_services_that_do_not_respond(
-    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch, cause: str, verdict: str
+@pytest.mark.parametrize(
+    ("failure", "verdict"),
+    [
+        ("500", "failed"),
+        ("refused", "failed"),
+        ("timeout", "inconclusive"),
+        ("404", "inconclusive"),
+    ],
+)
+def test_only_a_broken_server_is_blamed_before_any_fault(
+    cluster: ScriptedCluster, failure: str, verdict: str
 ) -> None:
-    def fail(*_: object, **__: object) -> None:
-        raise Inconclusive("no response", Excuse("why", cause))
+    cluster.needs = {"web": "nothing"}
+    cluster.failure = failure
+    run = rehearse(cluster, *WEB, timeout="5s")
+    how = failures.describe({failure: 10})
+    assert (run.verdict, run.reason) == (verdict, f"after 5 s, requests fail: shop/web ({how})")
 
-    monkeypatch.setattr(cluster, "baseline", fail)
-    run = rehearse(cluster, *WEB)
-    assert (run.verdict, run.reason) == (verdict, "no response (why)")
+
+@pytest.mark.parametrize(("kind", "verdict"), [("PodMonitor", "failed"), ("Db", "inconclusive")])
+def test_a_monitor_without_its_crd_excuses_no_crash(
+    cluster: ScriptedCluster, kind: str, verdict: str
+) -> None:
+    cluster.statuses["web"] = crashing(1)
+    assert rehearse(cluster, *WEB, {**DB, "kind": kind}, timeout="5s").verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("log", "quoted"),
+    [
+        ("GET /cart?token=opensesame\n", "logged: GET <secret>"),
+        ("unable to retrieve container logs for containerd://1", ""),
+    ],
+)
+def test_a_quote_has_no_token_and_no_error_of_the_kubelet(
+    cluster: ScriptedCluster, log: str, quoted: str
+) -> None:
+    cluster.statuses["web"] = crashing(1)
+    cluster.log = log
+    run = rehearse(cluster, *WEB, service=("shop/web:80/cart?token=opensesame",), timeout="5s")
+    told = " ".join([run.reason, *cluster.said])
+    assert (quoted in told, "logged" in told, "opensesame" in told) == (True, bool(quoted), False)
 
 
 def test_a_busy_host_excuses_a_late_start_even_with_crashes(

@@ -21,7 +21,7 @@ from kubedrill.results import notes
 from kubedrill.results import run as runs
 from kubedrill.results.run import Cell, Requirement, Run
 from kubedrill.scenario import runner
-from kubedrill.scenario.run_verdict import Ending, Excuse
+from kubedrill.scenario.run_verdict import Ending
 from kubedrill.terminal.console import Console
 from rehearsed import CART, DB, DRILL, HIT, by_lane, event, evidence_of, judge, measured, requests
 
@@ -67,11 +67,16 @@ def test_good_cells_do_not_outweigh_a_broken_run(more: dict, verdict: str, reaso
     assert (run.verdict, run.reason, run.cells[0].state) == (verdict, reason, "ok")
 
 
-def test_without_a_table_a_note_tells_of_failed_requests() -> None:
+def test_without_a_table_no_outage_is_told() -> None:
     run = judge(OUTAGE, ending=Ending("it does not start"))
-    assert (run.verdict, run.cells, notes.bare(run)) == ("failed", (), "it does not start")
-    assert run.notes[0].startswith("failed requests in the whole run: shop/cart (20 of 600")
-    assert judge(OUTAGE, DRAIN).notes == ()
+    assert (run.verdict, run.cells, run.reason) == ("failed", (), "it does not start")
+
+
+@pytest.mark.parametrize(("every", "is_told"), [(1, False), (5, True)])
+def test_fewer_requests_than_wanted_are_told(every: int, is_told: bool) -> None:
+    run = judge(requests()[::every], DRAIN, conditions=Conditions(interval=0.1))
+    told = "each row got 2.0 new requests a second instead of 10"
+    assert [told in note for note in run.notes] == [True] * is_told
 
 
 def test_a_drill_fails_by_its_own_requirements() -> None:
@@ -111,7 +116,7 @@ def test_a_record_is_read_as_it_was_written(tmp_path: Path) -> None:
     slow = replace(HIT, held=(11, 14), dependency=Dependency(DB, 0.25))
     events = (event("node-failure", crash, verify_problem=""), event("dependency", slow))
     conditions = Conditions(
-        2, ((0, CpuTime(1, 2, 3)),), Excuse("heavy", "other"), {DB: "down"}, {CART: ((1, 2),)}
+        2, ((0, CpuTime(1, 2, 3)),), ((0, 0), (1, 0.5)), {DB: "down"}, {CART: ((1, 2),)}
     )
     written = evidence_of(
         [CART],

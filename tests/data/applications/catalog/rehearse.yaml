@@ -1,0 +1,2 @@
+filename: app.yaml
+event: rollout

@@ -1,0 +1,3 @@
+filename: app.yaml
+needs: ../redis.yaml
+event: rollout

@@ -1,0 +1,3 @@
+filename: app.yaml
+event: rollout
+service: 'POST default/orders:8080/orders {"item": "tea"}'

@@ -1,0 +1,3 @@
+filename: app.yaml
+event: rollout
+slow: default/reports:8080/export

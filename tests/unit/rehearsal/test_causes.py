@@ -1,0 +1,86 @@
+"""A cause must explain how requests failed, and when."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from kubedrill.checkup.findings import Disruption
+from kubedrill.checkup.rules import RULES
+from kubedrill.rehearsal.evidence import ContainerEnd, PodLife
+from kubedrill.rehearsal.judge import causes
+from rehearsed import CART, HIT, cell, event, manifests, requests
+
+# The new pod is ready after 15 s. The old one is deleted then, and gets SIGTERM 10 s later.
+OLD = PodLife("shop/old", "worker-1", (CART,), ((0, 15),), (15, 28), pre_stop=10)
+NEW = PodLife("shop/new", "worker-2", (CART,), ((15, 60),))
+LATE = replace(NEW, ready=((40, 60),))
+
+
+def test_each_rule_that_explains_lost_requests_says_which() -> None:
+    rules = {name for name, rule in RULES.items() if rule.explains - {Disruption.BLOCKED_DRAIN}}
+    assert rules == set(causes.EXPLAINS)
+
+
+@pytest.mark.parametrize(
+    ("failed", "failure", "new", "rules"),
+    [
+        (range(150, 180), "refused", NEW, ("no-readiness",)),
+        (range(150, 180), "503", NEW, ("no-readiness",)),
+        (range(250, 255), "refused", NEW, ("abrupt-end",)),
+        (range(320, 400), "refused", LATE, ("one-replica", "no-budget")),
+        (range(150, 180), "404", NEW, ()),
+        (range(250, 255), "cut-off", NEW, ()),
+        (range(400, 410), "refused", NEW, ()),
+    ],
+)
+def test_only_findings_that_fit_are_cited(
+    failed: range, failure: str, new: PodLife, rules: tuple[str, ...]
+) -> None:
+    assert cell(requests(failed, failure=failure), "drain", pods=[OLD, new]).rules == rules
+
+
+@pytest.mark.parametrize(
+    ("failed", "failure", "new", "words"),
+    [
+        (range(150, 180), "refused", NEW, "a new pod was ready before it could serve"),
+        (range(250, 255), "503", NEW, "a stopping pod still got requests"),
+        (range(250, 255), "cut-off", NEW, "a stopping pod did not finish the work"),
+        (range(320, 400), "timeout", LATE, "none of its pods was ready"),
+        (range(150, 180), "404", NEW, "no cause is known"),
+        (range(400, 410), "cut-off", NEW, "no cause is known"),
+    ],
+)
+def test_without_a_finding_the_timing_may_tell(
+    failed: range, failure: str, new: PodLife, words: str
+) -> None:
+    samples = requests(failed, failure=failure)
+    (cause,) = cell(samples, "drain", pods=[OLD, new], application=manifests()).causes
+    assert cause.startswith(words)
+
+
+def test_timing_that_leaves_two_explanations_gives_none() -> None:
+    pods = [replace(OLD, pre_stop=None), NEW]
+    found = cell(requests(range(150, 155)), "drain", pods=pods, application=manifests())
+    assert found.causes == (causes.UNKNOWN,)
+
+
+@pytest.mark.parametrize(
+    ("failed", "failure", "is_cause"),
+    [(270, "cut-off", True), (270, "404", False), (400, "cut-off", False)],
+)
+def test_a_killed_container_explains_requests_that_ended_with_it(
+    failed: int, failure: str, is_cause: bool
+) -> None:
+    killed = replace(OLD, ends=(ContainerEnd(28, "main", "killed", 137),))
+    found = cell(requests([failed], failure=failure), "drain", pods=[killed, NEW])
+    assert ("was killed" in found.causes[0], bool(found.warnings)) == (is_cause, not is_cause)
+
+
+@pytest.mark.parametrize(
+    ("failure", "words"), [("404", "the new pods reject"), ("500", "it logged")]
+)
+def test_a_log_explains_only_errors_of_the_server(failure: str, words: str) -> None:
+    release = event("release", replace(HIT, evidence={CART: "it logged an error"}))
+    (cause,) = cell(requests(range(400, 600), failure=failure), release, pods=[OLD, NEW]).causes
+    assert cause.startswith(words)
