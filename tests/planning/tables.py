@@ -5,6 +5,8 @@ Tests are meant by patterns: see names.py. A pattern that means one test of a tu
 
 from __future__ import annotations
 
+from known_applications import TRUTH
+
 from kubedrill.course import catalogue
 
 # Three drills of the mission, and a negative control. They share one cluster. The test of
@@ -58,6 +60,7 @@ BASICS = (
 _LABS = [lab.name for lab in catalogue.repairs()]
 _LESSON = "test_course_commands.py*[{}: "
 _LAB = "test_repairs.py*[{}: "
+_APPLICATION = "test_rehearse_applications.py*[{}-"
 
 # The start of a changed path, and the tests that it asks for; the most important first. A changed
 # test file asks for its own tests, after all these.
@@ -73,6 +76,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/results/": ("test_checker_in_container.py",),
     "kubedrill/probes/": ("test_probe_pod.py",),
     "kubedrill/rehearsal/": (
+        *(_APPLICATION.format(name) for name in ("orders", "mailer")),
         "test_rehearse_release.py",
         "test_rehearse_install.py",
         "test_rehearse.py*a_named_cluster",
@@ -175,5 +179,6 @@ PARTS: dict[str, tuple[str, ...]] = {
         "logs",
         "down",
     ),
+    **{f"application {name}": (_APPLICATION.format(name),) for name in TRUTH},
     **{f"lab {lab}": (_LAB.format(lab),) for lab in _LABS},
 }

@@ -1,7 +1,7 @@
 """The events of a rehearsal, in the order in which they are played.
 
-To add one, write a function with `@event`. It yields a `Part` before each fault, so that the part
-is known even if the event breaks off. The first line of its docstring is shown when it begins.
+To add one, write a function with `@event`. It yields an `EventPart` before each fault, so that
+the part is known even if the event breaks off. Its docstring is shown when it begins.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def event(
         if not play.__doc__:
             raise ValueError(f"the event {name} needs a docstring")
         if not inspect.isgeneratorfunction(play):
-            raise ValueError(f"the event {name} needs to yield a Part before each fault")
+            raise ValueError(f"the event {name} needs to yield an EventPart before each fault")
         EVENTS[name] = Event(kind, play)
         return play
 
