@@ -30,8 +30,8 @@ _WORDS = {
     WRONG: "× a wrong response",
     OPERATION: "× 'fail' from your client",
     NO_POD: "× no ready pod",
-    KILLED: "× a container was killed",
-    CRASHED: "× a container crashed",
+    KILLED: "killed",
+    CRASHED: "crashed",
 }
 
 

@@ -27,7 +27,7 @@ def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_
     assert (door.service, door.request, door.failed) == ("shop.example/", "GET through kubedrill's Traefik", 0)
     assert (client.service, client.request, client.failed) == ("default/web", "your client", 0)
     assert min(door.requests, client.requests) > 10
-    assert (worker.service, worker.request) == ("default/worker", "a pod is ready")
+    assert (worker.service, worker.kind) == ("default/worker", "pods")
     assert sum(note.startswith("adapted: ") for note in run.notes) == 7
     directory = max(runner.runs().glob("*-rehearse"))
     files = [file for file in directory.rglob("*") if file.is_file()]

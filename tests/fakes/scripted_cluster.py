@@ -229,10 +229,11 @@ class ScriptedCluster:
         )
 
     @contextlib.contextmanager
-    def _record_pods(self, *_: object) -> Iterator[pod_history.PodHistory]:
+    def _record_pods(self, _: object, __: str, history: pod_history.PodHistory) -> Iterator[None]:
+        self._history, self._told = history, {}
         self._tell_of_pods()
         self._history.take({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, self.now())
-        yield self._history
+        yield
 
     def _tell_of_pods(self) -> None:
         present = {pod["metadata"]["uid"]: pod for pod in self._of_kind("Pod") if "status" in pod}

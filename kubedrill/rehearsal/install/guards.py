@@ -46,7 +46,8 @@ def lacking_crds(objects: Sequence[Located], served_groups: Collection[str]) -> 
 def describe_left_out(left_out: Sequence[Located]) -> str:
     """Return the note on the objects of `lacking_crds`."""
     kinds = sorted({item["kind"] for item in left_out})
-    return f"left out, since the cluster lacks their CRDs: {', '.join(kinds)}"
+    note = f"left out, since the cluster lacks their CRDs: {', '.join(kinds)}"
+    return f"{note}; the rules of an HTTPRoute are still measured" if "HTTPRoute" in kinds else note
 
 
 def require_no_pods(left_out: Sequence[Located]) -> None:

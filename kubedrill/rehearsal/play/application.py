@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import chain
@@ -75,6 +76,7 @@ class Application:
         self.secrets = secrets
         self.timeout = timeout
         self.rows = Rows()
+        self.history = PodHistory()
         self.release: VersionSwitch | None = None
         self.sources: Mapping[str, SampleSource] = {}
         # By row, the Services or the workload whose pods it measures.
@@ -165,7 +167,17 @@ class Application:
                 return True
         return False
 
-    def list_lives(self, history: PodHistory) -> list[PodLife]:
+    def await_history(self) -> None:
+        """Wait until the watch has told of the end of each pod that is gone."""
+
+        def list_unknown_ends() -> set[str]:
+            stopping = self.history.list_stopping() - self._foreign
+            return stopping and stopping - set(map(_uid, self.inventory().pods))
+
+        with contextlib.suppress(TimedOut):  # the judge knows that such an end was not seen
+            self._lab.expect_quietly(list_unknown_ends, lambda ends: (not ends, ""), within=5)
+
+    def list_lives(self) -> list[PodLife]:
         """Return what has happened to the application's pods."""
 
         def list_rows(pod: Object) -> list[str]:
@@ -174,7 +186,7 @@ class Application:
         def is_own(pod: Object) -> bool:
             return _uid(pod) not in self._foreign
 
-        return history.list_lives(is_own, list_rows, self._lab.now())
+        return self.history.list_lives(is_own, list_rows, self._lab.now())
 
     def rows_of(self, workload: Workload) -> tuple[str, ...]:
         """Return the rows that measure a workload."""

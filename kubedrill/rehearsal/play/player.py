@@ -61,8 +61,8 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     """
     application = installed.application
     settings = installed.plan.settings
-    watching = pod_history.record_pods(lab, application.selector)
-    with watching as history, core_waits.record_waits(lab) as waits:
+    watching = pod_history.record_pods(lab, application.selector, application.history)
+    with watching, core_waits.record_waits(lab) as waits:
         try:
             if drill is None:
                 _take_baseline(lab, installed)
@@ -74,8 +74,8 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         finally:
             lab.monitor.stop()  # the removal of the application is no outage
         lab.verify()
-        pods = tuple(application.list_lives(history))
-        unwatched = tuple(history.list_unwatched(lab.now()))
+        pods = tuple(application.list_lives())
+        unwatched = tuple(application.history.list_unwatched(lab.now()))
     for probe in application.rows.in_probe_pod.values():
         lab.figures(probe.lane)  # raises if the probe has no samples
     lab.services.has_table = True
@@ -178,6 +178,8 @@ def _play_parts(
             parts.append(part)
     except Unmet as error:
         failure = error
+    if application.history.list_stopping():
+        application.await_history()
     if parts:
         parts[-1].end = lab.now()
     played = PlayedEvent(event.kind, tuple(parts))

@@ -70,6 +70,12 @@ class PodHistory:
             self.version = change["object"]["metadata"]["resourceVersion"]
             self._known_until = now
 
+    def list_stopping(self) -> set[str]:
+        """Return the UIDs of the pods that are deleted, and have not ended yet."""
+        with self._lock:
+            deleted = {uid: seen for uid, seen in self._seen.items() if seen.deleted is not None}
+        return {uid for uid, seen in deleted.items() if seen.gone == math.inf}
+
     def list_unwatched(self, now: float) -> list[Window]:
         """Return the times whose changes are unknown."""
         return [*self._unwatched, *([] if self.version else [(self._known_until, now)])]
@@ -80,8 +86,9 @@ class PodHistory:
             seen.pod = pod
             if seen.deleted is None and (is_deleting(pod) or is_gone):
                 seen.deleted = now
-            if is_gone:
-                seen.gone = now
+            has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+            if is_gone or (has_ended and seen.deleted is not None):
+                seen.gone = min(seen.gone, now)
             serves = objects.is_ready(pod) and seen.deleted is None
             has_served = bool(seen.ready) and seen.ready[-1][1] == math.inf
             if serves and not has_served:
@@ -152,14 +159,13 @@ def _read_pre_stop(spec: Object) -> float | None:
 
 
 @contextlib.contextmanager
-def record_pods(lab: Lab, selector: str) -> Iterator[PodHistory]:
+def record_pods(lab: Lab, selector: str, history: PodHistory) -> Iterator[None]:
     """Note each change of the pods of a field selector, for the time of a block."""
-    history = PodHistory()
     stop = threading.Event()
     arguments = (lab, selector, history, stop)
     threading.Thread(target=_follow, args=arguments, name="pod-history", daemon=True).start()
     try:
-        yield history
+        yield
     finally:
         stop.set()  # the thread ends with its request
 

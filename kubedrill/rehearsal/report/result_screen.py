@@ -32,16 +32,16 @@ def show(run: Run, directory: Path, console: Console, adaptations: Collection[st
     console.line()
     show_table = _show_all if console.verbose else _show_table
     show_table(run.cells, console)
-    if not console.verbose:
-        for line in _main_causes(run.cells):
-            console.line(printable(line))
+    causes = [] if console.verbose else _main_causes(run.cells)
+    for line in causes:
+        console.line(printable(line))
     if run.with_fixes:
         console.line(f"{cells.change(run)}:")
         show_table(run.with_fixes, console)
     remarks = _all_remarks(run) if console.verbose else _main_remarks(run, adaptations)
     for line in remarks:
         console.line(printable(line))
-    if run.cells or remarks:
+    if causes or remarks:
         console.line()
     show_verdict(run, console)
     console.next_commands(("invoke report", "open the timeline, with every cause and its fix"))

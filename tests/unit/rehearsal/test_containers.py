@@ -77,6 +77,12 @@ class TestHistory:
         )
         assert [end.failure for end in life.ends] == failures
 
+    def test_a_pod_has_ended_before_the_api_drops_it(self) -> None:
+        last = change(deleting=True)
+        last["object"]["status"]["phase"] = "Succeeded"
+        life = life_of(change(), change(deleting=True), last)
+        assert (life.stopping, life.is_gone) == ((1, 2), True)
+
     def test_expired_changes_are_a_time_without_a_watch(self) -> None:
         history = PodHistory()
         for second, item in enumerate([change("ADDED"), BOOKMARK, change(), {"type": "ERROR"}], 1):

@@ -2,4 +2,8 @@
 const crypto = require('crypto');
 const server = require('http').createServer((request, response) => response.end(crypto.randomUUID()));
 setTimeout(() => server.listen(8080), 7000);
-process.on('SIGTERM', () => server.close(() => process.exit(0)));
+process.on('SIGTERM', () => {
+  // Node 18 would go on serving the connections that clients keep.
+  server.prependListener('request', (request, response) => response.setHeader('Connection', 'close'));
+  server.close(() => process.exit(0));
+});
