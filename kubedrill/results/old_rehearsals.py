@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.results import failures
+from kubedrill.results import failures, stored_words
 
 _COUNTS = re.compile(r"(\d+ [a-z ]+, )*\d+ [a-z ]+ of \d+ cells")
 # By the beginning of a row's request.
@@ -109,7 +109,7 @@ def is_decided_by_cells(saved: Mapping[str, Any]) -> bool:
 
 def read_failure(outcome: str, detail: str) -> str:
     """Return the kind of failure of a sample that has none. The probes of older nodes give none."""
-    if status := re.fullmatch(r"(?:returned|answered) (\d+)", detail):
+    if status := re.fullmatch(r"returned (\d+)", stored_words.current(detail)):
         return status[1]
     if status := re.fullmatch(r"gRPC status (\d+)", detail):
         return f"grpc-{status[1]}"

@@ -7,10 +7,10 @@ spec:
     metadata: {labels: {app: worker}}
     spec:
       nodeSelector: {cloud.example/pool: batch, topology.kubernetes.io/zone: eu-west-1a}
-      terminationGracePeriodSeconds: 1
       containers:
         - name: worker
           image: kubedrill.local/hello:1
+          env: [{name: HELLO_LINGER, value: 0s}]
           volumeMounts: [{name: data, mountPath: /data}]
   volumeClaimTemplates:
     - metadata: {name: data}

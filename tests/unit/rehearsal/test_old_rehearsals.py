@@ -1,0 +1,78 @@
+"""What e8bfc682 stored of a real rehearsal opens, is judged alike, and serves as a baseline."""
+
+from __future__ import annotations
+
+import tarfile
+from pathlib import Path
+
+import pytest
+from kubedrill.rehearsal.plan.given_limits import read_baseline
+from kubedrill.rehearsal.report import again
+from kubedrill.results import old_rehearsals, sentences
+from kubedrill.results import run as runs
+from kubedrill.system import paths
+from rehearsed import CART
+
+ARCHIVE = paths.repository() / "tests" / "data" / "rehearsal-e8bfc682.tar.gz"
+
+
+@pytest.fixture
+def directory(tmp_path: Path) -> Path:
+    with tarfile.open(ARCHIVE) as archive:
+        archive.extractall(tmp_path, filter="data")
+    return tmp_path
+
+
+def test_its_report_has_a_sentence_with_its_limit(directory: Path) -> None:
+    sentence = sentences.headline(runs.load(directory))
+    assert sentence.startswith("FAILED: default/")
+    assert "(allowed: " in sentence
+
+
+def test_it_is_judged_alike(directory: Path) -> None:
+    saved, now = again.judge_again(directory)
+    assert [cell.state for cell in now.cells] == [cell.state for cell in saved.cells]
+    assert [cell.kind for cell in now.cells] == [cell.kind for cell in saved.cells]
+    assert all(cell.failures for cell in now.cells if cell.failed)
+
+
+def test_it_is_a_baseline(directory: Path) -> None:
+    assert read_baseline(directory) == runs.load(directory).cells
+
+
+@pytest.mark.parametrize(
+    ("row", "note", "problem"),
+    [
+        ("the event ends", "the drain of worker-1 did not end: global timeout", "blocked"),
+        ("the event ends", "all pods are ready, but requests still fail: a/b", "still-failing"),
+        ("the event ends", "all pods are ready again: not within 180 s", "not-ready"),
+        ("--verify", "--verify ended with status 3: lost", "status 3"),
+        ("--verify", "--verify did not end within 180 s", "timeout"),
+    ],
+)
+def test_the_kind_of_a_failed_check(row: str, note: str, problem: str) -> None:
+    (cell,) = runs.cells([{"service": row, "event": "drain", "state": "failed", "notes": [note]}])
+    assert (cell.kind, cell.problem) == ("check", problem)
+
+
+def test_the_limits_and_both_kinds_of_connection() -> None:
+    allowed = "at most 1.5 % of requests fail, and p99 of at most 200 ms"
+    figures = {"requests": 100, "failed": 3, "kept_requests": 50, "kept_failed": 1}
+    saved = {"service": CART, "event": "drain", "state": "ok", "allowed": allowed, **figures}
+    (cell,) = runs.cells([saved])
+    assert (cell.limits, cell.requests, cell.failed) == ({"failures": 1.5, "latency": 0.2}, 150, 4)
+
+
+@pytest.mark.parametrize(
+    ("detail", "failure"),
+    [
+        ("answered 404", "404"),
+        ("gRPC status 14", "grpc-14"),
+        ("dial tcp 10.96.0.7:80: i/o timeout", "timeout"),
+        ("dial tcp 10.96.0.7:80: connect: connection refused", "refused"),
+        ("dial tcp 10.96.0.7:80: connect: no route to host", "unreachable"),
+        ("read tcp: connection reset by peer", "cut-off"),
+    ],
+)
+def test_the_failure_of_an_older_probe(detail: str, failure: str) -> None:
+    assert old_rehearsals.read_failure("failed", detail) == failure
