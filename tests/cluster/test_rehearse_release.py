@@ -31,7 +31,9 @@ set -e
 state=$(kubectl get secret/made-up pod/worker-0 -o jsonpath='{.items[0].data}{.items[1].metadata.uid}')
 [ -e state ] || echo "$state" >state
 [ "$state" = "$(cat state)" ]
-kubectl get pods,jobs -l version=2 -o name | cut -d / -f 1 | sort -u | xargs >"$KUBEDRILL_EVENT-$KUBEDRILL_WHEN"
+running=$(kubectl get pods -l version=2 --field-selector status.phase=Running -o name)
+jobs=$(kubectl get jobs -l version=2 -o name)
+echo $running $jobs | xargs -rn 1 | cut -d / -f 1 | sort -u | xargs >"$KUBEDRILL_EVENT-$KUBEDRILL_WHEN"
 """
 
 

@@ -14,11 +14,13 @@ from kubedrill.probes.read import ApiRead
 from kubedrill.providers.base import names
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.evidence import (
+    CLIENT_PATIENCE,
     SLOW_PATIENCE,
     Conditions,
     EventPart,
     Played,
     PlayedEvent,
+    RowKind,
     Setback,
     Window,
 )
@@ -45,6 +47,8 @@ _TITLE = "Play failures on your application, and measure what the clients of eac
 _BASELINE_SECONDS = 2
 # Seconds of an event before its first fault: an outage begins with the requests that are open then.
 _LEAD = 1
+# Seconds after which a request of the probe pod has failed.
+_TIMEOUT = 1
 # No event is about the API, and each read costs the host a TLS handshake.
 _API_INTERVAL = 1.0
 _OLD_PROBE = "the nodes of this cluster come from an older release of kubedrill"
@@ -73,6 +77,8 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
             more_samples = {source.lane: source.collect() for source in sources}
         finally:
             lab.monitor.stop()  # the removal of the application is no outage
+        if drill is None and application.rows.in_probe_pod:
+            lab.hold(_TIMEOUT)  # the probe pod tells of a request when it has ended
         lab.verify()
         pods = tuple(application.list_lives())
         unwatched = tuple(application.history.list_unwatched(lab.now()))
@@ -178,6 +184,9 @@ def _play_parts(
             parts.append(part)
     except Unmet as error:
         failure = error
+    is_planned = event.kind.nature is Nature.PLANNED
+    if parts and is_planned and application.rows.of_kind(RowKind.CLIENT):
+        lab.hold(CLIENT_PATIENCE)  # a client learns only later that the last pod dropped its work
     if application.history.list_stopping():
         application.await_history()
     if parts:

@@ -74,7 +74,7 @@ class TestEvents:
         assert cluster.did == ["Drain worker-1", "Drain worker-2", "Drain worker-3"]
         first, second, last = result.evidence.played.events[0].parts
         assert (first.end, second.end) == (second.start, last.start)
-        assert last.end == result.run.duration
+        assert last.end == result.run.duration - 1  # open requests get their timeout
 
     def test_a_node_without_pods_is_not_drained(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*DATABASE, event=("drain",))

@@ -17,6 +17,7 @@ from kubedrill.probes import in_pod
 from kubedrill.rehearsal.evidence import TableRow
 from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import clients, sources
+from kubedrill.rehearsal.play.application import Application
 from kubedrill.results import run as runs
 from kubedrill.results.run import Lane, Sample
 from kubedrill.system import shell
@@ -77,6 +78,15 @@ def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
     stored = runs.read_samples(result.directory, figures.lane)
     assert (figures.samples, figures.failed, figures.until) == (len(stored), 20, stored[-1].end)
     assert set(figures.latency) == {"before"}
+
+
+def test_a_client_may_learn_of_a_loss_after_the_last_pod_is_gone(
+    cluster: ScriptedCluster, failing: dict[str, Fails], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settled = []
+    monkeypatch.setattr(Application, "await_normal", lambda *_: settled.append(cluster.now()))
+    failing["shop/web"] = lambda second: 4 < second - settled[-1] < 4.5
+    assert cluster.rehearse(*WEB, clients=(CLIENT,), event=("rollout",)).run.verdict == "failed"
 
 
 @pytest.mark.parametrize(
