@@ -197,8 +197,9 @@ def _read_moments(measured: MeasuredRow, event: PlayedEvent, burst: Sequence[Sam
     since = first.start - (CLIENT_PATIENCE if measured.row.kind is RowKind.CLIENT else 0)
     moments = Moment(0)
     for sample in burst:
-        if not any(_is_ready(pod, sample.start) for pod in measured.pods):
-            moments |= Moment.NO_POD
+        for time in (sample.start, sample.start - LAG / 2):  # nodes learn late of a ready pod
+            if not any(_is_ready(pod, time) for pod in measured.pods):
+                moments |= Moment.NO_POD
     for pod in measured.pods:
         if pod.stopping:
             signalled = pod.stopping[0] + (pod.pre_stop or 0)

@@ -29,6 +29,7 @@ def test_each_rule_that_explains_lost_requests_says_which() -> None:
         (range(150, 180), "503", NEW, ("no-readiness",)),
         (range(250, 255), "refused", NEW, ("abrupt-end",)),
         (range(320, 400), "refused", LATE, ("one-replica", "no-budget")),
+        (range(401, 405), "refused", LATE, ("one-replica", "no-budget", "no-readiness")),
         (range(150, 180), "404", NEW, ()),
         (range(250, 255), "cut-off", NEW, ()),
         (range(400, 410), "refused", NEW, ()),
