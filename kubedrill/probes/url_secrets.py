@@ -52,6 +52,7 @@ def secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
 def of_body(body: str) -> set[str]:
     """Return what may be secret in the body of a request: the values of JSON or of a form, and the whole text."""
     values = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body) + re.findall(r"=([^&]*)", body)
+    values += re.findall(r"\d+", body)
     forms = {form for value in (body, *values) for form in (value, unquote(value))}
     return {form for form in forms if len(form) >= _SHORTEST}
 

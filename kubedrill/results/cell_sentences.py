@@ -43,6 +43,8 @@ def _passed(cells: Sequence[Cell]) -> str:
     if not harmed:
         events = ", ".join(dict.fromkeys(cell.event for cell in measured or cells))
         if measured and all(cell.kind == "pods" for cell in measured):
+            if any(cell.warnings for cell in measured):
+                return f"containers failed during {events}, but only as --accept allows"
             return f"no container failed during {events}"
         return f"no request failed during {events}"
     limited = [cell for cell in harmed if cell.state in ("ok", "known") and cell.limits]

@@ -57,7 +57,7 @@ def describe(failed: Sequence[FailedContainer]) -> list[str]:
         if first.end.failure == failures.KILLED:
             sentences.append(
                 f"{subject} was killed at the end of its grace period of {first.pod.grace:g} s"
-                f"{more}; fix: let SIGTERM reach the program (in a shell script, start it with "
+                f"{more}; fix: let the program handle SIGTERM (a shell script must start it with "
                 "exec), and give it enough terminationGracePeriodSeconds"
             )
         else:

@@ -242,21 +242,23 @@ class _EventJudge:
         parts = dependencies.list_parts_for(cell.service, self._event)
         failed = [request for request in requests if request.outcome != "ok"]
         ended = containers.list_failed(measured.pods, self._event)
-        sufferings = [item.note for item in dependencies.find_sufferings(measured, self._event)]
+        remarks = [item.note for item in dependencies.find_sufferings(measured, self._event)]
         is_bad = cell.state in ("failed", "undecided", "known")
         found = causes.Explanation()
         if is_bad and failed and self._kind.nature is Nature.DEPENDENCY:
-            found = causes.Explanation(tuple(sufferings))
+            found = causes.Explanation(tuple(remarks))
         elif is_bad and failed and cell.missed != (CONTAINERS,):
             found = causes.explain(measured, self._event, failed, self._rows, self._evidence)
         if CONTAINERS in cell.missed:
             counts = Counter(item.end.failure for item in ended)
             cell = replace(cell, failures={**cell.failures, **counts})
             found = replace(found, causes=(*containers.describe(ended), *found.causes))
+            flags = " ".join(f"--accept {failure}:{measured.row.service}" for failure in counts)
+            remarks.append(f"if that loses no work, add {flags}")
         all_causes = tuple(dict.fromkeys(found.causes))
         share, seconds = crashes.measure_loss(measured, parts)
         notes = [failures.describe(cell.failures) if is_bad else "", cell.doubt]
-        notes += [*all_causes, *sufferings]
+        notes += [*all_causes, *remarks]
         notes += crashes.describe_defaults(cell.service, referee.list_outages(), parts)
         if share and cell.state == "ok":
             notes.append(crashes.UNAVOIDABLE)

@@ -24,7 +24,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS, Event
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
-from kubedrill.scenario.request_rules import FAILURES
+from kubedrill.scenario.request_rules import FAILURES, LATENCY
 
 # The name of the run that plays the events.
 NAME = "rehearse"
@@ -127,7 +127,10 @@ class RehearsalPlan:
             self.settings.within, names, event_names, more_rows=more_rows
         )
         slow_rows = [row.name for row in found.of_kind(RowKind.SLOW)]
+        of_pods = [row.name for row in found.of_kind(RowKind.PODS)]
         for limit in given:
+            if limit.row in of_pods and limit.kind == LATENCY:
+                raise InvalidSpec(f"--within: {limit.row} gets no requests, so it has no latency")
             if limit.row in slow_rows and limit.kind != FAILURES:
                 example = f'write a percentage: --within "{limit.row} 5%"'
                 raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])

@@ -120,7 +120,9 @@ def parse_request(text: str, settings: Settings) -> OwnService:
         """write METHOD NAMESPACE/NAME:PORT/PATH BODY, such as 'POST shop/web:80/cart {"id": 1}'"""
     ]
     if method not in _METHODS:
-        raise InvalidSpec(f"{probe.name} needs one of the methods {', '.join(_METHODS)}", todo=todo)
+        raise InvalidSpec(
+            f"{probe.name} needs one of the methods {', '.join(_METHODS)}, in capitals", todo=todo
+        )
     if not own_service.located(probe, None).url.startswith("http"):
         raise InvalidSpec(f"a {method} to {probe.name} needs an HTTP path", todo=todo)
     if len(body) > MAX_BODY:

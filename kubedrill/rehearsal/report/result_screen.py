@@ -118,6 +118,8 @@ def _explain_rows(found: Sequence[Cell]) -> Iterator[str]:
             if cause and cause not in told:
                 told.add(cause)
                 yield f"- {cause}"
+        if any(cell_sentences.CONTAINERS in cell.missed for cell in bad):
+            yield "- if that loses no work, --accept turns it into a warning"
 
 
 def _main_remarks(run: Run, adaptations: Collection[str]) -> list[str]:

@@ -170,8 +170,9 @@ def test_a_wrong_request_is_refused(text: str, words: str) -> None:
 
 
 def test_the_values_of_a_body_are_secrets() -> None:
-    wanted = Settings(("-",), service=('POST shop/web:80/api {"password": "opensesame"}',))
-    assert service_probes.list_secrets(wanted) == {"opensesame", '{"password": "opensesame"}'}
+    body = '{"password": "opensesame", "pin": 48151623}'
+    wanted = Settings(("-",), service=(f"POST shop/web:80/api {body}",))
+    assert service_probes.list_secrets(wanted) == {"opensesame", "48151623", body}
 
 
 @pytest.mark.parametrize(("status", "request_text"), [("200", "GET /"), ("400", "only connects")])

@@ -19,6 +19,7 @@ from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.results import run as runs
+from kubedrill.results import sentences
 from kubedrill.results.run import Lane, Sample
 from kubedrill.system import shell
 from scripted_cluster import ScriptedCluster, application
@@ -100,6 +101,12 @@ def test_an_application_may_be_only_a_worker(
     cluster.exit_codes["worker"] = status
     run = cluster.rehearse(WORKER, event=("drain",), accept=accept).run
     assert (run.verdict, len(run.cells[0].warnings)) == (verdict, len(accept))
+    assert ("no container failed" in sentences.verdict(run)) == (status == 0)
+
+
+def test_a_worker_has_no_latency(cluster: ScriptedCluster) -> None:
+    with pytest.raises(InvalidSpec, match="gets no requests"):
+        cluster.rehearse(WORKER, within=("shop/worker p99 1s",))
 
 
 @pytest.mark.parametrize(
