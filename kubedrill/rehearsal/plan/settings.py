@@ -142,7 +142,7 @@ def _read_clients(entries: object, where: str) -> tuple[UserClient, ...]:
 
 
 def _read_client(entry: object, where: str) -> UserClient:
-    example = "write: {service: shop/db, image: mariadb:11, command: COMMAND}, or workload: NAMESPACE/NAME"
+    example = "write: {service: shop/db, image: mariadb:11, command: COMMAND}, or name a workload"
     if not isinstance(entry, dict):
         raise InvalidSpec(f"{where}: a client takes keys and values", todo=[example])
     for key in map(str, entry):
