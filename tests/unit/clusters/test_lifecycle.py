@@ -307,7 +307,7 @@ class TestTasks:
 
         monkeypatch.setattr(registry, "mirror", meanwhile)
         monkeypatch.setattr(load, "found", lambda *_: contextlib.nullcontext(load.Archive(Path("x"), ("a:1",))))
-        monkeypatch.setattr(load, "distribute", meanwhile)
+        monkeypatch.setattr(load, "distribute", lambda *given: meanwhile(*given) and "")
         operations.run_registry(Console(), "lab", "docker.io", "")
         operations.load(Console(), "lab", "an-image", registry=True)
         assert len(refused) == 4

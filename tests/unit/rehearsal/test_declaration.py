@@ -21,7 +21,7 @@ def yields_nothing(*_: object) -> None:
         ({"nature": "typo"}, "Nature"),
         ({"disruption": "typo"}, "Disruption"),
         ({"default_limit": -1}, "at least 0"),
-        ({}, "yield a Part"),
+        ({}, "yield an EventPart"),
     ],
 )
 def test_a_wrong_event_is_refused(wrong: dict, words: str) -> None:
