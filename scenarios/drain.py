@@ -55,12 +55,13 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
                 _beyond_the_budget(lab, moved[0].node, replicas)
     lab.expect(f"{node} accepts new pods again", lab.api.nodes, lambda nodes: _schedulable(nodes, node), within=30)
     lab.await_watched()
-    if not lab.shared:  # a taint evicts the pods of others, too
-        with lab.folded("checking with the drill's own pods what each kind of taint does"):
-            _taints(lab, node)
     lab.verify()
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
+    # Sampling has ended: these pods take the CPU as they start, and a late response then says nothing about the drain.
+    if not lab.shared:  # a taint evicts the pods of others, too
+        with lab.folded("checking with the drill's own pods what each kind of taint does"):
+            _taints(lab, node)
 
 
 def _choose(lab: Lab) -> Target | None:

@@ -85,6 +85,9 @@ def passes(drilled: Drilled, name: str) -> None:
     assert {"api-write", *own} <= {lane.name for lane in run.lanes}
     if name == "ha-failover":
         require_deaf_watches(run)
+    if name == "drain":
+        first_taint = min(fault.injected for fault in run.faults if fault.name == "taint")
+        assert all(figures.until < first_taint for figures in run.figures), "only the drain is sampled"
     if own:
         assert "it is unknown whether a pod of default/kubernetes was hit" in run.reason
         assert not [file for file in folder.rglob("*") if file.is_file() and TOKEN.encode() in file.read_bytes()]
