@@ -39,7 +39,7 @@ from kubedrill.faults.changes import ChangeFile, ChangeObject, Objects, Script
 from kubedrill.faults.config import ChangeConfigMap, Reconfigure, Scale
 from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
-from kubedrill.faults.etcd import EtcdSnapshot, LoseMember, LoseQuorum
+from kubedrill.faults.etcd import EtcdSnapshot, LoseMember, LoseQuorum, RestoreSnapshot
 from kubedrill.faults.hollow_nodes import SilenceHollowNodes
 from kubedrill.faults.injection import heal, inject
 from kubedrill.faults.memory import FillMemory
@@ -57,9 +57,9 @@ from kubedrill.faults.model import (
     Text,
     node_name,
 )
-from kubedrill.faults.network import Direction, DropForward, PacketLoss, Partition
+from kubedrill.faults.network import Direction, DropForward, PacketLoss, Partition, SilenceConnections
 from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
-from kubedrill.faults.pods import KillPod, RemoveStaticPod, StaticPod
+from kubedrill.faults.pods import FreezePod, KillPod, RemoveStaticPod, StaticPod
 from kubedrill.faults.processes import DisableUnit, KillProcess, StopUnit
 from kubedrill.faults.scheduling import Cordon, Drain, Taint
 from kubedrill.faults.selfhosting import SelfHosted
@@ -82,6 +82,11 @@ from kubedrill.results.availability import Restored
 from kubedrill.scenario import bystanders, recovery, scenario, workload
 from kubedrill.scenario.containers import Container, containers
 from kubedrill.scenario.controller_probes import ControllerProbes
+from kubedrill.scenario.controllers import dns_placement
+from kubedrill.scenario.controllers.controller_check import ControllerCheck, check_controllers, is_users
+from kubedrill.scenario.controllers.demands import Reaction
+from kubedrill.scenario.controllers.leaders import Leader, Leaders
+from kubedrill.scenario.controllers.watches import Interruption
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.system.shell import Result
@@ -106,6 +111,7 @@ __all__ = [
     "CommandFailed",
     "Console",
     "Container",
+    "ControllerCheck",
     "ControllerProbes",
     "Cordon",
     "Direction",
@@ -120,7 +126,9 @@ __all__ = [
     "File",
     "FillDisk",
     "FillMemory",
+    "FreezePod",
     "HealFailed",
+    "Interruption",
     "InvalidSpec",
     "JoinToken",
     "KernelPanic",
@@ -129,6 +137,8 @@ __all__ = [
     "KillProcess",
     "KubedrillError",
     "Lab",
+    "Leader",
+    "Leaders",
     "LeftOut",
     "LoseMember",
     "LoseQuorum",
@@ -149,10 +159,12 @@ __all__ = [
     "PowerOff",
     "PutBack",
     "PutFolder",
+    "Reaction",
     "Reconfigure",
     "Registry",
     "RemoveStaticPod",
     "RenewCertificates",
+    "RestoreSnapshot",
     "Restored",
     "Result",
     "Scale",
@@ -161,6 +173,7 @@ __all__ = [
     "ServiceDown",
     "ShortKubeletCertificate",
     "ShrinkBack",
+    "SilenceConnections",
     "SilenceHollowNodes",
     "SkewClock",
     "SlowNetwork",
@@ -180,17 +193,20 @@ __all__ = [
     "build",
     "bystanders",
     "certificate_faults",
+    "check_controllers",
     "checkpoints",
     "checks",
     "cluster",
     "config_faults",
     "containers",
+    "dns_placement",
     "dockerd",
     "etcd",
     "etcd_faults",
     "heal",
     "inject",
     "inspect",
+    "is_users",
     "kubeadm_config",
     "ledger",
     "lifecycle",

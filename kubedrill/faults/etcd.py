@@ -126,12 +126,14 @@ class LoseQuorum(Described):
 
     Args:
         survivor: the node of the last member. It must have a snapshot (EtcdSnapshot).
+        bump: whether the restored store gets a higher revision, as it should.
     """
 
     name = "lose etcd quorum"
     sentence = Text("destroy the data of etcd on {self.subject}: {self.survivor} alone has no quorum")
     survivor: Place
     lost: tuple[Place, ...]
+    bump: bool = True
 
     @property
     def subject(self) -> str:
@@ -149,7 +151,7 @@ class LoseQuorum(Described):
                 ),
                 inject=(_shell(survivor, f"touch {_LOST}"), *(_shell(node, _DESTROY) for node in lost)),
                 undo=(
-                    *restore(cluster, survivor, lost),
+                    *restore(cluster, survivor, lost, bump=self.bump),
                     *(action for node in lost for action in rejoin(cluster, node)),
                 ),
                 healed=(
@@ -162,7 +164,20 @@ class LoseQuorum(Described):
         )
 
 
-def restore(cluster: Map, survivor: str, lost: Sequence[str]) -> tuple[Command, ...]:
+@dataclass(frozen=True)
+class RestoreSnapshot(LoseQuorum):
+    """An etcd of any size that goes back to its snapshot. The restore is the undo, as in `LoseQuorum`."""
+
+    name = "restore etcd"
+    sentence = Text("give up the data of etcd, for the snapshot on {self.survivor}")
+
+    @property
+    def subject(self) -> str:
+        """Names of the affected nodes."""
+        return named(self.survivor, *self.lost)
+
+
+def restore(cluster: Map, survivor: str, lost: Sequence[str], *, bump: bool = True) -> tuple[Command, ...]:
     """Return the commands that form a new cluster from the snapshot of the last member, after LoseQuorum.
 
     The commands do nothing if they ran before, or if another member answers: two of three are a majority.
@@ -172,6 +187,7 @@ def restore(cluster: Map, survivor: str, lost: Sequence[str]) -> tuple[Command, 
     """
     peer = etcd_peer(cluster.node(survivor).address)
     others = " ".join(etcd_client(cluster.node(node).address) for node in lost)
+    higher = f" --bump-revision {BUMP} --mark-compacted" if bump else ""
     script = f"""[ -e {_LOST} ] || {{ rm -rf {_RESTORING}; exit 0; }}
 set -e
 test -n "$(crictl ps --quiet --name '^etcd$')"
@@ -181,7 +197,7 @@ if [ ! -e {_RESTORING}/ready ]; then
     done
     rm -rf {_RESTORING}
     {ETCDUTL} snapshot restore {SNAPSHOT} --data-dir {_RESTORING}/new --name {survivor} \
-        --initial-cluster {survivor}={peer} --initial-advertise-peer-urls {peer} --bump-revision {BUMP} --mark-compacted
+        --initial-cluster {survivor}={peer} --initial-advertise-peer-urls {peer}{higher}
     touch {_RESTORING}/ready
 fi
 pid=$(pgrep -x etcd) && kill -STOP $pid || true

@@ -18,6 +18,7 @@ TRIALS = {
     "iptables": "iptables -w -I FORWARD -m comment --comment kd -j DROP",
     "nftables": _NFT.format(chain=_POSTROUTING, rule="ip daddr 192.0.2.1 drop"),
     "nft_numgen": _NFT.format(chain=_POSTROUTING, rule="numgen random mod 10000 < 5000 drop"),
+    "nft_ct": _NFT.format(chain=_POSTROUTING, rule="ct mark != 1 drop"),
     "nft_rt": _NFT.format(chain=_POSTROUTING, rule="rt ip nexthop 192.0.2.1 drop"),
     "netem": "tc qdisc add dev lo root netem loss 1%",
     "delay": "command -v kubedrill-delay >/dev/null || { echo an older kubedrill created this node; exit 1; }; "

@@ -12,6 +12,7 @@ from typing import Literal
 
 from kubedrill.config import ipv6
 from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, StateIs, Text, node_name
+from kubedrill.kube.network import API_PORT
 
 Direction = Literal["both", "in", "out"]
 # Handle of the fault's qdisc: 'kd' in hexadecimal. By this handle the undo spares all other qdiscs.
@@ -160,6 +161,38 @@ class DropForward(OnNodes):
                 undo=tuple(Command.shell(node, delete, until_boot=True) for node in nodes),
                 healed=tuple(Command.shell(node, gone, until_boot=True) for node in nodes),
                 needs=tuple((node, "iptables") for node in nodes),
+            ),
+        )
+
+
+@dataclass(frozen=True)
+class SilenceConnections(OnNodes):
+    """Control planes whose open connections to the API lose all packets, while new connections work.
+
+    Neither side gets a reset, as when a load balancer or a firewall forgets its connections. The API server's
+    connections to itself are spared.
+    """
+
+    name = "silence connections"
+    sentence = Text("silence the open connections to the API on {self.subject}")
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        # A connection that begins under these rules gets a mark, which is another for each injection.
+        new = f"0x{mark}"
+        spared = ("ip saddr 127.0.0.1 accept", "ip6 saddr ::1 accept")
+        begins = f"tcp dport {API_PORT} tcp flags & (syn | ack) == syn ct mark set {new}"
+        chains = [
+            _chain("arriving", "input priority filter", *spared, begins, f"tcp dport {API_PORT} ct mark != {new} drop"),
+            _chain("leaving", "output priority filter", *spared, f"tcp sport {API_PORT} ct mark != {new} drop"),
+        ]
+        plans = [_table(node_name(cluster, node), mark, chains, needs=["nft_ct"]) for node in self.nodes]
+        return (
+            Plan(
+                before=tuple(check for plan in plans for check in plan.before),
+                inject=tuple(action for plan in plans for action in plan.inject),
+                undo=tuple(action for plan in plans for action in plan.undo),
+                healed=tuple(check for plan in plans for check in plan.healed),
+                needs=plans[0].needs,
             ),
         )
 

@@ -121,3 +121,28 @@ class KillPod(OnNode):
             undo=(),
             healed=(Command.shell(node, f"{{ {found}; }} || {{ {gone}; }}", until_boot=True),),
         )
+
+
+@dataclass(frozen=True)
+class FreezePod(OnNode):
+    """A pod whose processes all stand still (SIGSTOP). The undo lets them go on.
+
+    Its connections stay open, and the kubelet can still kill it if a liveness probe fails.
+    """
+
+    name = Text("freeze {self.pod}")
+    sentence = Text("freeze the pod {self.pod} on {self.node}")
+    safe_fields = ("namespace", "pod")
+    namespace: str
+    pod: str
+
+    def plan(self, node: str) -> Plan:
+        labels = f"--label io.kubernetes.pod.name={self.pod} --label io.kubernetes.pod.namespace={self.namespace}"
+        found = f"ids=$(crictl ps --quiet {labels})"
+        signal = "for id in $ids; do ctr --namespace k8s.io tasks kill --all --signal {} $id; done"
+        return Plan(
+            before=(StateIs(node, "running"), Command.shell(node, f'{found} && test -n "$ids"')),
+            inject=(Command.shell(node, f"set -e; {found}; {signal.format('SIGSTOP')}"),),
+            undo=(Command.shell(node, f"set -e; {found}; {signal.format('SIGCONT')}", until_boot=True),),
+            healed=(),
+        )

@@ -90,7 +90,10 @@ def _run(
 
     def install_and_play(lab: Lab) -> None:
         nonlocal plan, played, more_samples
-        with installation.install(lab, plan, site, stays=stays) as installed:  # 2. install
+        with (
+            player.prepare_drill(lab, plan.settings, drill),
+            installation.install(lab, plan, site, stays=stays) as installed,  # 2. install
+        ):
             plan = installed.plan
             played, more_samples = player.play(lab, installed, drill)  # 3. play
             if drill is None and not stays:

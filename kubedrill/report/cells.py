@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kubedrill.report.formatting import milliseconds
-from kubedrill.results import cell_sentences, failures, notes, sentences
+from kubedrill.results import cell_sentences, controllers, failures, notes, sentences
 from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as plain
 
@@ -171,6 +171,9 @@ def markdown(run: Run) -> str:
     """Return the result for a pull request or a job's summary."""
     first = sentences.verdict(run)
     parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(first), "", *_markdown(run.cells)]
+    for columns, rows in controllers.list_tables(run.requirements):
+        parts += [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
+        parts += [*(f"| {' | '.join(map(plain, row))} |" for row in rows), ""]
     if run.with_fixes:
         parts += [f"#### {change(run).capitalize()}", "", *_markdown(run.with_fixes)]
     parts += [*(f"- {plain(note)}" for note in (*sentences.details(run), *run.notes)), ""]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from kubedrill.results import availability, plain_reasons, stored_words
+from kubedrill.results import availability, controllers, plain_reasons, stored_words
 from kubedrill.results.run import OWN, Gap, LaneFigures, Requirement, Run
 
 _SUBJECTS = {
@@ -165,6 +165,8 @@ def _failed(figures: LaneFigures) -> str:
 
 def _of_kind(run: Run, item: Requirement) -> str:
     """Word a requirement that is not about downtime. One of an unknown kind gets two labels."""
+    for observation in controllers.read([item]):
+        return observation.describe()
     who = subject(run, item.rule.get("lane", ""))
     measured = " ".join(stored_words.current(item.measured).split()) if item.kind else item.measured
     share = re.match(r"(\d+) of (\d+) \((\S+) %\)", measured)

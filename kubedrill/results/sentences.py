@@ -5,7 +5,7 @@ Pure. The sentence is derived from what a report stores, so older reports get on
 
 from __future__ import annotations
 
-from kubedrill.results import cell_sentences, notes, plain_reasons
+from kubedrill.results import cell_sentences, controllers, notes, plain_reasons
 from kubedrill.results import requirement_sentences as words
 from kubedrill.results.requirement_sentences import requirement as requirement
 from kubedrill.results.requirement_sentences import subject as subject
@@ -28,6 +28,11 @@ def details(run: Run) -> list[str]:
 
 
 def _lines(run: Run) -> list[str]:
+    of_controllers = controllers.describe_pass(run.requirements) if run.verdict == "passed" else ""
+    if of_controllers and all(cell.kind == "pods" for cell in run.cells):
+        return [of_controllers]
+    if of_controllers:
+        return [f"{cell_sentences.verdict(run)}; {of_controllers}"]
     if run.by_cells:
         return [cell_sentences.verdict(run)]
     if run.verdict == "passed":

@@ -36,6 +36,8 @@ class Scenario:
         builds: folders of images/components whose programs the drill uses. They are built before the drill begins.
         shared: whether the drill can run on a cluster that others use, too (see `Lab.shared`).
         prefers: keys of `needs` that a new cluster gets, and that a cluster with the user's application may lack.
+        controllers: whether the drill tests controllers. A rehearsal then leaves them on workers, and Kubernetes'
+            timing as it is.
     """
 
     name: str
@@ -47,6 +49,7 @@ class Scenario:
     builds: tuple[str, ...] = ()
     shared: bool = False
     prefers: tuple[str, ...] = ()
+    controllers: bool = False
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
@@ -110,6 +113,7 @@ def scenario(
     builds: Sequence[str] = (),
     shared: bool = False,
     prefers: Sequence[str] = (),
+    controllers: bool = False,
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Declare a drill.
@@ -122,6 +126,7 @@ def scenario(
             the build takes none of its time.
         shared: whether the drill can run on a cluster that others use, too. It must leave their pods alone then.
         prefers: keys of `settings` that a new cluster gets, but that the drill can do without on the user's cluster.
+        controllers: whether the drill tests controllers, with `check_controllers`.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
 
@@ -129,7 +134,9 @@ def scenario(
         title, _, text = (body.__doc__ or "").strip().partition("\n")
         needs = {"controlPlanes": control_planes, "workers": workers, **settings}
         name = body.__name__.replace("_", "-")
-        return Scenario(name, title, text.strip(), body, needs, slow, tuple(builds), shared, tuple(prefers))
+        return Scenario(
+            name, title, text.strip(), body, needs, slow, tuple(builds), shared, tuple(prefers), controllers
+        )
 
     return declare
 

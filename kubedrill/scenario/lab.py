@@ -29,6 +29,7 @@ from kubedrill.results.run import FaultSpan, LaneFigures, Requirement
 from kubedrill.scenario import baseline, excuses, fault_effects, workload
 from kubedrill.scenario import dns as resolving
 from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.lab_services import Services
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator, describe_target
@@ -80,6 +81,7 @@ class Lab:
         self.computers: Computers = cluster
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
+        self.controllers = ControllerDemands()
         self.requirements: list[Requirement] = []
         self.spans: list[FaultSpan] = []
         self.doubts: list[str] = []

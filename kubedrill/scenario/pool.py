@@ -20,6 +20,7 @@ from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
 _OURS = "drill"
+_NAME = rf"{_OURS}-(\d+)-\d+"
 
 
 class Pool:
@@ -167,11 +168,16 @@ class Pool:
         ]
 
 
+def is_for_drills(name: str) -> bool:
+    """Return whether a cluster has a name that a pool gives."""
+    return re.fullmatch(_NAME, name) is not None
+
+
 def _of_another(name: str) -> bool:
     """Return whether another running session created this cluster for its own drills, and will remove it.
 
     Args:
         name: the name of a cluster that this session did not create.
     """
-    made = re.fullmatch(rf"{_OURS}-(\d+)-\d+", name)
+    made = re.fullmatch(_NAME, name)
     return made is not None and locks.is_running(int(made[1]))

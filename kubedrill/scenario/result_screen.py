@@ -7,8 +7,8 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
+from kubedrill.results import controllers, sentences
 from kubedrill.results import requirement_sentences as words
-from kubedrill.results import sentences
 from kubedrill.results.run import LaneFigures, Requirement, Run
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
@@ -44,6 +44,7 @@ def show(run: Run, directory: Path, console: Console, where: Sequence[str]) -> N
         console.table(_ALL_COLUMNS, all_figures)
         console.line(_LEGEND)
     console.line()
+    show_controllers(run, console)
     _show_probes(run, console)
     for note in run.notes:
         if note != run.failed_requests:
@@ -71,6 +72,13 @@ def show_verdict(run: Run, console: Console) -> None:
         console.line(printable(line if line.startswith(" ") else f"  {line}"))
     if run.verdict == "inconclusive" and run.cause == "busy":
         console.line("  -> close other programs, and run the same command again")
+
+
+def show_controllers(run: Run, console: Console) -> None:
+    """Print the tables of controllers and of reactions, if the drill has tested any."""
+    for columns, rows in controllers.list_tables(run.requirements):
+        console.table(columns, [[printable(cell) for cell in row] for row in rows])
+        console.line()
 
 
 def _show_probes(run: Run, console: Console) -> None:

@@ -38,7 +38,7 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
     except NothingToRelease as error:
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
         return STATUS["inconclusive"]
-    result_screen.show(result.run, result.directory, console, result.adaptations)
+    result_screen.show(result.run, result.directory, console, result.adaptations, result.later)
     return STATUS[result.run.verdict]
 
 

@@ -87,8 +87,13 @@ def as_yaml(objects: Sequence[Object]) -> str:
     return to_yaml([dict(item) for item in objects])
 
 
+def find_spared_node(lab: Lab) -> Node:
+    """Return a node that no fault hits. Events hit workers, and drills of controllers do not."""
+    return lab.workers()[-1] if lab.controllers.is_audited else lab.control_planes()[0]
+
+
 def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
-    """Return a pod on a control plane, which network policies admit as they do the probe pod."""
+    """Return a pod for the spared node, which network policies admit as they do the probe pod."""
     labels = {**PROBES.labels, "kubedrill/pod": name}
     return {
         "apiVersion": "v1",
@@ -216,7 +221,7 @@ def await_system_pods(lab: Lab) -> None:
         proxies = lab.api.pods("kube-system", "k8s-app=kube-proxy")
         if any(pod.deleting or not pod.ready for pod in proxies):
             return False, "kube-proxy is still starting"
-        workers = names(lab.workers())
+        workers = [] if lab.controllers.is_audited else names(lab.workers())
         pods = lab.api.pods("kube-system", "k8s-app=kube-dns")
         living = [pod for pod in pods if not pod.deleting]
         moved = all(pod.ready and pod.node not in workers for pod in living)

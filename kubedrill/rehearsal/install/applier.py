@@ -15,8 +15,8 @@ from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.install.startup import Startup
 from kubedrill.rehearsal.plan.manifests import Manifests
+from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import list_secrets
-from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
@@ -30,13 +30,14 @@ class Applier:
     """Applies sets of manifests one after another, and leaves their removal on a stack."""
 
     def __init__(
-        self, lab: Lab, site: Site, undo: contextlib.ExitStack, settings: Settings, *, stays: bool
+        self, lab: Lab, site: Site, undo: contextlib.ExitStack, plan: RehearsalPlan, *, stays: bool
     ) -> None:
         self._lab = lab
         self._site = site
         self._undo = undo
-        self.timeout = duration(settings.timeout)
-        self.secrets = list_secrets(settings)
+        self.timeout = duration(plan.settings.timeout)
+        self.secrets = list_secrets(plan.settings)
+        self._frees_dns = site.borrowed or plan.tests_controllers
         self._stays = stays
         self._is_first = True
 
@@ -46,8 +47,9 @@ class Applier:
         objects, left_out = self.select(manifests)
         excuse = guards.find_excuse(left_out)
         if not is_judged:
-            objects = fitting.spare_from_events(objects)
             excuse = _NEEDS_FAILED
+        if not is_judged and not self._lab.controllers.is_audited:
+            objects = fitting.spare_from_events(objects)
         fitted = fitting.fit(objects, manifests.inventory, adjustments.read_offer(self._lab))
         start = Startup(self._lab, application, fitted.objects, excuse)
         with start.blaming():
@@ -97,7 +99,8 @@ class Applier:
         if self._is_first:
             self._is_first = False
             self._undo.enter_context(kube_proxy.request_cpu(lab, stays=not self._site.borrowed))
-            self._undo.enter_context(adjustments.spare_dns(lab, move_back=self._site.borrowed))
+            if not lab.controllers.is_audited:
+                self._undo.enter_context(adjustments.spare_dns(lab, move_back=self._frees_dns))
             self._undo.enter_context(adjustments.shorten_conntrack(lab))
         for line in fitted.lines:
             note = f"adapted: {line}"

@@ -59,7 +59,7 @@ def open_doors(
     Raises:
         Unmet: the application responds to a route with an error of its own.
     """
-    node = lab.control_planes()[0]
+    node = adjustments.find_spared_node(lab)
     notes = []
     of_traefik = [door for door in doors if door.needs_traefik]
     try:

@@ -58,7 +58,7 @@ def install(lab: Lab, plan: RehearsalPlan, site: Site, *, stays: bool) -> Iterat
     with contextlib.ExitStack() as undo, _acknowledging_ctrl_c(lab, stays=stays):
         if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
             undo.callback(kube_proxy.await_restart, lab)
-        installer = Applier(lab, site, undo, plan.settings, stays=stays)
+        installer = Applier(lab, site, undo, plan, stays=stays)
         if plan.needs.objects:
             installer.install(plan.needs, is_judged=False)
         if plan.upgrade:

@@ -84,7 +84,7 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         keep=keep,
         merge=False,
         instead=instead,
-        once_serving=_adjust_early,
+        once_serving=partial(_adjust_early, moves_dns=not plan.tests_controllers),
     )
     with contextlib.closing(pool), contextlib.ExitStack() as connections:
         with contextlib.ExitStack() as open_files, ThreadPoolExecutor(_AT_ONCE) as background:
@@ -110,14 +110,15 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
             console.say(f"the cluster stays; to use it: {command}")
 
 
-def _adjust_early(control_plane: Node) -> None:
+def _adjust_early(control_plane: Node, *, moves_dns: bool) -> None:
     """Adjust a new cluster as soon as its API serves.
 
     CoreDNS and kube-proxy are spared a second start. If their changes fail or come too late, the
     installation makes them.
     """
     with contextlib.suppress(KubedrillError):
-        adjustments.place_dns_early(control_plane)
+        if moves_dns:
+            adjustments.place_dns_early(control_plane)
         kube_proxy.request_cpu_early(control_plane)
     with contextlib.suppress(KubedrillError):  # without it, a pod may start a few seconds later
         adjustments.let_nodes_read_volumes(control_plane)
@@ -131,10 +132,12 @@ def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenari
     """
     workers = int(plan.settings.workers)
     arguments = TUNED if kept or plan.drills else _WITHOUT_ELECTIONS
+    if plan.tests_controllers:  # a node would be NotReady before its kubelet can find the API again
+        arguments = {}
     settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": arguments}
     needs = Scenario(NAME, "", "", lambda _: None, {"workers": 2} if borrowed else settings)
     for drill in plan.drills:
-        wanted = drill.lenient() if borrowed else drill
+        wanted = drill.lenient() if borrowed or drill.controllers else drill
         needs = replace(needs, needs=wanted.within(needs.needs).needs)
     if borrowed:
         return needs

@@ -38,7 +38,13 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     row_lines = [f"{row.name}: {_describe_request(row)}" for row in rows.all]
     if plan.may_get_services:
         row_lines.append("and one for each Service that an operator creates")
-    installation = [f"--needs, on the control plane: {_count(needs)}"] if needs else []
+    if plan.tests_controllers:
+        row_lines.append("and one for each controller that watches the API")
+        row_lines += [f"the reaction: {reaction.name}" for reaction in plan.settings.reactions]
+    place = (
+        "on workers in drills of controllers" if plan.tests_controllers else "on the control plane"
+    )
+    installation = [f"--needs, {place}: {_count(needs)}"] if needs else []
     installation += _describe_stages(objects)
     sections = {
         "images": plan.images(),

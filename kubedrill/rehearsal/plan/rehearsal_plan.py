@@ -15,6 +15,7 @@ from kubedrill.kube import namespaces
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.evidence import Advice, RowKind, UserLimits
 from kubedrill.rehearsal.plan import given_limits, new_version, routing, rows
+from kubedrill.rehearsal.plan.controller_settings import ControllerLimits
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.new_version import Upgrade
 from kubedrill.rehearsal.plan.routing import Doors
@@ -28,6 +29,10 @@ from kubedrill.scenario.request_rules import FAILURES, LATENCY
 
 # The name of the run that plays the events.
 NAME = "rehearse"
+_NO_CONTROLLER_DRILL = (
+    "`reactions` and `controllers` are not used: they are for drills of controllers, such as "
+    "--event api-outage"
+)
 
 
 @dataclass(frozen=True)
@@ -61,6 +66,11 @@ class RehearsalPlan:
     def advice(self) -> tuple[Advice, ...]:
         """The findings that cells cite."""
         return (self.upgrade or self).manifests.advice
+
+    @property
+    def tests_controllers(self) -> bool:
+        """Whether one of the drills tests controllers."""
+        return any(drill.controllers for drill in self.drills)
 
     @property
     def may_get_services(self) -> bool:
@@ -201,6 +211,9 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     chosen = [EVENTS[name] for name in dict.fromkeys(settings.event or EVENTS) if name in EVENTS]
     events = [event for event in chosen if not event.needs_old_version]
     left_out = omissions.describe([*needed.omissions, *installation.omissions])
+    is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
+    if is_for_controllers and not any(drill.controllers for drill in drills):
+        left_out = [*left_out, _NO_CONTROLLER_DRILL]
     plan = RehearsalPlan(
         settings, manifests, needs, left_out, events, drills, UserLimits(baseline=baseline)
     )

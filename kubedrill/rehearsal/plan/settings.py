@@ -12,6 +12,8 @@ from kubedrill.application.files import SETTINGS
 from kubedrill.config import config_file
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
+from kubedrill.rehearsal.plan import controller_settings
+from kubedrill.rehearsal.plan.controller_settings import ControllerLimits, UserReaction
 from kubedrill.scenario.measure import duration
 
 MAX_WORKERS = 30
@@ -38,7 +40,7 @@ class UserClient:
 
 @dataclass(frozen=True)
 class Settings:
-    """Each field is a key of a rehearsal's file. All but `clients` are flags, too."""
+    """Each field is a key of a rehearsal's file. All but the last three are flags, too."""
 
     filename: tuple[str, ...] = ()
     image: tuple[str, ...] = ()
@@ -63,8 +65,11 @@ class Settings:
     slow: tuple[str, ...] = ()
     from_: tuple[str, ...] = ()
     clients: tuple[UserClient, ...] = ()
-    # Not a key: the directory in which `verify` runs.
+    reactions: tuple[UserReaction, ...] = ()
+    controllers: ControllerLimits = ControllerLimits()  # noqa: RUF009
+    # No keys: the directories in which `verify` and the reactions run.
     directory: Path = Path()
+    file_directory: Path = Path()
 
     def __post_init__(self) -> None:
         if not self.filename and not self.chart:
@@ -86,7 +91,9 @@ class Settings:
             raise InvalidSpec(f"the interval must be from 100ms to 1s, not '{self.interval}'")
 
 
-_DEFAULTS = {field.name: field.default for field in fields(Settings) if field.name != "directory"}
+_DEFAULTS = {
+    field.name: field.default for field in fields(Settings) if not field.name.endswith("directory")
+}
 KEYS = tuple(_DEFAULTS)
 _FIELDS_BY_KEY = {"withFixes": "with_fixes", "from": "from_"}
 
@@ -127,6 +134,10 @@ def _read(path: Path) -> dict[str, Any]:
             raise InvalidSpec(f"{where}: there is no key '{written}'{nearest(written, known)}")
         if key == "clients":
             values[key] = _read_clients(value or [], where)
+        elif key == "reactions":
+            values[key] = controller_settings.read_reactions(value or [], where)
+        elif key == "controllers":
+            values[key] = controller_settings.read_limits(value or {}, where)
         elif value is not None:
             values[key] = _convert(value, _DEFAULTS[key], f"{where}: {written}")
     return values | _resolve_paths(values, path.parent)
@@ -203,4 +214,5 @@ def _resolve_paths(values: Mapping[str, Any], directory: Path) -> dict[str, Any]
         "image": tuple(images),
         "baseline": resolve(values.get("baseline", "")),
         "directory": directory,
+        "file_directory": directory,
     }

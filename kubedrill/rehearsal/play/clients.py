@@ -152,7 +152,7 @@ class _RunningClient:
             raise self.explain("has ended")
         name = f"{manifest.NAMESPACE}_{self._pod_name}_{pod['metadata']['uid']}"
         command = ["sh", "-c", _READ, "sh", f"{in_pod.LOGS}/{name}/client", lines]
-        output = self._lab.control_planes()[0].run(command, show=False).stdout
+        output = adjustments.find_spared_node(self._lab).run(command, show=False).stdout
         now = self._lab.now()
         *log, clock = output.splitlines()
         return log, float(clock) - now, now
@@ -168,7 +168,7 @@ def run(
         Inconclusive: its Secret is missing, or it does not work even before any fault.
     """
     name = f"client-{number}"
-    added = [pod_of(client, name, lab.control_planes()[0].name)]
+    added = [pod_of(client, name, adjustments.find_spared_node(lab).name)]
     if client.secret:
         added.insert(0, _copy_secret(lab, client, name))
     with adjustments.add_objects(lab, site.console, added):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+import contextlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.application.metadata import key_of
@@ -33,11 +34,12 @@ from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import Unplayable, Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource
-from kubedrill.rehearsal.play.user_check import CheckProblem, verify
+from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
 from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample, write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
+from kubedrill.scenario.controllers import audit_log
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.scenario.monitor import Monitor
@@ -90,6 +92,19 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     if drill is None:  # a drill sets its own pace
         conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
     return Played(tuple(events), conditions, pods), more_samples
+
+
+@contextlib.contextmanager
+def prepare_drill(lab: Lab, settings: Settings, drill: Scenario | None) -> Iterator[None]:
+    """Give a drill of controllers the user's demands, and an audit log from before their start."""
+    if drill is None or not drill.controllers:
+        yield
+        return
+    lab.controllers.within = settings.controllers.within
+    lab.controllers.restarts = settings.controllers.restarts
+    lab.controllers.reactions = list_reactions(lab, settings)
+    with audit_log.switch_on(lab):
+        yield
 
 
 def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.Measured:

@@ -1,20 +1,28 @@
-"""Run the user's own check, `--verify`."""
+"""Run the user's own commands: `--verify`, and those of reactions."""
 
 from __future__ import annotations
 
 import os
 import shutil
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from kubedrill.errors import CommandFailed
+from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host import cache, kubectl
+from kubedrill.rehearsal.plan.controller_settings import UserReaction
 from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.quotes import one_line
+from kubedrill.scenario.controllers.demands import Reaction
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.system import paths, shell
+from kubedrill.system.wait import CheckResult
+
+# Seconds for each command of a reaction. All reactions take turns.
+_REACTION_SECONDS = 15
 
 
 class CheckProblem(NamedTuple):
@@ -27,37 +35,67 @@ class CheckProblem(NamedTuple):
 def verify(lab: Lab, settings: Settings, event: str, when: str) -> CheckProblem:
     """Run the check once, and return why it failed.
 
-    Its kubectl reaches only the cluster of the rehearsal.
-
     Args:
         when: 'before' or 'after' the event.
     """
+    variables = {"KUBEDRILL_EVENT": event, "KUBEDRILL_WHEN": when}
     timeout = duration(settings.timeout)
-    with cache.workplace(paths.cache()) as directory:
-        kubeconfig = directory / "kubeconfig"
+    found = _run(lab, settings, settings.verify, variables, settings.directory, timeout)
+    text = f"--verify {found.text}" if found.text else ""
+    lab.say(f"{when} {event}, {text or '--verify passes'}")
+    return CheckProblem(text, found.kind)
+
+
+def list_reactions(lab: Lab, settings: Settings) -> list[Reaction]:
+    """Return the reactions of a rehearsal's file."""
+
+    def run(command: str, word: str) -> str:
+        variables = {"KUBEDRILL_WORD": word}
+        timeout = lab.cluster.limit(_REACTION_SECONDS)
+        return _run(lab, settings, command, variables, settings.file_directory, timeout).text
+
+    def change(reaction: UserReaction, word: str) -> None:
+        if problem := run(reaction.change, word):
+            raise KubedrillError(f"it {problem}")
+
+    def check(reaction: UserReaction, word: str) -> CheckResult:
+        problem = run(reaction.effect, word)
+        return not problem, f"its effect {problem}"
+
+    return [
+        Reaction(reaction.name, partial(change, reaction), partial(check, reaction))
+        for reaction in settings.reactions
+    ]
+
+
+def _run(
+    lab: Lab,
+    settings: Settings,
+    script: str,
+    variables: Mapping[str, str],
+    directory: Path,
+    timeout: float,
+) -> CheckProblem:
+    """Return why a script failed, without a subject. Its kubectl reaches only this cluster."""
+    with cache.workplace(paths.cache()) as workplace:
+        kubeconfig = workplace / "kubeconfig"
         kubeconfig.write_text(lab.cluster.admin_conf())
-        environment = {
-            "KUBECONFIG": str(kubeconfig),
-            "KUBEDRILL_NAME": lab.cluster.spec.name,
-            "KUBEDRILL_EVENT": event,
-            "KUBEDRILL_WHEN": when,
-        }
+        environment = {"KUBECONFIG": str(kubeconfig), "KUBEDRILL_NAME": lab.cluster.spec.name}
+        environment |= variables
         if not shutil.which("kubectl"):
             own_kubectl = str(Path(kubectl.program()).parent)
             environment["PATH"] = os.pathsep.join([os.environ.get("PATH", ""), own_kubectl])
-        command = ["sh", "-c", settings.verify]
+        command = ["sh", "-c", script]
         try:
             result = shell.run(
-                command, env=environment, cwd=settings.directory, check=False, timeout=timeout
+                command, env=environment, cwd=directory, check=False, timeout=timeout
             )
         except CommandFailed:
-            return CheckProblem(f"--verify did not end within {timeout:g} s", "timeout")
+            return CheckProblem(f"did not end within {timeout:g} s", "timeout")
     if result.status == 0:
-        lab.say(f"{when} {event}, --verify passes")
         return CheckProblem()
-    problem = f"--verify ended with status {result.status}"
+    problem = f"ended with status {result.status}"
     last_lines = result.output.strip().splitlines()[-3:]
     if last_lines:
         problem += f": {one_line(last_lines, list_secrets(settings))}"
-    lab.say(f"{when} {event}, {problem}")
     return CheckProblem(problem, f"status {result.status}")

@@ -10,9 +10,9 @@ from pathlib import Path
 from kubedrill.rehearsal.judge.crashes import UNAVOIDABLE
 from kubedrill.rehearsal.report import result_files
 from kubedrill.report import cells
-from kubedrill.results import cell_sentences, failures
+from kubedrill.results import cell_sentences, controllers, failures
 from kubedrill.results.run import Cell, Run
-from kubedrill.scenario.result_screen import show_verdict
+from kubedrill.scenario.result_screen import show_controllers, show_verdict
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
@@ -23,13 +23,24 @@ _NAMES = {cell_sentences.COMPLETES: "(event completed)"}
 _MORE = "to test real requests, add --service NAMESPACE/NAME:PORT/PATH, or a client of your own"
 
 
-def show(run: Run, directory: Path, console: Console, adaptations: Collection[str] = ()) -> None:
+def show(
+    run: Run,
+    directory: Path,
+    console: Console,
+    adaptations: Collection[str] = (),
+    later: Sequence[Run] = (),
+) -> None:
     """Print the result of a rehearsal. With `--verbose`, print every cause, limit and note.
 
     Args:
         adaptations: those of the run's notes that tell of a change to the user's manifests.
+        later: the runs of further drills.
     """
     console.line()
+    for each in (run, *later):
+        if later and controllers.read(each.requirements):
+            console.line(f"{each.drill}:")
+        show_controllers(each, console)
     show_table = _show_all if console.verbose else _show_table
     show_table(run.cells, console)
     causes = [] if console.verbose else _main_causes(run.cells)

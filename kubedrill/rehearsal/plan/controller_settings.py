@@ -1,0 +1,74 @@
+"""Read the keys `controllers` and `reactions` of a rehearsal's file."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from kubedrill.config.spec import nearest
+from kubedrill.errors import InvalidSpec
+from kubedrill.scenario.controllers.demands import WITHIN
+from kubedrill.scenario.measure import duration
+
+MAX_REACTIONS = 10
+# Seconds.
+_SHORTEST, _LONGEST = 5, 3600
+_REACTION_KEYS = ("name", "change", "effect")
+
+
+@dataclass(frozen=True)
+class ControllerLimits:
+    """The key `controllers`. `ControllerDemands` explains its fields."""
+
+    within: float = WITHIN
+    restarts: int | None = None
+
+
+@dataclass(frozen=True)
+class UserReaction:
+    """Two shell commands: one changes something, and one succeeds once the effect is there."""
+
+    name: str
+    change: str
+    effect: str
+
+
+def read_limits(entry: object, where: str) -> ControllerLimits:
+    """Return the value of `controllers`. Raise InvalidSpec if it is not valid."""
+    example = "write: controllers: {within: 90s, restarts: 0}"
+    texts = _read_texts(entry, ("within", "restarts"), f"{where}: controllers", example)
+    restarts = texts.get("restarts")
+    if restarts is not None and not (restarts.isdecimal() and len(restarts) < 5):
+        raise InvalidSpec(f"{where}: restarts takes a number, not '{restarts}'", todo=[example])
+    within = duration(texts["within"]) if "within" in texts else WITHIN
+    if not _SHORTEST <= within <= _LONGEST:
+        raise InvalidSpec(f"{where}: within must be from 5s to 1h, not '{texts['within']}'")
+    return ControllerLimits(within, None if restarts is None else int(restarts))
+
+
+def read_reactions(entries: object, where: str) -> tuple[UserReaction, ...]:
+    """Return the value of `reactions`. Raise InvalidSpec if it is not valid."""
+    if not isinstance(entries, list) or len(entries) > MAX_REACTIONS:
+        raise InvalidSpec(f"{where}: reactions takes a list of up to {MAX_REACTIONS} entries")
+    example = "write: {name: NAME, change: COMMAND, effect: COMMAND}"
+    reactions = []
+    for entry in entries:
+        texts = _read_texts(entry, _REACTION_KEYS, f"{where}: a reaction", example)
+        for key in _REACTION_KEYS:
+            if not texts.get(key, "").strip():
+                raise InvalidSpec(f"{where}: a reaction needs the key {key}", todo=[example])
+        name = " ".join(texts["name"].split())
+        reactions.append(UserReaction(name, texts["change"], texts["effect"]))
+    if len({reaction.name for reaction in reactions}) < len(reactions):
+        raise InvalidSpec(f"{where}: two reactions have the same name")
+    return tuple(reactions)
+
+
+def _read_texts(entry: object, keys: tuple[str, ...], subject: str, example: str) -> dict[str, str]:
+    if not isinstance(entry, dict):
+        raise InvalidSpec(f"{subject} takes keys and values", todo=[example])
+    for key, value in entry.items():
+        if key not in keys:
+            raise InvalidSpec(f"{subject} has no key '{key}'{nearest(str(key), keys)}")
+        if not isinstance(value, str):
+            raise InvalidSpec(f"{subject}: {key} takes text; put text with ': ' in quotes")
+    return entry

@@ -1,0 +1,159 @@
+"""Time reactions, and the three that every drill of controllers has."""
+
+from __future__ import annotations
+
+import secrets
+import shlex
+from collections.abc import Sequence
+from typing import Any
+
+from kubedrill.errors import KubedrillError
+from kubedrill.kube import checks
+from kubedrill.kube.client import PodSnapshot
+from kubedrill.results.controllers import ReactionTime
+from kubedrill.scenario import dns, workload
+from kubedrill.scenario.controllers.demands import Reaction
+from kubedrill.scenario.lab import Lab
+from kubedrill.system.wait import CheckResult
+
+_SWITCHED = "switched"
+_SCALED = "scaled"
+
+
+class ReactionTimer:
+    """One try of a reaction. Each `poll` takes one step, so that many can run side by side."""
+
+    def __init__(self, lab: Lab, reaction: Reaction) -> None:
+        self._lab = lab
+        self.reaction = reaction
+        self.word = f"k{secrets.token_hex(4)}"
+        self._limit = lab.cluster.limit(reaction.within or lab.controllers.within)
+        self._since = lab.now()
+        self._is_changed = False
+        self._took: float | None = None
+        self._problem = ""
+        self.is_over = False
+
+    def poll(self) -> None:
+        """Make the change, or look for its effect. Only a look after the limit gives up."""
+        if self.is_over:
+            return
+        is_late = self._lab.now() - self._since > self._limit
+        try:
+            if not self._is_changed:
+                self.reaction.change(self.word)
+                self._is_changed = True
+                self._since = self._lab.now()
+                return
+            looked = self._lab.now()
+            has_effect, self._problem = self.reaction.check(self.word)
+            if has_effect:
+                self._took = round(looked - self._since, 1)
+        except KubedrillError as error:
+            self._problem = error.what if self._is_changed else f"the change failed: {error.what}"
+        self.is_over = is_late or self._took is not None
+
+    def read(self, before: float | None = None) -> ReactionTime:
+        """Return the result so far."""
+        problem = self._problem if self._took is None else ""
+        return ReactionTime(self.reaction.name, before, self._took, self._limit, problem)
+
+
+class BuiltInReactions:
+    """Reactions of CoreDNS, of kube-proxy, and of the controller manager, scheduler and kubelet.
+
+    Their checks run in nodes, since `kubectl exec` would need a kubelet that reaches the API.
+
+    Args:
+        hello: two ready pods of the drill's workload.
+    """
+
+    def __init__(self, lab: Lab, hello: Sequence[PodSnapshot]) -> None:
+        self._lab = lab
+        self._hello = hello
+        self._endpoints: dict[str, PodSnapshot] = {}
+        self._replicas: dict[str, int] = {}
+        switched = workload.service(_SWITCHED)
+        del switched["spec"]["selector"]
+        lab.apply(switched)
+        self._switched = lab.read(lambda: self._find_address(_SWITCHED))
+
+    def list_all(self) -> list[Reaction]:
+        """Return the three reactions."""
+        return [
+            Reaction("a new Service resolves", self.add_service, self._resolves),
+            Reaction("a changed endpoint gets traffic", self._switch, self._is_switched),
+            Reaction("a scaled Deployment gets its pod", self._scale, self._is_scaled),
+        ]
+
+    def _apply(self, item: dict[str, Any]) -> None:
+        """Unlike `Lab.apply`, try only once: other reactions are waiting."""
+        flags = ("--server-side", "--validate=false", "--request-timeout=5s", "--filename=-")
+        self._lab.kubectl("apply", *flags, stdin=workload.manifest(item))
+
+    def _find_address(self, service: str) -> str:
+        path = f"/api/v1/namespaces/{self._lab.namespace}/services"
+        found = self._lab.api.items(path, fieldSelector=f"metadata.name={service}")
+        return str(found[0]["spec"]["clusterIP"]) if found else ""
+
+    def add_service(self, name: str) -> None:
+        """Create a Service without pods."""
+        self._apply(workload.service(name))
+
+    def resolve(self, service: str) -> dict[str, str]:
+        """Return the address that each ready pod of CoreDNS gives a Service; '' for none."""
+        pod = self._hello[0]
+        container = f"$(crictl ps --quiet --label io.kubernetes.pod.name={pod.name})"
+        host = f"{service}.{self._lab.namespace}.svc.cluster.local."
+        answers = {}
+        for server in self._lab.api.pods("kube-system", "k8s-app=kube-dns"):
+            if server.ready and not server.deleting:
+                query = ["+short", "+time=1", "+tries=1", f"@{server.ip}", host]
+                script = f"crictl exec {container} dig {shlex.join(query)} {dns.record(server.ip)}"
+                result = self._lab.node(pod.node).run(["sh", "-c", script], show=False)
+                answers[server.name] = result.stdout.strip()
+        return answers
+
+    def _resolves(self, service: str) -> CheckResult:
+        address = self._find_address(service)
+        answers = self.resolve(service)
+        unaware = [pod for pod, answer in answers.items() if not address or answer != address]
+        if not answers:
+            return False, "no pod of CoreDNS is ready"
+        return not unaware, f"{', '.join(unaware)} does not know it"
+
+    def _pick_endpoint(self, word: str) -> PodSnapshot:
+        return self._endpoints.setdefault(word, self._hello[len(self._endpoints) % 2])
+
+    def _switch(self, word: str) -> None:
+        address = self._pick_endpoint(word).ip
+        labels = {"kubernetes.io/service-name": _SWITCHED}
+        self._apply(
+            {
+                "apiVersion": "discovery.k8s.io/v1",
+                "kind": "EndpointSlice",
+                "metadata": {"name": _SWITCHED, "namespace": self._lab.namespace, "labels": labels},
+                "addressType": "IPv6" if ":" in address else "IPv4",
+                "ports": [{"name": "", "port": workload.PORT}],
+                "endpoints": [{"addresses": [address]}],
+            }
+        )
+
+    def _is_switched(self, word: str) -> CheckResult:
+        host = f"[{self._switched}]" if ":" in self._switched else self._switched
+        command = ["curl", "--silent", "--noproxy", "*", "--max-time", "1", f"http://{host}/"]
+        for node in self._lab.workers():
+            response = node.run(command, check=False, show=False).stdout
+            if self._pick_endpoint(word).name not in response:
+                return False, f"{node.name} does not send requests to the new endpoint"
+        return True, ""
+
+    def _pick_replicas(self, word: str) -> int:
+        return self._replicas.setdefault(word, len(self._replicas) + 1)
+
+    def _scale(self, word: str) -> None:
+        scaled = workload.deployment(_SCALED, self._pick_replicas(word), linger="0s", grace=1)
+        self._apply(workload.patient(scaled, self._lab.cluster.slow))
+
+    def _is_scaled(self, word: str) -> CheckResult:
+        return checks.pods_running(self._lab.pods(_SCALED), self._pick_replicas(word))
