@@ -34,7 +34,7 @@ class UserReaction:
 
 def read_limits(entry: object, where: str) -> ControllerLimits:
     """Return the value of `controllers`. Raise InvalidSpec if it is not valid."""
-    example = "write: controllers: {within: 90s, restarts: 0}"
+    example = "write: controllers: {within: 2m, restarts: 0}"
     texts = _read_texts(entry, ("within", "restarts"), f"{where}: controllers", example)
     restarts = texts.get("restarts")
     if restarts is not None and not (restarts.isdecimal() and len(restarts) < 5):

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 
 from kubedrill.system.wait import CheckResult
 
-# Seconds. client-go gives up a silent connection after 45 s, and pauses for up to 60 s between two
-# attempts. kopf gives up a silent watch after 70 s.
-WITHIN = 90.0
+# Seconds. client-go gives up a silent connection after 45 s, and may then pause for up to 60 s
+# before its next attempt. kopf gives up a silent watch after 70 s.
+WITHIN = 120.0
 
 
 @dataclass(frozen=True)
