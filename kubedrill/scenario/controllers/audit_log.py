@@ -13,9 +13,9 @@ from functools import partial
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
+from kubedrill.application.omissions import join_some
 from kubedrill.errors import TimedOut
-from kubedrill.faults import audit, perform
-from kubedrill.faults.config import as_written
+from kubedrill.faults import api_server, perform
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
 from kubedrill.kube import namespaces
@@ -26,10 +26,30 @@ from kubedrill.system import live_line
 from kubedrill.system.wait import CheckResult
 
 KUBELET = "kubelet"
+_PURPOSE = "watches"
+_LOG = f"{api_server.name_directory(_PURPOSE)}/audit.log"
+_HAS_POLICY = "--audit-policy-file"
+_FLAGS = (f"{_HAS_POLICY}={api_server.name_directory(_PURPOSE)}/file", f"--audit-log-path={_LOG}")
+# The log has no content of any object: https://kubernetes.io/docs/tasks/debug/debug-cluster/audit/
+_POLICY = {
+    "apiVersion": "audit.k8s.io/v1",
+    "kind": "Policy",
+    "omitStages": ["RequestReceived"],
+    "rules": [
+        {"level": "None", "userGroups": ["system:masters", "kubeadm:cluster-admins"]},
+        {"level": "Metadata", "verbs": ["watch", "list"]},
+        {"level": "None", "userGroups": ["system:nodes"]},
+        {
+            "level": "Metadata",
+            "verbs": ["create", "update", "patch"],
+            "resources": [{"group": "coordination.k8s.io", "resources": ["leases"]}],
+        },
+    ],
+}
 _POD_NAME = "authentication.kubernetes.io/pod-name"
 _STATIC_PODS = ("kube-controller-manager", "kube-scheduler")
 # Seconds in which clients open their watches again after a quick restart of the API servers.
-_REOPENED = 30
+_REOPENED = 90
 # Without the watches of single objects: kubelets have some for each pod, and pods come and go.
 _WATCH_GAUGE = re.compile(r',resource="([^"]+)",scope="(?:cluster|namespace)".*"WATCH".* (\d+)')
 
@@ -122,7 +142,7 @@ class AuditLog:
     def read(self) -> list[ApiRequest]:
         """Return all requests so far, in the order of their starts."""
         for node in self._lab.control_planes():
-            script = f"date +%s.%N; tail -n +{self._lines_read[node.name] + 1} {audit.LOG}"
+            script = f"date +%s.%N; tail -n +{self._lines_read[node.name] + 1} {_LOG}"
             asked = self._lab.now()
             output = node.run(["sh", "-c", script], show=False).stdout
             clock, *lines, _unfinished = output.split("\n")
@@ -148,11 +168,15 @@ def switch_on(lab: Lab) -> Iterator[None]:
     lab.say("restarting the API server with an audit log, which tells who watches what")
     with contextlib.ExitStack() as undoing, contextlib.ExitStack() as stack:
         journal = Journal.of(lab.cluster.spec.name)
-        stack.enter_context(inject(audit.AuditWatches(nodes), lab.cluster, journal))
+        change = api_server.ApiServerFlags(
+            nodes, _PURPOSE, _FLAGS, json.dumps(_POLICY), _HAS_POLICY
+        )
+        stack.enter_context(inject(change, lab.cluster, journal))
         try:
             with live_line.running("the API server to restart"):
                 for node in nodes:
-                    perform.verify(lab.cluster, as_written(node, "kube-apiserver"))
+                    for step in api_server.list_restart_steps(node):
+                        perform.mend(lab.cluster, step)
                 _await_watches(lab, before)
             lab.controllers.is_audited = True
             yield
@@ -176,7 +200,7 @@ def _await_watches(lab: Lab, before: Counter[str]) -> None:
 
     def are_open(now: Counter[str]) -> CheckResult:
         missing = before - now
-        return not missing, ", ".join(sorted(missing))
+        return not missing, join_some(sorted(missing))
 
     try:
         lab.expect_quietly(partial(_count_watches, lab), are_open, within=_REOPENED, every=2)

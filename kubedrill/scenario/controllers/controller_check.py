@@ -57,6 +57,7 @@ class ControllerCheck:
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         self._log = AuditLog(lab)
+        lab.from_now()
         self.built_in = BuiltInReactions(lab, workload.run_hello(lab, 2))
         self._reactions = [*lab.controllers.reactions, *self.built_in.list_all()]
         self._usual = self._try_reactions()

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 
 from kubedrill.system.wait import CheckResult
 
-# Seconds. client-go gives up a silent connection after 45 s, and may then pause for up to 60 s
-# before its next attempt. kopf gives up a silent watch after 70 s.
-WITHIN = 120.0
+# Seconds. After an outage, client-go pauses for up to 60 s, learns that its revision is too old,
+# and pauses once more before it lists. It gives up a silent connection after 45 s.
+WITHIN = 150.0
 
 
 @dataclass(frozen=True)
