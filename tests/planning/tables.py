@@ -61,6 +61,9 @@ _LABS = [lab.name for lab in catalogue.repairs()]
 _LESSON = "test_course_commands.py*[{}: "
 _LAB = "test_repairs.py*[{}: "
 _APPLICATION = "test_rehearse_applications.py*[{}-"
+_CONTROLLERS = "test_controller_drills.py*[{}]"
+_KOPF = "test_rehearse_operators.py*kopf"
+_LOST = "test_controller_drills.py*control_plane_lost"
 
 # The start of a changed path, and the tests that it asks for; the most important first. A changed
 # test file asks for its own tests, after all these.
@@ -72,6 +75,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/providers/docker/node.py": ("contract/*[docker",),
     "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
     "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
+    "kubedrill/scenario/controllers/": (_CONTROLLERS.format("silent-connections"), _KOPF),
     "kubedrill/scenario/": ("test_probe_pod.py", "test_released_drills.py"),
     "kubedrill/results/": ("test_checker_in_container.py",),
     "kubedrill/probes/": ("test_probe_pod.py",),
@@ -112,13 +116,17 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "docs/quick-start.md": ("test_transcripts.py*[quick-start]",),
     "scenarios/access.py": ("test_operations_drills.py",),
     "scenarios/addon_manager.py": ("test_addon_drill.py",),
+    "scenarios/api_outage.py": (_CONTROLLERS.format("api-outage"),),
     "scenarios/certificates.py": ("test_operations_drills.py",),
     "scenarios/cold_restart.py": ("test_stop_and_restore.py", "test_engine_drill.py"),
     "scenarios/configuration_change.py": ("test_control_plane_drills.py*[configuration-change",),
+    "scenarios/control_plane_lost.py": (_LOST,),
     "scenarios/database_node.py": ("test_application_drills.py",),
     "scenarios/dns.py": ("test_control_plane_drills.py*[dns",),
     "scenarios/drain.py": ("test_drills.py*fails[drain",),
     "scenarios/etcd_disaster.py": ("test_etcd_drills.py",),
+    "scenarios/etcd_restore.py": (_CONTROLLERS.format("etcd-restore"),),
+    "scenarios/frozen_leader.py": ("test_frozen_leader.py",),
     "scenarios/ha_failover.py": ("test_external_etcd.py",),
     "scenarios/hello.py": ("test_drills.py*fails[hello",),
     "scenarios/images.py": ("test_operations_drills.py",),
@@ -130,6 +138,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/pod_network.py": ("test_drills.py*[pod-network",),
     "scenarios/scale.py": ("test_scale_drill.py",),
     "scenarios/selfhosting.py": ("test_drills.py*on_itself", "test_selfhosting_single.py"),
+    "scenarios/silent_connections.py": (_CONTROLLERS.format("silent-connections"),),
     "scenarios/slow_network.py": ("test_slow_network.py",),
     "scenarios/static_pods.py": ("test_control_plane_drills.py*[static-pods",),
     "scenarios/upgrade.py": ("test_upgrade_drill.py",),
@@ -162,6 +171,11 @@ PARTS: dict[str, tuple[str, ...]] = {
     "configuration-change": ("test_control_plane_drills.py*[configuration-change",),
     "dns": ("test_control_plane_drills.py*[dns",),
     "static-pods": ("test_control_plane_drills.py*[static-pods",),
+    "silent-connections": (_CONTROLLERS.format("silent-connections"),),
+    "api-outage": (_CONTROLLERS.format("api-outage"),),
+    "control-plane-lost": (_LOST,),
+    "operators on kopf": (_KOPF,),
+    "a frozen operator": ("test_rehearse_operators.py*frozen",),
     "a fake provider": ("contract/*[fake",),
     "the provider docker": ("contract/*[docker",),
     "the provider kubernetes": ("contract/*[kubernetes",),

@@ -243,7 +243,8 @@ def _play_drill(
         raise Inconclusive(f"{drill.name} has no probe pod, or does not call lab.verify()")
     rows = application.rows.all
     hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.lane)}
-    hit = tuple(row.name for row in rows if row.service in hit_services)
+    # Each pod depends on the control plane.
+    hit = tuple(row.name for row in rows if drill.controllers or row.service in hit_services)
     part = EventPart(drill.name, start, hit, end=lab.now())
     if lanes:  # the drill prepares itself before it samples, and judges itself afterwards
         sampled = lab.monitor.samples()[min(lanes)]

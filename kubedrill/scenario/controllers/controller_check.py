@@ -15,7 +15,7 @@ from kubedrill.results.controllers import ControllerRow, Observation, ReactionTi
 from kubedrill.scenario import requirement_rules, workload
 from kubedrill.scenario.controllers import audit_log, watches
 from kubedrill.scenario.controllers.audit_log import ApiRequest, AuditLog
-from kubedrill.scenario.controllers.demands import Reaction
+from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
 from kubedrill.scenario.controllers.reactions import BuiltInReactions, ReactionTimer
 from kubedrill.scenario.controllers.watches import Interruption, WatchComparison
 from kubedrill.scenario.lab import Lab
@@ -27,7 +27,7 @@ _BASELINE_SECONDS = 5
 # Seconds between two looks at reactions and watches. Each look starts several programs.
 _POLL = 1.0
 # Seconds that looks may take on top of a limit.
-_SLACK = 120
+_SLACK = OVERTIME + 120
 # While nothing on the path of a request is broken, none should fail. These allow for a slow host.
 _LONGEST_OUTAGE = 2
 _FAILED_PERCENT = 5
@@ -139,7 +139,7 @@ class ControllerCheck:
                     self.read_log(), self._read_workloads(), fault, now=now, limit=limit
                 )
                 deaf = [row.name for row in self._rows if row.after is None]
-                is_watching = not deaf or now > fault.zero + limit + watches.LASTING
+                is_watching = not deaf or now > fault.zero + limit + OVERTIME
                 waiting += [] if is_watching else deaf
             live_line.now(", ".join(waiting))
             return waiting
@@ -191,10 +191,12 @@ class ControllerCheck:
         return restarts
 
     def _require(self, observation: Observation) -> None:
-        """A busy host delays a controller by seconds. Only a host that stood still excuses it."""
+        """A busy host may make a controller late, or cost it a Lease. It makes none deaf."""
         lab = self._lab
         requirement = controllers.as_requirement(observation)
-        excuse = lab.too_slow() or busy(lab.monitor.cores.taken([self._waited]))
+        excuse = lab.too_slow()
+        if isinstance(observation, RestartCount) or observation.after is not None:
+            excuse = excuse or busy(lab.monitor.cores.taken([self._waited]))
         if excuse and not requirement.ok:
             requirement = requirement_rules.excused(requirement, excuse.reason, excuse.cause)
         lab.add_requirement(requirement)

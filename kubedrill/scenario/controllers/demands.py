@@ -10,6 +10,8 @@ from kubedrill.system.wait import CheckResult
 # Seconds. After an outage, client-go pauses for up to 60 s, learns that its revision is too old,
 # and pauses once more before it lists. It gives up a silent connection after 45 s.
 WITHIN = 150.0
+# Seconds that a drill waits beyond a limit, to tell what is late from what never comes.
+OVERTIME = 30.0
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ from kubedrill.kube import checks
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.results.controllers import ReactionTime
 from kubedrill.scenario import dns, workload
-from kubedrill.scenario.controllers.demands import Reaction
+from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
@@ -35,10 +35,10 @@ class ReactionTimer:
         self.is_over = False
 
     def poll(self) -> None:
-        """Make the change, or look for its effect. Only a look after the limit gives up."""
+        """Make the change, or look for its effect. Only a look after all time gives up."""
         if self.is_over:
             return
-        is_late = self._lab.now() - self._since > self._limit
+        is_late = self._lab.now() - self._since > self._limit + OVERTIME
         try:
             if not self._is_changed:
                 self.reaction.change(self.word)
