@@ -169,7 +169,7 @@ class RestoreSnapshot(LoseQuorum):
     """An etcd of any size that goes back to its snapshot. The restore is the undo, as in `LoseQuorum`."""
 
     name = "restore etcd"
-    sentence = Text("give up the data of etcd, for the snapshot on {self.survivor}")
+    sentence = Text("replace the data of etcd on {self.subject} with the snapshot")
 
     @property
     def subject(self) -> str:

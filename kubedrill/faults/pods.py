@@ -123,6 +123,12 @@ class KillPod(OnNode):
         )
 
 
+_NONE_IS_STOPPED = (
+    "for id in $ids; do pid=$(crictl inspect --output go-template --template '{{.info.pid}}' $id); "
+    "if grep -qs '^State:.T' /proc/$pid/status; then exit 1; fi; done"
+)
+
+
 @dataclass(frozen=True)
 class FreezePod(OnNode):
     """A pod whose processes all stand still (SIGSTOP). The undo lets them go on.
@@ -144,5 +150,5 @@ class FreezePod(OnNode):
             before=(StateIs(node, "running"), Command.shell(node, f'{found} && test -n "$ids"')),
             inject=(Command.shell(node, f"set -e; {found}; {signal.format('SIGSTOP')}"),),
             undo=(Command.shell(node, f"set -e; {found}; {signal.format('SIGCONT')}", until_boot=True),),
-            healed=(),
+            healed=(Command.shell(node, f"{found}; {_NONE_IS_STOPPED}"),),
         )

@@ -30,6 +30,7 @@ from kubedrill.results import availability
 from kubedrill.results import run as runs
 from kubedrill.results.run import Lane, Requirement, Run, Sample
 from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.run_verdict import Ending, Inconclusive, Unmet
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
@@ -120,6 +121,7 @@ class ScriptedCluster:
         self.status_for_nodes = "200"
         self.log = "starting\nno database\n"
         self.runner_parts: list[runner.Parts | None] = []
+        self.controllers = ControllerDemands()
         self._numbers = itertools.count()
         self._nodes = [SimpleNamespace(name=name, run=partial(self._run, name)) for name in ("plane", *WORKERS)]
         self.cluster = SimpleNamespace(
