@@ -25,7 +25,7 @@ SPEC = {"controlPlanes": 1, "workers": 2}
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 # It has no pings and no timeout, and it gives up after 30 errors.
 WATCH = (
-    f'for try in $(seq 30); do curl -sS --http1.1 --cacert {ACCOUNT}/ca.crt -H "Authorization: Bearer '
+    f'for try in {"again " * 30}; do curl -sS --http1.1 --cacert {ACCOUNT}/ca.crt -H "Authorization: Bearer '
     f'$(cat {ACCOUNT}/token)" https://$KUBERNETES_SERVICE_HOST/api/v1/namespaces?watch=1 >/dev/null; sleep 1; done; '
     "sleep 1000"
 )
