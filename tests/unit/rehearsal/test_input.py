@@ -90,6 +90,7 @@ def test_flags_go_before_the_file_whose_paths_are_its_own(tmp_path: Path) -> Non
         with_fixes=True,
         workers="4",
         directory=tmp_path,
+        file_directory=tmp_path,
     )
 
 
