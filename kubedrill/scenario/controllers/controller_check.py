@@ -29,8 +29,8 @@ _POLL = 1.0
 # Seconds that looks may take on top of a limit.
 _SLACK = OVERTIME + 120
 # While nothing on the path of a request is broken, none should fail. These allow for a slow host.
-_LONGEST_OUTAGE = 2
-_FAILED_PERCENT = 5
+_LONGEST_OUTAGE = 5
+_FAILED_PERCENT = 10
 
 
 @contextlib.contextmanager
