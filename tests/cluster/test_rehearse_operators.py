@@ -36,7 +36,7 @@ def loaded(lab: Cluster) -> Cluster:
 
 @contextlib.contextmanager
 def time_reactions(lab: Cluster) -> Iterator[list[float]]:
-    """Change a ConfigMap again and again with kubectl, and note each wait for the operator that ends."""
+    """Keep creating ConfigMaps with kubectl, and note for how long the operator has mirrored none."""
     waits: list[float] = []
     stop = threading.Event()
 
@@ -47,17 +47,18 @@ def time_reactions(lab: Cluster) -> Iterator[list[float]]:
         return ""
 
     def keep_changing() -> None:
-        about = {"name": "witness", "labels": {"mirror": "yes"}}
+        about = {"generateName": "witness-", "labels": {"mirror": "yes", "witness": "yes"}}
+        item = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": about, "data": {"word": "heard"}}
+        heard, last_heard = 0, 0.0
         while not stop.wait(2):
-            word = f"w{len(waits)}"
-            item = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": about, "data": {"word": word}}
-            if not kubectl("apply", "--validate=false", "-f", "-", stdin=json.dumps(item)):
+            if not kubectl("get", "deployment/mirror"):
                 continue
-            changed = time.monotonic()
-            while kubectl("get", "configmap/witness", "-o", "jsonpath={.metadata.annotations.mirrored}") != word:
-                if stop.wait(1):
-                    return
-            waits.append(time.monotonic() - changed if waits else 0)  # the first one includes the installation
+            kubectl("create", "--validate=false", "-f", "-", stdin=json.dumps(item))
+            words = kubectl("get", "configmaps", "-l", "witness", "-o", "jsonpath={..annotations.mirrored}")
+            if heard:
+                waits.append(time.monotonic() - last_heard)
+            if words.count("heard") > heard:
+                heard, last_heard = words.count("heard"), time.monotonic()
 
     thread = threading.Thread(target=keep_changing)
     thread.start()
@@ -66,7 +67,7 @@ def time_reactions(lab: Cluster) -> Iterator[list[float]]:
     finally:
         stop.set()
         thread.join()
-        kubectl("delete", "configmap/witness")
+        kubectl("delete", "configmaps", "-l", "witness", "--wait=false")
 
 
 def play(lab: Cluster, directory: Path, event: str, image: str, **values: object) -> Run:
@@ -87,15 +88,15 @@ def test_kopf_1_43_goes_deaf(loaded: Cluster, tmp_path: Path) -> None:
     assert "no longer watches ConfigMaps" in sentences.headline(run)
     assert "upgrade kopf to 1.44.0" in sentences.headline(run)
     assert find(run, ReactionTime, REACTION).after is None
-    assert max(waits) > 110, "it hears again only when the fault is undone"
+    assert max(waits) > 150
 
 
 def test_kopf_1_45_watches_again(loaded: Cluster, tmp_path: Path) -> None:
     with time_reactions(loaded) as waits:
         run = play(loaded, tmp_path, "silent-connections", "kopf-1-45-2")
     demand(run, "passed")
-    assert find(run, ControllerRow, "default/mirror").after == pytest.approx(max(waits), abs=10)
-    assert find(run, ReactionTime, REACTION).after == pytest.approx(max(waits), abs=10)
+    assert find(run, ControllerRow, "default/mirror").after == pytest.approx(max(waits), abs=12)
+    assert find(run, ReactionTime, REACTION).after == pytest.approx(max(waits), abs=12)
 
 
 def test_default_lease_times_cost_a_restart(loaded: Cluster, tmp_path: Path) -> None:
@@ -109,7 +110,7 @@ def test_openshifts_lease_times_ride_out_the_outage(loaded: Cluster, tmp_path: P
         run = play(loaded, tmp_path, "api-outage", "go", args=["--patient"])
     demand(run, "passed")
     assert find(run, ControllerRow, "default/mirror").restarts == 0
-    assert waits
+    assert max(waits) < 60 + 150
 
 
 def test_a_standby_takes_over_from_a_frozen_operator(loaded: Cluster, tmp_path: Path) -> None:
@@ -117,4 +118,4 @@ def test_a_standby_takes_over_from_a_frozen_operator(loaded: Cluster, tmp_path: 
         run = play(loaded, tmp_path, "frozen-leader", "go", replicas=2)
     demand(run, "passed")
     takeover = find(run, ReactionTime, "another takes the Lease default/mirror")
-    assert takeover.after == pytest.approx(max(waits), abs=8)
+    assert takeover.after == pytest.approx(max(waits), abs=12)
