@@ -216,7 +216,8 @@ def describe_pass(requirements: Iterable[Requirement]) -> str:
     last = max(rows, key=lambda row: row.after or 0)
     if len(rows) == 1:
         return last.describe()
-    return f"all {len(rows)} controllers work again; as the last, {last.describe()}"
+    count = "both" if len(rows) == 2 else f"all {len(rows)}"
+    return f"{count} controllers work again; as the last, {last.describe()}"
 
 
 def find_remedy(agent: str) -> str:
