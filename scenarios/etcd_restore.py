@@ -41,6 +41,8 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
             stale = [pod for pod, address in answers.items() if address]
             return bool(answers) and not stale, f"{', '.join(stale)} still resolves it"
 
+        # A starting API server writes a little. It would refuse a revision that is only just newer as too old.
+        lab.hold(10)
         controllers.built_in.add_service(FORGOTTEN)
         lab.assume(
             "a Service that is newer than the snapshot resolves",
