@@ -21,6 +21,7 @@ from kubedrill.faults.journal import Journal
 from kubedrill.kube import namespaces
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.base import names
+from kubedrill.scenario.controllers.demands import WITHIN
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 from kubedrill.system.wait import CheckResult
@@ -48,8 +49,6 @@ _POLICY = {
 }
 _POD_NAME = "authentication.kubernetes.io/pod-name"
 _STATIC_PODS = ("kube-controller-manager", "kube-scheduler")
-# Seconds in which clients open their watches again after a quick restart of the API servers.
-_REOPENED = 90
 # Without the watches of single objects: kubelets have some for each pod, and pods come and go.
 _WATCH_GAUGE = re.compile(r',resource="([^"]+)",scope="(?:cluster|namespace)".*"WATCH".* (\d+)')
 
@@ -203,7 +202,7 @@ def _await_watches(lab: Lab, before: Counter[str]) -> None:
         return not missing, join_some(sorted(missing))
 
     try:
-        lab.expect_quietly(partial(_count_watches, lab), are_open, within=_REOPENED, every=2)
+        lab.expect_quietly(partial(_count_watches, lab), are_open, within=WITHIN, every=2)
     except TimedOut:
         if missing := are_open(lab.read(partial(_count_watches, lab)))[1]:
             lab.note(
