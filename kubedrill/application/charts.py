@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from kubedrill.application import schemas
@@ -9,39 +10,58 @@ from kubedrill.application.rendering import Chart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
+_API_VERSION = re.compile(r"([a-z0-9][a-z0-9.-]*/v|v)\d+\w*(/[A-Z]\w*)?", re.ASCII)
+_KUBERNETES = re.compile(r"v?(1\.\d{1,3})(\.\d{1,3})?")
+
 
 def of_flags(
-    path: str, values: Sequence[str] = (), installed: Sequence[Object] = ()
+    path: str,
+    values: Sequence[str] = (),
+    installed: Sequence[Object] = (),
+    *,
+    settings: Sequence[str] = (),
+    api_versions: Sequence[str] = (),
+    kubernetes: str = "",
 ) -> list[Chart]:
     """Return the chart at a path; none if the path is ''.
 
-    Without a cluster Helm knows no kinds, so charts would fall back to versions that are gone.
-
     Args:
         installed: objects that the cluster gets first. The chart sees the kinds of their CRDs.
+        api_versions: further ones, as Helm's flag of that name takes them.
 
     Raises:
-        InvalidSpec: there are values without a chart.
+        InvalidSpec: a flag is not valid, or has no chart.
     """
-    if values and not path:
-        raise InvalidSpec("--values needs a chart", todo=["add --chart PATH"])
+    flags = {"values": values, "set": settings, "api-versions": api_versions}
+    for flag, given in {**flags, "kubernetes": kubernetes}.items():
+        if given and not path:
+            raise InvalidSpec(f"--{flag} needs a chart", todo=["add --chart PATH"])
     if not path:
         return []
-    api_versions = schemas.list_stable_kinds()
-    for item in installed:
-        api_versions += _list_custom_versions(item)
-    return [Chart(path, values, api_versions)]
+    further = [text.strip() for listed in api_versions for text in listed.split(",")]
+    for text in further:
+        if not _API_VERSION.fullmatch(text):
+            todo = ["write GROUP/VERSION, or GROUP/VERSION/KIND"]
+            raise InvalidSpec(f"--api-versions: '{text}' is no version of an API", todo=todo)
+    version = _KUBERNETES.fullmatch(kubernetes)
+    if kubernetes and not version:
+        raise InvalidSpec(
+            f"--kubernetes: '{kubernetes}' is no version", todo=["write it like 1.34"]
+        )
+    served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *further]
+    exact = f"{version[1]}{version[2] or '.0'}" if version else ""
+    return [Chart(path, values, served, settings=settings, kubernetes=exact)]
 
 
-def _list_custom_versions(item: Object) -> list[str]:
+def list_custom_versions(items: Sequence[Object]) -> list[str]:
+    """Return GROUP/VERSION/KIND of each version of the CRDs among some objects."""
     api_versions = []
-    match item:
-        case {
-            "kind": "CustomResourceDefinition",
-            "spec": {"group": group, "names": {"kind": kind}, "versions": list(versions)},
-        }:
-            for version in versions:
-                if isinstance(version, dict):
-                    api_version = f"{group}/{version.get('name')}"
-                    api_versions += [api_version, f"{api_version}/{kind}"]
-    return api_versions
+    for item in items:
+        match item:
+            case {
+                "kind": "CustomResourceDefinition",
+                "spec": {"group": group, "names": {"kind": kind}, "versions": list(versions)},
+            }:
+                names = [version.get("name") for version in versions if isinstance(version, dict)]
+                api_versions += [f"{group}/{name}/{kind}" for name in names]
+    return [text for text in api_versions if _API_VERSION.fullmatch(text)]

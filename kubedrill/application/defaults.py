@@ -27,6 +27,7 @@ def inventory(
     items: Sequence[Located],
     namespace: str = "",
     omissions: Sequence[Omission] = (),
+    later_hooks: Sequence[Located] = (),
 ) -> Inventory:
     """Return what a cluster would have after `kubectl apply`, but for pods and nodes.
 
@@ -61,6 +62,8 @@ def inventory(
         custom=tuple(filter(operators.may_create_pods, rest)),
         omissions=(*omissions, *operators.list_omissions(rest)),
         mixed_namespaces=_find_mixed_namespaces(modelled),
+        unexamined=tuple(item for item in rest if not schemas.is_built_in(item)),
+        later_hooks=tuple(_store_object(hook, namespace or "default") for hook in later_hooks),
     )
 
 

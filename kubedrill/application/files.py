@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from pathlib import Path
 
 from kubedrill.application import parsing, rendering
@@ -39,11 +40,13 @@ class Manifest:
     Args:
         name: its path as the user wrote it, or the command that rendered it.
         source: the kustomization from which it was rendered; '' if there is none.
+        chart_versions: those of the chart from which it was rendered.
     """
 
     name: str
     text: str
     source: str = ""
+    chart_versions: tuple[str, ...] = ()
 
     @cached_property
     def documents(self) -> list[parsing.Node]:
@@ -75,11 +78,24 @@ def read(
         raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
     reader = _Reader(leave_out)
     for chart in charts:
-        text = rendering.render_chart(chart, namespace)
-        reader.add_data(f"{OF_CHART}{chart.path}", text.encode())
+        for manifest in split_chart(chart, rendering.render_chart(chart, namespace)):
+            reader.add(manifest)
     for path in paths:
         reader.add_path(path)
     return reader.manifests
+
+
+def split_chart(chart: Chart, text: str) -> list[Manifest]:
+    """Return a manifest for each object that Helm has printed."""
+    name = f"{OF_CHART}{chart.path}"
+    pieces = re.split(r"^---\n(?=# Source: )", text, flags=re.MULTILINE)
+    return [_reuse(name, f"{piece.strip()}\n", tuple(chart.versions)) for piece in pieces]
+
+
+@lru_cache(maxsize=MAX_FILES)
+def _reuse(name: str, text: str, chart_versions: tuple[str, ...]) -> Manifest:
+    """A chart is rendered several times, and most of its objects need only one parse."""
+    return Manifest(name, text, chart_versions=chart_versions)
 
 
 class _Reader:
@@ -110,14 +126,24 @@ class _Reader:
 
     def add_data(self, name: str, data: bytes, source: str = "") -> None:
         """Add the content of one file, unless it has no document."""
-        self._bytes_left -= len(data)
+        self._count(name, len(data))
+        self._append(Manifest(name, config_file.decoded(data, name), source))
+
+    def add(self, manifest: Manifest) -> None:
+        """Add a part of a rendered chart, unless it has no document."""
+        self._count(manifest.name, len(manifest.text))
+        self._append(manifest)
+
+    def _count(self, name: str, size: int) -> None:
+        self._bytes_left -= size
         if self._bytes_left < 0 or len(self.manifests) == MAX_FILES:
             limits = f"{MAX_MIB} MiB and {MAX_FILES} files"
             raise InvalidSpec(
                 f"manifests may have {limits} in all; {name} is beyond that",
                 todo=["name fewer files, and apply the others with kubectl"],
             )
-        manifest = Manifest(name, config_file.decoded(data, name), source)
+
+    def _append(self, manifest: Manifest) -> None:
         for document in manifest.documents:
             _require_object(manifest, document)
             self._values_left -= document.size
@@ -206,6 +232,9 @@ def _require_object(manifest: Manifest, document: parsing.Node) -> None:
 
 def _invalid(manifest: Manifest, line: int, why: str, todo: str = "") -> InvalidSpec:
     """Return the error for a place in a file."""
+    if manifest.name.startswith(OF_CHART):
+        template = manifest.text.partition("\n")[0].removeprefix("# Source: ")
+        return InvalidSpec(f"{template}: {why}", todo=["correct the template, or its values"])
     if not todo:
         todo = _RENDER_CHART if _belongs_to_chart(manifest) else CORRECT_IT
     return InvalidSpec(f"{manifest.name}, line {line}: {why}", todo=[todo])

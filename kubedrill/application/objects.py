@@ -39,6 +39,9 @@ class Located(dict[str, Any]):
         written: the object as the file has it, without defaults. It must not be changed.
         replaces: earlier definitions of the same object that differ from this one.
         refusals: each field for which the API would refuse the object, and why.
+        chart_versions: those of the chart from which it was rendered, and of its program.
+        random_keys: those of a Secret's data that its chart makes up anew in each upgrade.
+        has_random_pods: whether each upgrade changes its pod template.
     """
 
     file = ""
@@ -51,6 +54,9 @@ class Located(dict[str, Any]):
     written: Object = {}  # noqa: RUF012
     replaces: Sequence[Located] = ()
     refusals: Sequence[tuple[FieldPath, str]] = ()
+    chart_versions: Sequence[str] = ()
+    random_keys: Sequence[str] = ()
+    has_random_pods = False
 
     @property
     def name(self) -> str:
@@ -68,18 +74,27 @@ class Located(dict[str, Any]):
         return "name" not in self.written.get("metadata", self["metadata"])
 
     @property
+    def is_of_chart(self) -> bool:
+        """Whether kubedrill has rendered it from a chart."""
+        return self.file.startswith(files.OF_CHART)
+
+    @property
+    def has_lines(self) -> bool:
+        """Whether it is from a text that the user has, so that a line number helps."""
+        return not self.is_of_chart and not self.source
+
+    @property
     def is_never_upgraded(self) -> bool:
         """Whether it is from a chart's directory crds, which Helm only installs."""
-        is_of_chart = self.file.startswith(files.OF_CHART) or bool(self.template)
         is_crd = self["kind"] == "CustomResourceDefinition"
-        return is_crd and is_of_chart and "/templates/" not in self.template
+        is_rendered = self.is_of_chart or bool(self.template)
+        return is_crd and is_rendered and "/templates/" not in self.template
 
     def place(self, path: FieldPath = ()) -> str:
         """Return FILE:LINE of a field, with its revision and the template of its chart."""
         revision = f" in {self.revision}" if self.revision else ""
-        if self.template and self.file.startswith(files.OF_CHART):
-            line = f"line {self.line_of(path)} of the output of helm template"
-            return f"{self.template}{revision}, {line}"
+        if not self.has_lines:
+            return f"{self.template or self.source or self.file}{revision}"
         place = f"{self.file}:{self.line_of(path)}{revision}"
         return f"{place}, from {self.template}" if self.template else place
 
@@ -106,7 +121,8 @@ class Located(dict[str, Any]):
 
     def invalid(self, why: str) -> InvalidSpec:
         """Return the error for this object."""
-        return InvalidSpec(f"{self.file}, line {self.line}: {why}", todo=[files.CORRECT_IT])
+        place = f"{self.file}, line {self.line}" if self.has_lines else self.place()
+        return InvalidSpec(f"{place}: {why}", todo=[files.CORRECT_IT])
 
 
 class Installation(NamedTuple):
@@ -150,7 +166,7 @@ def install(
         earlier = by_identity.get(identity)
         if earlier:
             reason = "defined again later, and the last definition counts"
-            omissions.append(Omission(reason, f"{title} at {earlier.file}:{earlier.line}"))
+            omissions.append(Omission(reason, f"{title} at {earlier.place()}"))
             item.replaces = earlier.replaces if earlier == item else [earlier]
         by_identity[identity] = item
     return Installation(list(by_identity.values()), omissions, later_hooks)
@@ -161,7 +177,8 @@ def _identify(item: Located, namespace: str) -> object:
     if not metadata.get("name"):  # each generated name is new
         return id(item)
     namespace = str(metadata.get("namespace") or namespace or "default")
-    return api_group(item), item["kind"], namespace, item.name
+    # Helm keeps hooks apart from the other objects.
+    return api_group(item), item["kind"], namespace, item.name, list_hooks(item)
 
 
 def list_hooks(item: Object) -> str:
@@ -186,6 +203,20 @@ def dotted(path: FieldPath) -> str:
     return "".join(steps).removeprefix(".")
 
 
+def find_differences(old: Any, new: Any, path: FieldPath = ()) -> Iterator[FieldPath]:
+    """Yield the innermost fields in which two values differ."""
+    if old == new:
+        return
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key in {**old, **new}:
+            yield from find_differences(old.get(key), new.get(key), (*path, key))
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        for number, pair in enumerate(zip(old, new, strict=True)):
+            yield from find_differences(*pair, (*path, number))
+    else:
+        yield path
+
+
 def objects(manifests: Sequence[Manifest]) -> list[Located]:
     """Return all objects of manifests in order, also those in Lists.
 
@@ -203,6 +234,7 @@ def objects(manifests: Sequence[Manifest]) -> list[Located]:
                 item.line = getattr(written, "line", document.line)
                 item.template = template
                 item.source = manifest.source
+                item.chart_versions = manifest.chart_versions
                 _fill_object(item, written)
                 items.append(item)
     return items

@@ -2,18 +2,41 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
-from collections.abc import Sequence
-from dataclasses import dataclass
+import tempfile
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from kubedrill.application import parsing
 from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
+from kubedrill.kube.objects import Object
 from kubedrill.system import shell
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-_CHART_NAME = re.compile(r"""^name: ["']?([\w.-]+)""", re.MULTILINE)
+# Each of these would lead Helm to another cluster, another user or another store of releases.
+OVERRIDES = (
+    "HELM_KUBEAPISERVER",
+    "HELM_KUBEASGROUPS",
+    "HELM_KUBEASUSER",
+    "HELM_KUBECAFILE",
+    "HELM_KUBECONTEXT",
+    "HELM_KUBETLS_SERVER_NAME",
+    "HELM_KUBETOKEN",
+    "HELM_DRIVER",
+)
+_ABOUT = re.compile(r"""^(name|version|appVersion): ["']?([\w.+-]+)""", re.MULTILINE)
+_UNKNOWN_KIND = re.compile(r"unable to get apiresource from unstructured: (\S+), Kind=(\w+)")
+_KUBECONFIG = """\
+current-context: dry
+contexts: [{{name: dry, context: {{cluster: dry}}}}]
+clusters: [{{name: dry, cluster: {{server: "{url}"}}}}]
+"""
+# Helm 4 says this of the flag that Helm 3 needs.
+_DEPRECATED = "Flag --validate has been deprecated"
 # Seconds. A kustomization may clone its bases.
 _TIMEOUT = 120
 _QUOTED_LINES = 10
@@ -27,12 +50,20 @@ class Chart:
         values: files, of which later ones win.
         api_versions: what the chart may find in `.Capabilities`, such as 'policy/v1/Eviction'.
         release: the name of its release; '' for that of the chart.
+        settings: each as `--set` takes it.
+        kubernetes: the version to render for without a cluster; '' for the newest.
+        versions: its own and that of its program, once `identify` has read them.
+        owner: the object that keeps the chart's files, if they are temporary.
     """
 
     path: str
     values: Sequence[str] = ()
     api_versions: Sequence[str] = ()
     release: str = ""
+    settings: Sequence[str] = ()
+    kubernetes: str = ""
+    versions: Sequence[str] = ()
+    owner: object = field(default=None, compare=False, repr=False)
 
 
 def is_chart(path: str) -> bool:
@@ -47,32 +78,102 @@ def render_chart(chart: Chart, namespace: str) -> str:
     Raises:
         InvalidSpec: the chart or a file of values is missing, or Helm refuses them.
     """
-    flags = [f"--api-versions={version}" for version in chart.api_versions]
-    # Without --namespace, Helm would take that of the user's current context.
-    flags += [f"--namespace={namespace or 'default'}", "--include-crds"]
-    flags.append(f"--kube-version={versions.FIXED[versions.DEFAULT]}")
-    arguments = list_arguments(chart)
-    command = [find_helm(), "template", *flags, *arguments]
-    return _run(command, f"Helm cannot render the chart {chart.path}")
+    return _dry_run(["template", "--validate", "--include-crds"], chart, namespace)
+
+
+def render_upgrade(chart: Chart, namespace: str, stored: Sequence[Object], revision: int) -> str:
+    """Return the objects and hooks of the `helm upgrade` that follows a revision.
+
+    Args:
+        stored: the objects that the chart can look up.
+    """
+    command = ["upgrade", "--dry-run=server", "--output=json"]
+    release = json.loads(_dry_run(command, chart, namespace, stored, revision))
+    texts = [release.get("manifest") or ""]
+    for hook in release.get("hooks") or ():
+        texts.append(f"---\n# Source: {hook['path']}\n{hook['manifest']}\n")
+    return "".join(texts)
+
+
+def _dry_run(
+    command: Sequence[str],
+    chart: Chart,
+    namespace: str,
+    stored: Sequence[Object] = (),
+    revision: int = 0,
+    unlisted: Sequence[str] = (),
+) -> str:
+    """Run Helm against `DryApi`. With its releases in memory, it sends no object there."""
+    from kubedrill.application.dry_api import DryApi  # plain files need no HTTP server
+
+    chart = chart if chart.release else identify(chart)
+    # Without --namespace, Helm would take that of the user's environment.
+    namespace = namespace or "default"
+    arguments = [*command, f"--namespace={namespace}", *list_arguments(chart)]
+    about = {"name": chart.release, "version": "0.0.0"}
+    release = {"name": chart.release, "namespace": namespace, "version": revision}
+    release |= {"info": {"status": "deployed"}, "chart": {"metadata": about}}
+    version = chart.kubernetes or versions.exact(versions.newest_minor())
+    api = DryApi(version, chart.api_versions, stored, unlisted)
+    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory, api.serving() as url:
+        kubeconfig, releases = Path(directory, "kubeconfig"), Path(directory, "releases")
+        kubeconfig.touch(0o600)
+        kubeconfig.write_text(_KUBECONFIG.format(url=url))
+        releases.write_text(json.dumps([release] if revision else []))
+        environment = dict.fromkeys(OVERRIDES, "")
+        environment |= {"HELM_DRIVER": "memory", "HELM_MEMORY_DRIVER_DATA": str(releases)}
+        environment |= {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": directory}
+        what = f"Helm cannot render {'the upgrade to ' if revision else ''}the chart {chart.path}"
+        try:
+            return run_helm(arguments, what, environment)
+        except InvalidSpec as error:
+            # Production may have the kind that the chart looks up. Here it has no objects.
+            found = _UNKNOWN_KIND.search(" ".join(error.evidence))
+            kind = f"{found[1].lstrip('/')}/{found[2]}" if found else ""
+            if not kind or kind in unlisted:
+                raise
+    return _dry_run(command, chart, namespace, stored, revision, [*unlisted, kind])
 
 
 def list_arguments(chart: Chart) -> list[str]:
     """Return the last arguments of Helm's commands: the values, the release and the chart."""
-    release = chart.release or name_release(chart)
     _require_chart(chart)
     flags = []
     for name in chart.values:
         # Helm reads the flag as a line of CSV.
         flags += ["--values", '"{}"'.format(_absolute(name).replace('"', '""'))]
-    return [*flags, "--", release, _absolute(chart.path)]
+    flags += [f"--set={setting}" for setting in chart.settings]
+    return [*flags, "--", chart.release, _absolute(chart.path)]
 
 
-def name_release(chart: Chart) -> str:
-    """Return the name of a chart, as that of its release."""
+def identify(chart: Chart) -> Chart:
+    """Return a chart with its versions, and with its name as that of its release if it has none."""
     _require_chart(chart)
-    command = [find_helm(), "show", "chart", _absolute(chart.path)]
-    names = _CHART_NAME.findall(_run(command, f"Helm cannot render the chart {chart.path}"))
-    return str(names[0]).lower() if names else "release"
+    about = dict(_ABOUT.findall(_show(chart, "chart")))
+    release = chart.release or about.get("name", "release").lower()
+    numbers = [about[key] for key in ("version", "appVersion") if key in about]
+    return replace(chart, release=release, versions=numbers)
+
+
+def read_defaults(chart: Chart) -> object:
+    """Return the content of a chart's values.yaml; None if it has none that can be read."""
+    try:
+        documents = parsing.parse(_show(chart, "values"))
+    except parsing.Unreadable:
+        return None
+    return documents[0].value if documents else None
+
+
+def _show(chart: Chart, part: str) -> str:
+    what = f"Helm cannot render the chart {chart.path}"
+    return run_helm(["show", part, _absolute(chart.path)], what)
+
+
+def run_helm(
+    arguments: Sequence[str], what: str, environment: Mapping[str, str] | None = None
+) -> str:
+    """Return the output of Helm. Raise InvalidSpec with the words `what` if it fails."""
+    return _run([find_helm(), *arguments], what, environment)
 
 
 def _require_chart(chart: Chart) -> None:
@@ -113,13 +214,14 @@ def _absolute(path: str) -> str:
     return str(Path(path).expanduser().absolute())
 
 
-def _run(command: Sequence[str], what: str) -> str:
+def _run(command: Sequence[str], what: str, environment: Mapping[str, str] | None = None) -> str:
     try:
-        result = shell.run(command, check=False, timeout=_TIMEOUT)
+        result = shell.run(command, env=environment or {}, check=False, timeout=_TIMEOUT)
     except CommandFailed as error:
         raise InvalidSpec(what, evidence=[f"it did not end within {_TIMEOUT} s"]) from error
     if result.status:
         lines = [line for line in result.stderr.splitlines() if line.strip()]
+        lines = [line for line in lines if not line.startswith(_DEPRECATED)]
         raise InvalidSpec(what, evidence=lines[-_QUOTED_LINES:])
     return result.stdout
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from kubedrill.application import charts, defaults, exports, objects, rendering
+from kubedrill.application import charts, defaults, exports, objects, rendering, subcharts, upgrades
 from kubedrill.application.objects import Installation
 from kubedrill.application.rendering import Chart
 from kubedrill.application.revisions import Revision
@@ -22,6 +21,7 @@ class Sources:
     Args:
         old: the paths of `--from`, or one git revision.
         installed: objects that the cluster gets first. Charts see the kinds of their CRDs.
+        settings: the values of `--set`.
     """
 
     filename: Sequence[str] = ()
@@ -30,6 +30,9 @@ class Sources:
     namespace: str = ""
     old: Sequence[str] = ()
     installed: Sequence[Object] = ()
+    settings: Sequence[str] = ()
+    api_versions: Sequence[str] = ()
+    kubernetes: str = ""
 
 
 @dataclass(frozen=True)
@@ -37,7 +40,9 @@ class Versions:
     """The two sides of a release.
 
     Args:
-        chart: that of the new version, if it has one.
+        new: as its first installation creates it.
+        chart: that of the new version, if it has one. `old_chart` is the same for the old one.
+        upgraded: the new version as an upgrade from the old one renders it, if there is one.
         namespace: that of objects without one.
         notes: what was assumed.
         problem: why the old version of a git revision cannot be read. Nobody can correct a commit.
@@ -49,6 +54,8 @@ class Versions:
     namespace: str = ""
     notes: Sequence[str] = ()
     problem: str = ""
+    old_chart: Chart | None = None
+    upgraded: Installation | None = None
 
 
 def read(sources: Sources) -> Versions:
@@ -57,6 +64,16 @@ def read(sources: Sources) -> Versions:
     Raises:
         InvalidSpec: one of them cannot be read.
     """
+    found = _read_both(sources)
+    if found.chart and found.old:
+        upgraded = upgrades.read(found.chart, found.namespace, found.old, found.new)
+        return replace(found, upgraded=upgraded)
+    if found.chart:
+        upgrades.mark_random_secrets(found.chart, found.namespace, found.new)
+    return replace(found, upgraded=found.new if found.old else None)
+
+
+def _read_both(sources: Sources) -> Versions:
     if [*sources.filename, *sources.old].count("-") > 1:
         raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
     if not sources.old:
@@ -74,25 +91,32 @@ def read(sources: Sources) -> Versions:
     files = [path for path in sources.old if path not in old_charts]
     if old_charts:
         versions = _read_new(sources)
-        old = replace(sources, filename=files, chart=old_charts[0])
-        return replace(versions, old=_read_old(old, versions.chart))
+        old = _read_old(replace(sources, filename=files, chart=old_charts[0]), versions.chart)
+        return replace(versions, old=old.new, old_chart=old.chart)
     return _read_with_files(sources, files)
 
 
 def _read_new(sources: Sources, release: str = "") -> Versions:
-    found = charts.of_flags(sources.chart, sources.values, sources.installed)
-    named = [replace(chart, release=release or rendering.name_release(chart)) for chart in found]
+    found = charts.of_flags(
+        sources.chart,
+        sources.values,
+        sources.installed,
+        settings=sources.settings,
+        api_versions=sources.api_versions,
+        kubernetes=sources.kubernetes,
+    )
+    named = [rendering.identify(replace(chart, release=release)) for chart in found]
     installation = objects.read(sources.filename, sources.namespace, named)
     return Versions(installation, None, next(iter(named), None), sources.namespace)
 
 
 def _read_old(
     sources: Sources, new_chart: Chart | None, shown: Mapping[str, str] | None = None
-) -> Installation:
-    """Return the old version. `shown` has the names of temporary paths, for errors."""
+) -> Versions:
+    """Return the old version as `new`. `shown` has the names of temporary paths, for errors."""
     try:
-        old = _read_new(sources, new_chart.release if new_chart else "").new
-        defaults.inventory(old.objects, sources.namespace)  # raises if a field has a wrong type
+        old = _read_new(sources, new_chart.release if new_chart else "")
+        defaults.inventory(old.new.objects, sources.namespace)  # raises if a field has a wrong type
     except InvalidSpec as error:
         what = f"the old version: {_rename(error.what, shown or {})}"
         evidence = [_rename(line, shown or {}) for line in error.evidence]
@@ -105,7 +129,7 @@ def _read_old(
 
 def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
     """Files from production have the names of its release and namespace. The new ones get those."""
-    printed = _read_old(Sources(files, namespace=sources.namespace), None)
+    printed = _read_old(Sources(files, namespace=sources.namespace), None).new
     release = exports.find_release_name(printed.objects) if sources.chart else ""
     old = exports.restore(printed)
     notes = []
@@ -129,37 +153,36 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
             f"--from: there is no file '{name}', and git has no revisions of standard input",
             todo=["name your files or your chart, or give the old version as a file"],
         )
-    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
-        revision = Revision(name, [*paths, *sources.values], Path(directory))
-        if not any(map(revision.find, paths)):
-            raise InvalidSpec(
-                f"--from: {name} does not have {', '.join(paths)}",
-                todo=["for a first release, leave out --from", "for rendered files, use --chart"],
-            )
-        copies = {path: revision.find(path) for path in (*paths, *sources.values)}
-        untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
-        shown = {copy: path for path, copy in copies.items() if copy}
-        copies.update({path: path for path in untracked})
-        chart = copies.get(sources.chart, "")
-        if chart in shown:
-            revision.add_dependencies(sources.chart)
-        old_sources = replace(
-            sources,
-            filename=[copies[path] for path in sources.filename if copies[path]],
-            chart=chart,
-            values=[copies[path] for path in sources.values if copies[path] and chart],
+    revision = Revision(name, [*paths, *sources.values])
+    if not any(map(revision.find, paths)):
+        raise InvalidSpec(
+            f"--from: {name} does not have {', '.join(paths)}",
+            todo=["for a first release, leave out --from", "for rendered files, use --chart"],
         )
-        try:
-            old = _read_old(old_sources, versions.chart, shown)
-        except InvalidSpec as error:
-            why = "; ".join([error.what, *error.evidence[-1:], *error.todo])
-            return replace(versions, problem=f"the release from {name} is left out: {why}")
-    for item in (*old.objects, *old.later_hooks):
+    copies = {path: revision.find(path) for path in (*paths, *sources.values)}
+    untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
+    notes = [f"git does not have {path}, so it stands for both versions" for path in untracked]
+    shown = {copy: path for path, copy in copies.items() if copy}
+    copies.update({path: path for path in untracked})
+    chart = copies.get(sources.chart, "")
+    if chart in shown:
+        notes += subcharts.add_to(revision, Path(sources.chart).expanduser().resolve())
+    filename = [copies[path] for path in sources.filename if copies[path]]
+    values = [copies[path] for path in sources.values if copies[path]]
+    old_sources = Sources(filename, namespace=sources.namespace)
+    if chart:
+        old_sources = replace(sources, filename=filename, chart=chart, values=values)
+    try:
+        old = _read_old(old_sources, versions.chart, shown)
+    except InvalidSpec as error:
+        why = "; ".join([error.what, *error.evidence[-1:], *error.todo])
+        return replace(versions, problem=f"the release from {name} is left out: {why}")
+    for item in (*old.new.objects, *old.new.later_hooks):
         item.file = _rename(item.file, shown)
         item.source = _rename(item.source, shown)
         item.revision = name
-    notes = [f"git does not have {path}, so it stands for both versions" for path in untracked]
-    return replace(versions, old=old._replace(omissions=[]), notes=notes)
+    old_chart = replace(old.chart, owner=revision) if old.chart else None
+    return replace(versions, old=old.new._replace(omissions=[]), old_chart=old_chart, notes=notes)
 
 
 def _rename(text: str, shown: Mapping[str, str]) -> str:

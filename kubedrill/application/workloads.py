@@ -208,6 +208,8 @@ class Inventory:
         custom: the objects in files from which an operator may create pods and Services.
         mixed_namespaces: the namespaces that the files name, if some objects name none.
         previous: the version that runs today, if `--from` names it.
+        unexamined: all objects of custom kinds in files that no rule has a model of.
+        later_hooks: Helm's hooks that only an upgrade or a rollback runs.
     """
 
     workloads: tuple[Workload, ...] = ()
@@ -228,6 +230,8 @@ class Inventory:
     omissions: tuple[Omission, ...] = ()
     mixed_namespaces: tuple[str, ...] = ()
     previous: Inventory | None = None
+    unexamined: tuple[Located, ...] = ()
+    later_hooks: tuple[Located, ...] = ()
 
     @cached_property
     def serving(self) -> list[Workload]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import FieldPath
@@ -45,6 +45,7 @@ class Problem:
         hurts: its impact on clients.
         changes: the fix. It is no patch if it has a hazard, or if a tool owns its objects.
         hazard: why the changes might hurt, or why there are none.
+        guess: a sign that the changes might hurt. It withholds them until the user allows them.
         touches: an existing object, besides the subject, that the changes concern.
         note: whether this case is only worth knowing, whatever the rule's severity.
         harmless_if_patchable: disruptions that this case does not explain if it has no hazard.
@@ -67,6 +68,7 @@ class Problem:
     field: FieldPath = ()
     culprit: Culprit | None = None
     before: Culprit | None = None
+    guess: str = ""
 
     @property
     def item(self) -> Object:
@@ -117,11 +119,13 @@ class Rule:
         return self.name in listed_rules(item, ALLOW)
 
     def _finding(self, problem: Problem) -> Finding:
+        flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
+        if problem.guess and not problem.hazard and not self.is_allowed_for(problem.item):
+            problem = replace(problem, hazard=f"{problem.guess}; if that is wrong: {flag}")
         no_patch = problem.why_no_patch()
         needs_consent = problem.safe_if != ANY_PROGRAM and not self.is_allowed_for(problem.item)
         held_back = bool(problem.changes) and needs_consent and not no_patch
         if held_back:
-            flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
             no_patch = (
                 f"{self.fix}, but only if {problem.safe_if}. "
                 f"kubedrill writes this fix for you only if you confirm that with {flag}"

@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from kubedrill.application.files import STDIN
-from kubedrill.application.objects import Located, dotted
+from kubedrill.application.objects import FieldPath, Located, dotted
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import component, sarif, scope
 from kubedrill.checkup.findings import SEVERITIES, Finding
@@ -31,17 +31,26 @@ class Checked:
         everything: all findings, with those that are accepted.
         advice: lines about the patches, and what to do next.
         proofs: lines with commands that show the findings of a workload, by NAMESPACE/NAME.
+        only_new: whether the formats for people only count the known findings.
+        values: those of a chart that fix findings, as `--set` takes them.
     """
 
     inventory: Inventory
     everything: Sequence[Finding]
     advice: Sequence[str] = ()
     proofs: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    only_new: bool = False
+    values: Sequence[str] = ()
 
     @property
     def findings(self) -> list[Finding]:
         """The findings that are not accepted."""
         return [finding for finding in self.everything if not finding.accepted]
+
+    @property
+    def shown(self) -> list[Finding]:
+        """The findings that the formats for people list."""
+        return [finding for finding in self.findings if not (finding.known and self.only_new)]
 
     @property
     def accepted(self) -> list[Finding]:
@@ -51,7 +60,7 @@ class Checked:
     def grouped(self) -> dict[str, list[Finding]]:
         """Return the findings of each workload, worst first, and known ones last."""
         worst_first = sorted(
-            self.findings, key=lambda finding: (finding.known, SEVERITIES.index(finding.severity))
+            self.shown, key=lambda finding: (finding.known, SEVERITIES.index(finding.severity))
         )
         groups: dict[str, list[Finding]] = {}
         for finding in worst_first:
@@ -69,6 +78,10 @@ class Checked:
             but = f", apart from {kinds}" if kinds else ""
             return f"nothing found in {workloads} behind a Service{but}"
         patched = sum(bool(finding.patch) for finding in self.findings)
+        if self.only_new and not self.shown:
+            return (
+                f"nothing new; {several(len(self.findings), 'finding')} known from the old version"
+            )
         line = f"{several(len(self.findings), 'finding')} ({kinds}), {patched} with a patch"
         if self.inventory.previous:
             known = sum(finding.known for finding in self.findings)
@@ -90,7 +103,7 @@ def writer(name: str) -> Callable[[Checked], str]:
 
 
 def _text(result: Checked) -> str:
-    legend = _Legend(result.findings)
+    legend = _Legend(result.shown)
     lines = []
     for name, findings in result.grouped().items():
         lines.append(f"{name}  {findings[0].place}".rstrip())
@@ -169,6 +182,7 @@ def _json(result: Checked) -> str:
         "examined": [str(workload) for workload in inventory.serving],
         "left_out": scope.left_out(inventory, result.accepted),
         "advice": list(result.advice),
+        **({"values": list(result.values)} if result.values else {}),
     }
     return json.dumps(content, indent=1) + "\n"
 
@@ -194,18 +208,19 @@ def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
         data |= {"known": finding.known, "before": None}
     match finding.before:
         case (Located() as old, path):
-            data["before"] = {**_place_as_data(old), "line": old.line_of(path)}
+            data["before"] = _place_as_data(old, path)
             new, new_path = finding.culprit or (finding.subject, finding.path)
             if isinstance(new, Located):
-                data |= {**_place_as_data(new), "line": new.line_of(new_path)}
+                data |= _place_as_data(new, new_path)
     return data
 
 
-def _place_as_data(item: Object) -> dict[str, Any]:
+def _place_as_data(item: Object, path: FieldPath = ()) -> dict[str, Any]:
     if not isinstance(item, Located):
         return {"file": None, "line": None, "template": None}
     file = "-" if item.file == STDIN else item.file
-    return {"file": file, "line": item.line, "template": item.template or None}
+    line = item.line_of(path) if item.has_lines else None
+    return {"file": file, "line": line, "template": item.template or None}
 
 
 def _sarif(result: Checked) -> str:
@@ -214,7 +229,7 @@ def _sarif(result: Checked) -> str:
 
 def _markdown(result: Checked) -> str:
     lines = [f"### kubedrill checkup: {result.count()}", ""]
-    if result.findings:
+    if result.shown:
         lines.append("| workload | severity | rule | finding | fix | file |")
         lines.append("|---|---|---|---|---|---|")
         for findings in result.grouped().values():

@@ -62,7 +62,7 @@ class Gate:
             rule, _, name = text.partition(":")
             _add_rule(_find_workload(name, inventory), ALLOW, rule)
         unknown = []
-        items = list(inventory.everything)
+        items = [*inventory.everything, *inventory.later_hooks]
         if inventory.previous:  # a finding about a removed object belongs to the old version
             items += inventory.previous.everything
         for text in self.accepted:

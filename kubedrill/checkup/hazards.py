@@ -15,22 +15,43 @@ _WRITING = frozenset(("*", "create", "update", "patch", "delete"))
 # Any program may create these. They change nothing in the cluster.
 _HARMLESS = frozenset(("events", "tokenreviews", "subjectaccessreviews"))
 _NONE = (0, "0%")
+_OTHER_DATA = "a second pod might have other data, or write the same files"
 
 
 def second_pod(workload: Workload, inventory: Inventory) -> str:
     """Return why a workload with one pod must not get a second one."""
-    sign = state.holds(workload) or _find_memory_setting(workload, inventory)
-    if sign:
-        return f"{sign}; a second pod might have other data, or write the same files"
+    if sign := state.is_stateful(workload):
+        return f"{sign}; {_OTHER_DATA}"
     if never_two(workload):
         return f"{never_two(workload)}, so probably only one pod may run"
-    sign = why_no_leader(workload, inventory)
-    if sign:
-        return f"{sign}, so probably only one pod may run"
+    if _has_no_election(workload, inventory):
+        return f"{why_no_leader(workload, inventory)}, so probably only one pod may run"
     if AUTOSCALERS in inventory.unread:
         return "you may not read autoscalers, and one may own the number of pods"
     pinned = placement.why_pinned(workload, inventory, placement.HOST)
     return capacity.why_no_room(workload, inventory) or pinned
+
+
+def guess_against_second_pod(workload: Workload, inventory: Inventory) -> str:
+    """Return a sign that a second pod might hurt, which only the user can confirm."""
+    if sign := state.holds(workload) or _find_memory_setting(workload, inventory):
+        return f"{sign}; {_OTHER_DATA}"
+    if sign := why_no_leader(workload, inventory):
+        return f"{sign}, so perhaps only one pod may run"
+    return ""
+
+
+def guess_against_restart(workload: Workload, inventory: Inventory) -> str:
+    """Return a sign that a new pod template might lose data, which only the user can confirm."""
+    if sign := state.volatile(workload) or _find_memory_setting(workload, inventory):
+        return f"a change would restart its pods, and might lose data: {sign}"
+    if sign := state.holds(workload):
+        return f"a new pod template restarts its pods, and {sign}"
+    return ""
+
+
+def _has_no_election(workload: Workload, inventory: Inventory) -> bool:
+    return bool(_NO_ELECTION.search(" ".join(settings.list_settings(workload, inventory))))
 
 
 def _find_memory_setting(workload: Workload, inventory: Inventory) -> str:
@@ -42,7 +63,7 @@ def _find_memory_setting(workload: Workload, inventory: Inventory) -> str:
 
 def why_no_leader(workload: Workload, inventory: Inventory) -> str:
     """Return the sign that a workload is a controller whose pods would all act at once."""
-    if _NO_ELECTION.search(" ".join(settings.list_settings(workload, inventory))):
+    if _has_no_election(workload, inventory):
         return "its leader election is switched off"
     written: set[str] = set()
     for permission in settings.list_permissions(workload, inventory):
@@ -65,11 +86,7 @@ def never_two(workload: Workload) -> str:
 
 def new_template(workload: Workload, inventory: Inventory, *, strategy_is_fixed: bool) -> str:
     """Return why a change of the pod template, which replaces all pods, might hurt."""
-    sign = state.volatile(workload) or _find_memory_setting(workload, inventory)
-    if sign:
-        return f"a change would restart its pods and lose their data, since {sign}"
-    sign = state.holds(workload)
-    if sign:
+    if sign := state.is_stateful(workload):
         return f"a new pod template restarts its pods, and {sign}"
     if workload.item["spec"].get("paused"):
         return "its rollout is paused, so a new pod template would not reach its pods"

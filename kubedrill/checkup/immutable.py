@@ -10,8 +10,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from kubedrill.application import exports, shapes
-from kubedrill.application.objects import FieldPath, Located
+from kubedrill.application.metadata import annotations_of
+from kubedrill.application.objects import FieldPath, Located, find_differences
 from kubedrill.config.quantities import is_quantity, parse_quantity
+from kubedrill.kube.objects import Object
 
 # By kind, each field with its default.
 _FIELDS: dict[str, dict[str, object]] = {
@@ -23,7 +25,8 @@ _FIELDS: dict[str, dict[str, object]] = {
         "spec.serviceName": None,
         "spec.podManagementPolicy": "OrderedReady",
     },
-    "Job": {"spec.completionMode": "NonIndexed"},
+    "Job": {"spec.completionMode": "NonIndexed", "spec.podFailurePolicy": None},
+    "PersistentVolume": dict.fromkeys(("spec.csi", "spec.local", "spec.nfs", "spec.hostPath.path")),
     "PersistentVolumeClaim": {
         "spec.accessModes": None,
         "spec.selector": None,
@@ -47,7 +50,20 @@ _IF_BOTH_ARE_SET = {
     "Service": ("spec.clusterIP", "spec.loadBalancerClass"),
     "PersistentVolumeClaim": ("spec.storageClassName", "spec.volumeName"),
 }
+_COMPLETIONS = ("spec", "completions")
+_CLASS = ("spec", "loadBalancerClass")
+_MUTABLE_IN_PODS = frozenset(
+    ("image", "activeDeadlineSeconds", "tolerations", "terminationGracePeriodSeconds")
+)
 _SIZE = ("spec", "resources", "requests", "storage")
+
+
+def is_replaced(item: Object) -> bool:
+    """Return whether Argo CD or Flux is told to create an object anew if it cannot be changed."""
+    annotations = annotations_of(item)
+    options = annotations.get("argocd.argoproj.io/sync-options", "").replace(" ", "").split(",")
+    is_forced = annotations.get("kustomize.toolkit.fluxcd.io/force", "").lower() == "enabled"
+    return is_forced or {"Force=true", "Replace=true"}.issubset(options)
 
 
 def find_refused_changes(old: Located, new: Located) -> Iterator[FieldPath]:
@@ -71,17 +87,30 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
         case "Job" if read(old, ("spec", "ttlSecondsAfterFinished")) is None:
             if differs(old, new, ("spec", "template")):
                 yield "spec", "template"
+            counts = [read(item, _COMPLETIONS) or 1 for item in (old, new)]
+            if counts[0] != counts[1] and read(new, ("spec", "completionMode")) != "Indexed":
+                yield _COMPLETIONS
+        case "Pod":
+            changes = find_differences(read(old, ("spec",)), read(new, ("spec",)))
+            is_fixed = any(_MUTABLE_IN_PODS.isdisjoint(change) for change in changes)
+            if is_fixed and not exports.is_exported(old):
+                yield ("spec",)
         case "Service":
             had_address = read(old, ("spec", "type")) != "ExternalName"
             was_ordinary = had_address and not read(old, ("spec", "clusterIP"))
             if was_ordinary and read(new, ("spec", "clusterIP")) == "None":
                 yield "spec", "clusterIP"
+            types = {read(item, ("spec", "type")) for item in (old, new)}
+            if types == {"LoadBalancer"} and read(new, _CLASS) and not read(old, _CLASS):
+                yield _CLASS
         case "PersistentVolumeClaim":
             if _as_number(read(new, _SIZE)) < _as_number(read(old, _SIZE)):
                 yield _SIZE
         case "ConfigMap" | "Secret" if old.get("immutable"):
             if read_data(old) != read_data(new):
                 yield ("data",)
+            elif not new.get("immutable"):
+                yield ("immutable",)
         case "CustomResourceDefinition":
             versions = [read(entry, ("name",)) for entry in read(new, ("spec", "versions")) or ()]
             for entry in read(old, ("spec", "versions")) or ():
@@ -92,8 +121,22 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
 def read(item: object, path: FieldPath) -> Any:
     """Return a field without its null and empty parts, as the API compares it."""
     for key in path:
-        item = item.get(key) if isinstance(item, dict) else None
+        if isinstance(item, list) and isinstance(key, int):
+            item = item[key]
+        else:
+            item = item.get(key) if isinstance(item, dict) else None
     return _drop_empty(shapes.drop_nulls(item))
+
+
+def read_compared(item: Located, path: FieldPath) -> Any:
+    """Return a field as `read` does, but claim templates without what the API ignores."""
+    if path != ("spec", "volumeClaimTemplates"):
+        return read(item, path)
+    templates = []
+    for template in read(item, path) or ():
+        spec = {"volumeMode": "Filesystem", **(read(template, ("spec",)) or {})}
+        templates.append({"metadata": read(template, ("metadata",)), "spec": spec})
+    return templates
 
 
 def _drop_empty(value: Any) -> Any:
@@ -137,10 +180,9 @@ def read_data(item: Located) -> dict[str, str]:
 
 def _read_claim_templates(item: Located) -> list[object]:
     templates = []
-    for template in read(item, ("spec", "volumeClaimTemplates")) or ():
-        spec = {"volumeMode": "Filesystem", **(read(template, ("spec",)) or {})}
-        spec["resources"] = _as_number(read(template, _SIZE))
-        templates.append((read(template, ("metadata",)), spec))
+    for template in read_compared(item, ("spec", "volumeClaimTemplates")):
+        spec = {**template["spec"], "resources": _as_number(read(template, _SIZE))}
+        templates.append((template["metadata"], spec))
     return list(templates)
 
 

@@ -40,13 +40,17 @@ def findings_of(inventory: Inventory) -> list[Finding]:
         findings += rule.findings(inventory)
     if inventory.previous:
         old = {_identify(finding) for finding in findings_of(inventory.previous)}
-        findings = [replace(finding, known=_identify(finding) in old) for finding in findings]
+        # A finding about the step between both versions is new, even if each step has it.
+        findings = [
+            replace(finding, known=_identify(finding) in old and not finding.before)
+            for finding in findings
+        ]
     return sorted(findings, key=lambda finding: finding.note)
 
 
 def _identify(finding: Finding) -> tuple[str, ...]:
     """Return what stays the same when a finding moves to another file or line."""
-    what = re.sub(r" at .*:\d+$", "", finding.what)
+    what = re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", finding.what)
     return finding.rule, finding.subject["kind"], finding.workload, what
 
 

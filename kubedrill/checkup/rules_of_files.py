@@ -22,12 +22,12 @@ _REFUSALS_AT_MOST = 10
 )
 def refused(inventory: Inventory) -> Iterator[Problem]:
     """Find objects with a version, a field or a value that no supported Kubernetes accepts."""
-    for item in inventory.everything:
+    for item in (*inventory.everything, *inventory.later_hooks):
         if not isinstance(item, Located):
             continue
         for field, why in item.refusals[:_REFUSALS_AT_MOST]:
             advice = "correct it"
-            if item.template and field == ("apiVersion",):
+            if item.template and not item.is_of_chart and field == ("apiVersion",):
                 flag = f"--api-versions GROUP/VERSION/{item['kind']}"
                 advice += f"; if the chart chooses by the cluster, render it with {flag}"
             yield Problem(
@@ -56,7 +56,7 @@ def defined_twice(inventory: Inventory) -> Iterator[Problem]:
         for earlier in item.replaces:
             yield Problem(
                 item,
-                what=f"this {item['kind']} differs from the one at {earlier.file}:{earlier.line}",
+                what=f"this {item['kind']} differs from the one at {earlier.place()}",
                 hurts="the earlier definition is neither examined nor installed",
                 hazard="examine one environment at a time, or remove one definition",
                 field=("metadata", "name"),

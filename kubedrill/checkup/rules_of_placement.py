@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import placement
+from kubedrill.checkup import hazards, placement, state
 from kubedrill.checkup.changes import change_pods
 from kubedrill.checkup.declaration import ANY_PROGRAM, POD_SPEC, Problem, rule
 from kubedrill.checkup.findings import Disruption
@@ -95,7 +95,8 @@ def _shared_place(workload: Workload, inventory: Inventory, key: str, where: str
         return Problem(workload, what, _impact(key), hazard=reason)
     change = change_pods(workload, placement.spread_fields(workload, inventory, key))
     hazard = template_hazard(workload, inventory)
-    return Problem(workload, what, _impact(key), [change], hazard, safe_if=ANY_PROGRAM)
+    guess = hazards.guess_against_restart(workload, inventory)
+    return Problem(workload, what, _impact(key), [change], hazard, safe_if=ANY_PROGRAM, guess=guess)
 
 
 def _why_no_spread(workload: Workload, inventory: Inventory, key: str) -> str:
@@ -120,7 +121,8 @@ def _may_share_place(workload: Workload, inventory: Inventory, key: str) -> Iter
     """Judge by the pod template, since files do not say where the pods will run."""
     if workload.kind == "DaemonSet" or workload.fewest < 2:
         return
-    if team_of(workload, inventory).is_shared:
+    # With such a claim, no spread would help, and `shared-volume` says so.
+    if team_of(workload, inventory).is_shared or state.find_claim_for_one_node(workload, inventory):
         return
     pinned = placement.why_pinned(workload, inventory, key)
     if placement.is_confined(workload, key):
@@ -137,6 +139,7 @@ def _may_share_place(workload: Workload, inventory: Inventory, key: str) -> Iter
             hazard=pinned or template_hazard(workload, inventory),
             safe_if=ANY_PROGRAM,
             field=(*POD_SPEC, "affinity"),
+            guess=hazards.guess_against_restart(workload, inventory),
         )
 
 

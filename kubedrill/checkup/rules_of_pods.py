@@ -185,10 +185,11 @@ def _single_server(workload: Workload, inventory: Inventory) -> Problem:
     hurts = "the Service is down at each drain or crash, until the pod runs on another node"
     hazard = hazards.second_pod(workload, inventory) or _find_stray_autoscaler(workload, inventory)
     culprit = _find_number_of_pods(workload)
-    if hazard:
-        if state.volatile(workload):
-            hurts += ", and its data may be lost"
-        return Problem(workload, what, hurts, hazard=hazard, field=_REPLICAS, culprit=culprit)
+    guess = hazards.guess_against_second_pod(workload, inventory)
+    if hazard or (guess and not one_replica.is_allowed_for(workload.item)):
+        return Problem(
+            workload, what, hurts, hazard=hazard, field=_REPLICAS, culprit=culprit, guess=guess
+        )
     return Problem(
         workload,
         what,
@@ -212,11 +213,12 @@ def _find_number_of_pods(workload: Workload) -> Culprit:
 
 def _single_worker(workload: Workload, inventory: Inventory) -> Problem:
     twice = "two pods of a controller or worker may do the same work twice"
+    hazard = hazards.second_pod(workload, inventory)
     return Problem(
         workload,
         what=_describe_single_pod(workload),
         hurts="its Services are for metrics or are placeholders, so no client notices a move",
-        hazard=hazards.second_pod(workload, inventory) or twice,
+        hazard=hazard or hazards.guess_against_second_pod(workload, inventory) or twice,
         note=True,
         field=_REPLICAS,
     )

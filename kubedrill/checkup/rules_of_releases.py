@@ -5,15 +5,16 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 
-from kubedrill.application import pods, ports, routes
+from kubedrill.application import exports, ports, references, routes
 from kubedrill.application.metadata import annotations_of, key_of, named
-from kubedrill.application.objects import FieldPath, Located, dotted
+from kubedrill.application.objects import FieldPath, Located, dotted, find_differences
 from kubedrill.application.ports import Port
 from kubedrill.application.workloads import Inventory, Workload, sends_to
 from kubedrill.checkup import immutable
 from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.checkup.findings import Disruption
 from kubedrill.kube.objects import Object
+from kubedrill.terminal.console import several
 
 _LONGEST_VALUE = 80
 _REPLICAS = ("spec", "replicas")
@@ -39,8 +40,13 @@ def _pairs(inventory: Inventory) -> Iterator[tuple[Located, Located]]:
 
 
 def _removed(inventory: Inventory) -> list[Located]:
+    """Return the objects that a release deletes. Helm also deletes those that move to crds."""
     new = _by_key(inventory)
-    return [old for key, old in _by_key(inventory.previous).items() if key not in new]
+    removed = []
+    for key, old in _by_key(inventory.previous).items():
+        if key not in new or (new[key].is_never_upgraded and "/templates/" in old.template):
+            removed.append(old)
+    return removed
 
 
 def _workload_pairs(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]:
@@ -63,7 +69,7 @@ def _workload_pairs(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]
 def immutable_field(inventory: Inventory) -> Iterator[Problem]:
     """Find changes of selectors, volume templates and other fields that must stay as they are."""
     for old, new in _pairs(inventory):
-        if new.is_never_upgraded:
+        if new.is_never_upgraded or immutable.is_replaced(new):
             continue
         for field in immutable.find_refused_changes(old, new):
             advice = "keep the old value, or create the object anew in a planned step"
@@ -71,7 +77,7 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
                 advice = "make the Job a hook, or give it a new name in each release"
             yield Problem(
                 new,
-                what=f"{dotted(field)} of this {new['kind']} changes{_quote(old, new, field)}",
+                what=_describe_change(old, new, field),
                 hurts="the API refuses that, so the release stops halfway",
                 hazard=advice,
                 field=field,
@@ -79,12 +85,23 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
             )
 
 
-def _quote(old: Located, new: Located, field: FieldPath) -> str:
-    """Return both values if they are short, and no data."""
-    values = [json.dumps(immutable.read(item, field)) for item in (old, new)]
-    if field == ("data",) or max(map(len, values)) > _LONGEST_VALUE:
-        return ""
-    return f" from {values[0]} to {values[1]}".replace("null", "nothing")
+def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
+    """Name the first part of a field that differs, with both values unless they may be secret."""
+    values = [immutable.read_compared(item, field) for item in (old, new)]
+    parts = [] if field == ("data",) else list(find_differences(*values))
+    if field == ("spec", "template") and exports.is_exported(old):  # it has defaults, too
+        parts = [part for part in parts if immutable.read(values[1], part) is not None]
+    if not parts:
+        return f"{dotted(field)} of this {new['kind']} changes"
+    text = f"{dotted((*field, *parts[0]))} of this {new['kind']} changes"
+    quotes = [json.dumps(immutable.read(value, parts[0])) for value in values]
+    may_be_secret = not {"env", "args", "command", "containers"}.isdisjoint(parts[0][-3:])
+    if max(map(len, quotes)) <= _LONGEST_VALUE and (
+        parts[0][-1:] == ("image",) or not may_be_secret
+    ):
+        before, after = ("nothing" if quote == "null" else quote for quote in quotes)
+        text += f" from {before} to {after}"
+    return f"{text}, and {several(len(parts) - 1, 'other part')}" if parts[1:] else text
 
 
 @rule(
@@ -103,6 +120,11 @@ def lost_data(inventory: Inventory) -> Iterator[Problem]:
     for old in _removed(inventory):
         fate = _describe_fate(old)
         if not fate:
+            continue
+        if moved := _by_key(inventory).get(key_of(old)):
+            what = f"this {old['kind']} moves from templates to crds, so Helm deletes it"
+            advice = "first release it with the annotation helm.sh/resource-policy: keep"
+            yield Problem(moved, what, fate, hazard=advice, before=(old, ()))
             continue
         heirs = [item for item in added if key_of(item)[:2] == key_of(old)[:2]]
         if len(heirs) == 1 and old["kind"] != "CustomResourceDefinition":
@@ -310,7 +332,7 @@ def stale_config(inventory: Inventory) -> Iterator[Problem]:
         restarts = immutable.differs(before.item, workload.item, ("spec", "template"))
         if restarts or _has_reloader(workload):
             continue
-        for (kind, name), keys in _list_uses(workload).items():
+        for (kind, name), keys in references.list_uses(workload.template).items():
             if (kind, workload.namespace, name) in changed:
                 yield from _find_stale(workload, *changed[kind, workload.namespace, name], keys)
 
@@ -332,7 +354,7 @@ def _find_stale(
         what=f"its {new['kind']} {new.name} changes, but its pods do not restart",
         hurts=hurts,
         hazard="put a checksum of the content into an annotation of the pod template",
-        # A chart may make up a password each time, or look it up in the cluster.
+        # In files that Helm has rendered without a cluster, a password may be random.
         note=not any(are_fixed) or (new["kind"] == "Secret" and bool(new.template)),
         field=("spec", "template"),
         culprit=(new, ("data",)),
@@ -342,33 +364,3 @@ def _find_stale(
 
 def _has_reloader(workload: Workload) -> bool:
     return any("reloader.stakater.com" in key for key in annotations_of(workload.item))
-
-
-def _list_uses(workload: Workload) -> dict[tuple[str, str], dict[str, bool]]:
-    """Return for each ConfigMap and Secret its used keys, '' for all, and whether they are fixed.
-
-    Variables, and files that are mounted with subPath, are fixed when a container starts.
-    """
-    uses: dict[tuple[str, str], dict[str, bool]] = {}
-    with_sub_path = set()
-    for container in pods.all_containers(workload.template):
-        mounts = container.get("volumeMounts", ())
-        with_sub_path |= {mount.get("name") for mount in mounts if mount.get("subPath")}
-        variables = [variable.get("valueFrom") for variable in container.get("env", ())]
-        for source in (*container.get("envFrom", ()), *variables):
-            for kind, name, key in _find_references(source):
-                uses.setdefault((kind, name), {})[key] = True
-    for volume in workload.template.get("volumes", ()):
-        for source in (volume, *(immutable.read(volume, ("projected", "sources")) or ())):
-            for kind, name, _ in _find_references(source):
-                of_object = uses.setdefault((kind, name), {})
-                of_object[""] = of_object.get("", False) or volume.get("name") in with_sub_path
-    return uses
-
-
-def _find_references(source: object) -> Iterator[tuple[str, str, str]]:
-    for field, reference in source.items() if isinstance(source, dict) else ():
-        if field.startswith(("configMap", "secret")) and isinstance(reference, dict):
-            kind = "Secret" if field.startswith("secret") else "ConfigMap"
-            name = reference.get("name") or reference.get("secretName")
-            yield kind, str(name), str(reference.get("key", ""))

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
 from kubedrill.application import pods, ports, settings
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import capacity, hazards, state
+from kubedrill.checkup import capacity, hazards, placement, state
 from kubedrill.checkup.changes import change_pods, change_spec
 from kubedrill.checkup.declaration import ANY_PROGRAM, POD_SPEC, Problem, rule
 from kubedrill.checkup.findings import Disruption
@@ -30,19 +31,28 @@ _OWN_DELAY = re.compile(
     "shared-volume",
     rank=50,
     severity="error",
-    about="An update starts a second pod on the same volume",
+    about="Several pods use a volume that is for one",
     fix="",
     explains={Disruption.ROLLOUT},
     provable=None,
 )
 def shared_volume(inventory: Inventory) -> Iterator[Problem]:
-    """Find Deployments whose update starts a second pod while the only one still writes."""
+    """Find pods that share a claim for one node, and updates that start a second writer."""
     recreate = {"strategy": {"type": "Recreate", "rollingUpdate": None}}
-    for workload in inventory.serving:
+    for workload in inventory.workloads:
+        claim = state.find_claim_for_one_node(workload, inventory)
+        if claim and workload.fewest > 1 and not _stays_on_one_node(workload):
+            yield Problem(
+                workload,
+                what=f"its {workload.fewest} pods share {claim}",
+                hurts="a pod on another node than the first one waits for the volume for ever",
+                hazard="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
+                field=("spec", "replicas"),
+            )
         if workload.kind != "Deployment" or workload.fewest != 1 or hazards.never_two(workload):
             continue
         sign = state.kept(workload)
-        if sign:
+        if sign and workload.replicas and (workload.services or claim):
             yield Problem(
                 workload,
                 what=f"an update starts a second pod on the same volume: {sign}",
@@ -56,6 +66,13 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
                     "only you know whether two pods may write"
                 ),
             )
+
+
+def _stays_on_one_node(workload: Workload) -> bool:
+    affinity = workload.template.get("affinity", {}).get("podAffinity", {})
+    terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ())
+    is_drawn = any(term.get("topologyKey") == placement.HOST for term in terms)
+    return is_drawn or placement.is_confined(workload, placement.HOST)
 
 
 @rule(
@@ -86,13 +103,15 @@ def _strategy_problem(workload: Workload, inventory: Inventory) -> Problem | Non
         if workload.fewest == 1 and "%" not in str(workload.item["spec"].get("updateStrategy")):
             return None
         return _ends_all_pods(workload, {"updateStrategy": _rolling(unavailable=1, surge=0)})
-    sign = hazards.never_two(workload) or state.holds(workload)
+    sign = hazards.never_two(workload) or state.is_stateful(workload)
     crowded = capacity.why_no_room(workload, inventory)
     if workload.fewest == 1 and (sign or crowded):
         return None  # the finding about its only pod says so
     strategy = _rolling(unavailable=1, surge=0) if crowded else _rolling(unavailable=0, surge=1)
-    hazard = f"{sign}, so perhaps an old and a new pod must never run together" if sign else ""
-    return _ends_all_pods(workload, {"strategy": strategy}, hazard)
+    apart = "so perhaps an old and a new pod must never run together"
+    problem = _ends_all_pods(workload, {"strategy": strategy}, sign and f"{sign}, {apart}")
+    guess = state.holds(workload)
+    return replace(problem, guess=guess and f"{guess}, {apart}")
 
 
 def _ends_all_pods(workload: Workload, fix: Object, hazard: str = "") -> Problem:
@@ -176,8 +195,17 @@ def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
         safe_if += f" ({doubt})"
     elif port.probed or (port.container and not has_peers):
         safe_if = ANY_PROGRAM
-    hazard = template_hazard(workload, inventory)
-    return Problem(workload, what, hurts, [change], hazard, safe_if=safe_if, field=field)
+    return _replace_pods(
+        Problem(workload, what, hurts, [change], safe_if=safe_if, field=field), inventory
+    )
+
+
+def _replace_pods(problem: Problem, inventory: Inventory) -> Problem:
+    """Return a problem with what speaks against a new pod template."""
+    workload = problem.subject
+    assert isinstance(workload, Workload), "only a workload has a pod template"
+    guess = hazards.guess_against_restart(workload, inventory)
+    return replace(problem, hazard=template_hazard(workload, inventory), guess=guess)
 
 
 def _find_loopback(workload: Workload, inventory: Inventory) -> str:
@@ -225,7 +253,7 @@ def _lingers(workload: Workload, inventory: Inventory) -> bool:
 
 def _stays_alone(workload: Workload, inventory: Inventory) -> bool:
     """Return whether no second pod will ever take over the requests of one that ends."""
-    must_be_single = hazards.never_two(workload) or state.holds(workload)
+    must_be_single = hazards.never_two(workload) or state.is_stateful(workload)
     return bool(must_be_single) and is_single(workload, inventory)
 
 
@@ -256,11 +284,12 @@ def _early_end(workload: Workload, inventory: Inventory) -> Problem:
         hook = {"preStop": {"sleep": {"seconds": _LINGER}}}
         fields["containers"] = [{"name": server["name"], "lifecycle": hook}]
     change = change_pods(workload, fields)
-    hazard = template_hazard(workload, inventory)
     safe_if = ANY_PROGRAM
     if workload.fewest == 1 and hazards.why_no_leader(workload, inventory):
         safe_if = "an old pod may act beside a new one for 5 s longer"
-    return Problem(workload, what, hurts, [change], hazard, safe_if=safe_if, field=field)
+    return _replace_pods(
+        Problem(workload, what, hurts, [change], safe_if=safe_if, field=field), inventory
+    )
 
 
 @rule(

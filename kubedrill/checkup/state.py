@@ -1,11 +1,14 @@
-"""Signs that a workload's pods hold data. A wrong sign only withholds a patch. Pure."""
+"""Signs that a workload's pods hold data. Pure.
+
+`kept` and `is_stateful` are facts of its manifest. The others guess, and may only withhold a patch.
+"""
 
 from __future__ import annotations
 
 import re
 
 from kubedrill.application import pods, ports, volumes
-from kubedrill.application.workloads import Workload
+from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.kube.objects import Object
 
 
@@ -61,10 +64,25 @@ _SCRATCH = _words("tmp temp cache run log logs shm scratch socket sockets")
 
 def holds(workload: Workload) -> str:
     """Return the strongest sign that the pods hold data; '' if there is none."""
-    sign = volatile(workload) or kept(workload) or _store(workload)
-    if not sign and workload.kind == "StatefulSet":
+    return volatile(workload) or kept(workload) or _store(workload) or is_stateful(workload)
+
+
+def is_stateful(workload: Workload) -> str:
+    """Return what in a manifest says that the pods hold data; '' if nothing does."""
+    if not kept(workload) and workload.kind == "StatefulSet":
         return "it is a StatefulSet, whose pods have identities"
-    return sign
+    return kept(workload)
+
+
+def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:
+    """Return a claim of all pods that the files let attach to only one node; '' for none."""
+    for volume in volumes.declared(workload.template):
+        key = ("PersistentVolumeClaim", workload.namespace, volume.source.get("claimName", ""))
+        claim = inventory.others_by_key.get(key, {}) if volume.type == volumes.CLAIM else {}
+        modes = (claim.get("spec") or {}).get("accessModes") or ()
+        if modes and not any(mode.endswith("Many") for mode in modes):
+            return f"the {modes[0]} PersistentVolumeClaim {key[2]}"
+    return ""
 
 
 def volatile(workload: Workload) -> str:

@@ -6,10 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.application import defaults, versions
-from kubedrill.application.objects import Located
-from kubedrill.application.versions import Sources
-from kubedrill.checkup import component, formats, rules
+from kubedrill.application import defaults, objects, rendering, versions
+from kubedrill.application.objects import Installation, Located
+from kubedrill.application.versions import Sources, Versions
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup import chart_values, component, formats, rules
+from kubedrill.checkup.chart_values import ValueFixes
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.formats import Checked
 from kubedrill.checkup.gate import NEVER, Gate
@@ -28,6 +30,9 @@ def checkup(
     chart: str = "",
     values: Sequence[str] = (),
     old: Sequence[str] = (),
+    settings: Sequence[str] = (),
+    api_versions: Sequence[str] = (),
+    kubernetes: str = "",
 ) -> int:
     """Examine the objects in files, and return the exit status.
 
@@ -45,20 +50,28 @@ def checkup(
             "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
             todo=["for example: --patch fixes"],
         )
-    read = versions.read(Sources(paths, chart, values, namespace, old))
+    read = versions.read(Sources(paths, chart, values, namespace, old, (), settings, api_versions, kubernetes))
     namespace = read.namespace
-    inventory = defaults.inventory(read.new.objects, namespace, read.new.omissions)
+    inventory = _list_inventory(read.upgraded or read.new, namespace)
     if read.old:
-        inventory = replace(inventory, previous=defaults.inventory(read.old.objects, namespace))
+        inventory = replace(inventory, previous=_list_inventory(read.old, namespace))
     unknown = gate.annotate(inventory)
     everything = rules.findings_of(inventory)
     findings = [one for one in everything if not one.accepted]
     if patch and (texts := component.files(findings, inventory)):
         component.write(Path(patch), texts)
-    advice = [*_advice(findings, patch), *unknown, *read.notes, *filter(None, [read.problem])]
+    shown = [finding for finding in findings if not (finding.known and gate.only_new)]
+    fixes = _find_values(read, gate, findings)
+    advice = [
+        *fixes.describe(),
+        *_advice(findings if patch else shown, patch),
+        *unknown,
+        *read.notes,
+        *filter(None, [read.problem]),
+    ]
     if not gate.only_new and any(finding.known for finding in findings):
         advice.append("to fail only on findings that the old version does not have: --only-new")
-    show(console, Checked(inventory, everything, advice), form)
+    show(console, Checked(inventory, everything, advice, only_new=gate.only_new, values=fixes.settings), form)
     status = gate.status(findings)
     has_examined = inventory.serving or (inventory.previous and inventory.workloads)
     if status == 0 and not has_examined and gate.fail_on != NEVER:
@@ -68,6 +81,29 @@ def checkup(
             todo=["see what was left out", "name all files of the application, and its chart with --chart"],
         )
     return status
+
+
+def _list_inventory(version: Installation, namespace: str) -> Inventory:
+    return defaults.inventory(version.objects, namespace, version.omissions, version.later_hooks)
+
+
+def _find_values(read: Versions, gate: Gate, findings: Sequence[Finding]) -> ValueFixes:
+    """Each try takes a run of Helm, so a release gets values only for what is new."""
+    chart = read.chart
+    wanted = [finding for finding in findings if chart_values.can_fix(finding) and not finding.known]
+    if chart is None or not wanted:
+        return ValueFixes()
+    beside = [item for item in read.new.objects if not item.is_of_chart]
+
+    def render(settings: Sequence[str]) -> Inventory:
+        found = objects.read([], read.namespace, [replace(chart, settings=[*chart.settings, *settings])])
+        # No such finding depends on a CRD, and they are most of the text.
+        items = [item for item in found.objects if item["kind"] != "CustomResourceDefinition"]
+        inventory = defaults.inventory([*items, *beside], read.namespace, (), found.later_hooks)
+        gate.annotate(inventory)
+        return inventory
+
+    return chart_values.find(wanted, findings, rendering.read_defaults(chart), render)
 
 
 def show(console: Console, result: Checked, form: str) -> None:
@@ -105,6 +141,6 @@ def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
         yield f"there is nothing to fix, so {patch} was not written"
     elif patch:
         yield f"no change is safe to make for you, so {patch} was not written"
-    if is_helm:
+    if is_helm and patch:
         yield "copy the changes into your chart or its values: Helm may undo changes that kubectl makes"
     yield from warnings(findings)

@@ -94,6 +94,9 @@ def components(
         chart=Cluster.NONE,
         values=Cluster.NONE,
         from_=Cluster.NONE,
+        set=Cluster.NONE,
+        api_versions=Cluster.NONE,
+        kubernetes=Cluster.NONE,
     ),
     effect=ByFlag(
         READS_ONLY,
@@ -101,7 +104,7 @@ def components(
         patch="examine {cluster}, and write {patch}",
     ),
     klass=Gating,
-    iterable=["filename", "accept", "allow", "values", "from_"],
+    iterable=["filename", "accept", "allow", "values", "from_", "set", "api_versions"],
     help={
         **ANY_CLUSTER,
         "namespace": "examine only this namespace; in files or a chart, objects without one are in it",
@@ -116,7 +119,10 @@ def components(
         "chart": "examine this Helm chart instead of a cluster: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
         "from_": "also check the release from this old version: files, a chart, or a git revision; repeatable",
-        "only_new": "with --from: do not fail on findings that the old version has, too",
+        "only_new": "with --from: neither print nor fail on findings that the old version has, too",
+        "set": "value for the chart, as Helm takes it: replicaCount=2; repeatable",
+        "api_versions": "further API that the chart finds in the cluster: monitoring.coreos.com/v1; repeatable",
+        "kubernetes": "version of Kubernetes to render the chart for (default: the newest)",
         "verbose": "with --prove: also print phases, every requirement, and all figures",
     },
     values={
@@ -131,6 +137,9 @@ def components(
         "chart": "PATH",
         "values": "FILE",
         "from_": "OLD",
+        "set": "KEY=VALUE",
+        "api_versions": "GROUP/VERSION",
+        "kubernetes": "VERSION",
     },
 )
 def checkup(
@@ -154,6 +163,9 @@ def checkup(
     from_: Sequence[str] | None = None,
     only_new: bool = False,
     verbose: bool = False,
+    set: Sequence[str] | None = None,
+    api_versions: Sequence[str] | None = None,
+    kubernetes: str = "",
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
@@ -174,7 +186,7 @@ def checkup(
         raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])
     if from_ and not filename and not chart:
         raise InvalidSpec("--from needs a new version", todo=["add --filename PATH, or --chart PATH"])
-    if filename or chart or values:
+    if filename or chart or values or set or api_versions or kubernetes:
         from kubedrill.cli.commands import checkup_files
 
         if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
@@ -192,6 +204,9 @@ def checkup(
             chart=chart,
             values=values or (),
             old=from_ or (),
+            settings=set or (),
+            api_versions=api_versions or (),
+            kubernetes=kubernetes,
         )
     from kubedrill.cli.commands import checkup as command
 

@@ -1,0 +1,155 @@
+"""A local API for Helm's dry runs: it tells its kinds, and has the objects of the old version.
+
+Without an API, Helm claims versions that no cluster serves, finds nothing with `lookup`, and never
+gets beyond revision 1. This one only reads, and lives as long as one command of Helm.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import json
+import secrets
+import threading
+from collections.abc import Iterator, Sequence
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote, urlsplit
+
+from kubedrill.kube.objects import Object
+
+
+def name_resource(kind: str) -> str:
+    """Return the usual plural of a kind in lower case."""
+    name = kind.lower()
+    if name.endswith("y") and name[-2:-1] not in "aeiou":
+        return f"{name[:-1]}ies"
+    return f"{name}es" if name.endswith("s") else f"{name}s"
+
+
+class DryApi:
+    """The responses of the API.
+
+    Args:
+        version: of Kubernetes: '1.37.2'.
+        api_versions: each GROUP/VERSION, or GROUP/VERSION/KIND. The core group has no GROUP/.
+        stored: objects that name their namespace.
+        unlisted: further kinds that `lookup` may ask for, and that `.Capabilities` lacks.
+    """
+
+    def __init__(
+        self,
+        version: str,
+        api_versions: Sequence[str],
+        stored: Sequence[Object] = (),
+        unlisted: Sequence[str] = (),
+    ) -> None:
+        self._version = version
+        self._stored = stored
+        self._listed = _group_kinds(api_versions)
+        self._kinds = _group_kinds([*api_versions, *unlisted])
+
+    def respond(self, path: str) -> Object | None:
+        """Return the body for a path; None if there is nothing."""
+        steps = [unquote(step) for step in path.strip("/").split("/")]
+        match steps:
+            case ["version"]:
+                major, minor, _ = self._version.split(".")
+                return {"gitVersion": f"v{self._version}", "major": major, "minor": minor}
+            case ["api"]:
+                return {"kind": "APIVersions", "versions": ["v1"]}
+            case ["apis"]:
+                return {"kind": "APIGroupList", "groups": self._list_groups()}
+            case ["api", version, *rest]:
+                return self._read(version, rest)
+            case ["apis", group, version, *rest]:
+                return self._read(f"{group}/{version}", rest)
+        return None
+
+    def _list_groups(self) -> list[Object]:
+        versions: dict[str, list[Object]] = {}
+        for api_version in self._listed:
+            group, _, version = api_version.rpartition("/")
+            if group:
+                entry = {"groupVersion": api_version, "version": version}
+                versions.setdefault(group, []).append(entry)
+        return [
+            {"name": group, "versions": entries, "preferredVersion": entries[0]}
+            for group, entries in versions.items()
+        ]
+
+    def _read(self, api_version: str, steps: Sequence[str]) -> Object | None:
+        if api_version not in self._kinds:
+            return None
+        kinds = {name_resource(kind): kind for kind in self._kinds[api_version] or ["Status"]}
+        if not steps:  # a client takes a version without any kind for an error
+            resources = [
+                {"name": name, "kind": kind, "namespaced": True, "verbs": ["get", "list"]}
+                for name, kind in kinds.items()
+            ]
+            return {"kind": "APIResourceList", "groupVersion": api_version, "resources": resources}
+        namespace = ""
+        if steps[0] == "namespaces" and len(steps) > 2:
+            _, namespace, *steps = steps
+        resource, *name = steps
+        found = []
+        for item in self._stored:
+            is_there = namespace in ("", item["metadata"]["namespace"])
+            is_meant = name in ([], [item["metadata"].get("name")])
+            if item["kind"] == kinds.get(resource) and is_there and is_meant:
+                found.append(_as_stored(item))
+        if name:
+            return found[0] if found else None
+        return {"apiVersion": api_version, "kind": f"{kinds.get(resource)}List", "items": found}
+
+    @contextlib.contextmanager
+    def serving(self) -> Iterator[str]:
+        """Yield the URL of the API. Its random path keeps other users of this machine out."""
+        prefix = f"/{secrets.token_hex(16)}"
+        respond = self.respond
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                path = urlsplit(self.path).path
+                is_ours = secrets.compare_digest(path[: len(prefix)].encode(), prefix.encode())
+                found = respond(path[len(prefix) :]) if is_ours else None
+                body = json.dumps(found).encode() if found else b""
+                self.send_response(200 if found else 404)
+                self.send_header("Content-Type", "application/json" if found else "text/plain")
+                self.send_header("Content-Length", str(len(body)))
+                self.end_headers()
+                self.wfile.write(body)
+
+            def log_message(self, format: str, *args: object) -> None:
+                """Print nothing."""
+
+        class Server(ThreadingHTTPServer):
+            request_queue_size = 128  # Helm asks for all groups at once
+
+        with Server(("127.0.0.1", 0), Handler) as server:
+            threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+            try:
+                yield f"http://127.0.0.1:{server.server_port}{prefix}"
+            finally:
+                server.shutdown()
+
+
+def _group_kinds(api_versions: Sequence[str]) -> dict[str, list[str]]:
+    kinds: dict[str, list[str]] = {}
+    for text in api_versions:
+        api_version, _, kind = text.rpartition("/")
+        if kind[:1].isupper():
+            kinds.setdefault(api_version, []).append(kind)
+        else:
+            kinds.setdefault(text, [])
+    return kinds
+
+
+def _as_stored(item: Object) -> Object:
+    """The API moves the `stringData` of a Secret into its `data`."""
+    texts = item.get("stringData")
+    if item["kind"] != "Secret" or not isinstance(texts, dict):
+        return item
+    data = dict(item["data"]) if isinstance(item.get("data"), dict) else {}
+    for key, text in texts.items():
+        data[key] = base64.b64encode(str(text or "").encode(errors="replace")).decode()
+    return {**{key: value for key, value in item.items() if key != "stringData"}, "data": data}

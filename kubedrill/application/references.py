@@ -1,0 +1,88 @@
+"""The ConfigMaps, Secrets, claims and service account that a pod names. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from kubedrill.application import pods
+from kubedrill.kube.objects import Object
+
+# A kind, a namespace and a name.
+Reference = tuple[str, str, str]
+_PASSWORD = re.compile(r"pass(word|wd|phrase)?\b|token|(secret|master|encryption|api).?key", re.I)
+# The keys by which containers and volumes name an object, each with the key of its name.
+_REQUIRED = {
+    "secretKeyRef": ("Secret", "name"),
+    "secretRef": ("Secret", "name"),
+    "secret": ("Secret", "secretName"),
+    "configMapKeyRef": ("ConfigMap", "name"),
+    "configMapRef": ("ConfigMap", "name"),
+    "configMap": ("ConfigMap", "name"),
+    "persistentVolumeClaim": ("PersistentVolumeClaim", "claimName"),
+}
+
+
+def is_password(key: str) -> bool:
+    """Return whether the key of a Secret is named like one that others must know, too."""
+    return bool(_PASSWORD.search(key.replace("_", "-")))
+
+
+def find_pod_spec(item: Object) -> Object:
+    """Return the spec of a Pod, or of the pods of a workload or a Job; empty for other kinds."""
+    match item:
+        case {"kind": "Pod", "spec": dict(spec)} | {"spec": {"template": {"spec": dict(spec)}}}:
+            return spec
+    return {}
+
+
+def list_required(spec: Object, namespace: str) -> list[Reference]:
+    """Return the Secrets, ConfigMaps and claims without which a pod cannot start."""
+    holders = list(spec.get("volumes") or ())
+    for container in pods.all_containers(spec):
+        holders += container.get("envFrom") or ()
+        holders += [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
+    references = []
+    for holder in holders:
+        for key, (kind, name_key) in _REQUIRED.items():
+            source = holder.get(key) or {}
+            if source.get(name_key) and not source.get("optional"):
+                references.append((kind, namespace, source[name_key]))
+    return references
+
+
+def list_with_account(spec: Object, namespace: str) -> list[Reference]:
+    """Return what `list_required` does, and the pod's service account if it names one."""
+    account = spec.get("serviceAccountName") or spec.get("serviceAccount")
+    accounts = [("ServiceAccount", namespace, account)] if account else []
+    return [*list_required(spec, namespace), *accounts]
+
+
+def list_uses(spec: Object) -> dict[tuple[str, str], dict[str, bool]]:
+    """Return for each ConfigMap and Secret its used keys, '' for all, and whether they are fixed.
+
+    Variables, and files that are mounted with subPath, are fixed when a container starts.
+    """
+    uses: dict[tuple[str, str], dict[str, bool]] = {}
+    with_sub_path = set()
+    for container in pods.all_containers(spec):
+        mounts = container.get("volumeMounts", ())
+        with_sub_path |= {mount.get("name") for mount in mounts if mount.get("subPath")}
+        variables = [variable.get("valueFrom") for variable in container.get("env", ())]
+        for source in (*container.get("envFrom", ()), *variables):
+            for kind, name, key in _find_references(source):
+                uses.setdefault((kind, name), {})[key] = True
+    for volume in spec.get("volumes", ()):
+        for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
+            for kind, name, _ in _find_references(source):
+                of_object = uses.setdefault((kind, name), {})
+                of_object[""] = of_object.get("", False) or volume.get("name") in with_sub_path
+    return uses
+
+
+def _find_references(source: object) -> Iterator[tuple[str, str, str]]:
+    for field, reference in source.items() if isinstance(source, dict) else ():
+        if field.startswith(("configMap", "secret")) and isinstance(reference, dict):
+            kind = "Secret" if field.startswith("secret") else "ConfigMap"
+            name = reference.get("name") or reference.get("secretName")
+            yield kind, str(name), str(reference.get("key", ""))

@@ -1,0 +1,144 @@
+"""Give the chart of a git revision the subcharts that it had then."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
+import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from hashlib import sha256
+from pathlib import Path
+
+import yaml
+
+from kubedrill.application import rendering
+from kubedrill.application.revisions import Revision
+from kubedrill.errors import InvalidSpec
+from kubedrill.system import paths
+
+_LOCAL = "file://"
+_NAME = re.compile(r"[A-Za-z0-9][\w.-]*", re.ASCII)
+_EXACT = re.compile(r"v?\d+\.\d+\.\d+([-+][\w.+-]+)?", re.ASCII)
+_DEEPEST = 10
+
+
+@dataclass(frozen=True)
+class Subchart:
+    """An entry of a chart's `dependencies`. `version` may be a range."""
+
+    name: str
+    repository: str
+    version: str
+    locked: str = field(default="", compare=False)
+
+
+def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
+    """Fill the directory charts of the revision's copy of a chart. Yield what was assumed.
+
+    Args:
+        chart: its place in the user's checkout, where it need not exist any more.
+
+    Raises:
+        InvalidSpec: a subchart is not available.
+    """
+    then = Path(revision.find(str(chart)))
+    if not then.is_dir() or depth > _DEEPEST:
+        return
+    for vendored in sorted(then.glob("charts/*/")):
+        if (chart / "charts" / vendored.name / "charts").is_dir():
+            yield from add_to(revision, chart / "charts" / vendored.name, depth + 1)
+    for subchart in _list_subcharts(then):
+        if not subchart.repository or _is_vendored(subchart, then):
+            continue
+        (then / "charts").mkdir(exist_ok=True)
+        if subchart.repository.startswith(_LOCAL):
+            yield from _add_local(revision, chart, subchart, depth)
+            continue
+        version = subchart.locked or subchart.version
+        archive = chart / "charts" / f"{subchart.name}-{version}.tgz"
+        todays = _list_archives(subchart, chart)
+        if not _EXACT.fullmatch(version) and todays and subchart in _list_subcharts(chart):
+            archive = todays[-1]
+            yield f"{revision.name} has no Chart.lock, so {archive.name} stands for both versions"
+        if not archive.is_file():
+            archive = _pull(subchart, revision.name)
+        shutil.copyfile(archive, then / "charts" / archive.name)
+
+
+def _add_local(revision: Revision, chart: Path, subchart: Subchart, depth: int) -> Iterator[str]:
+    source = Path(os.path.normpath(chart / subchart.repository.removeprefix(_LOCAL)))
+    revision.check_out([str(source)])
+    copy = revision.find(str(source))
+    if copy:
+        yield from add_to(revision, source, depth + 1)
+    elif (source / "Chart.yaml").is_file() and not revision.is_tracked(str(source)):
+        copy = str(source)
+        yield f"git does not have {subchart.repository}, so it stands for both versions"
+    else:
+        return  # the old chart is broken, and Helm will say so
+    target = Path(revision.find(str(chart))) / "charts" / subchart.name
+    if not target.exists() and not target.is_relative_to(copy):
+        shutil.copytree(copy, target, ignore_dangling_symlinks=True)
+
+
+def _list_subcharts(chart: Path) -> list[Subchart]:
+    locked = _read_entries(chart, "Chart.lock", "requirements.lock")
+    subcharts = []
+    for name, repository, version in _read_entries(chart, "Chart.yaml", "requirements.yaml"):
+        versions = [entry[2] for entry in locked if entry[0] == name]
+        exact = version if _EXACT.fullmatch(version) else next(iter(versions), "")
+        subcharts.append(Subchart(name, repository, version, exact))
+    return subcharts
+
+
+def _read_entries(chart: Path, *files: str) -> list[tuple[str, str, str]]:
+    entries = []
+    for file in files:
+        try:
+            content = yaml.load((chart / file).read_bytes(), yaml.BaseLoader)
+        except (OSError, yaml.YAMLError):  # if that matters, Helm will say so
+            continue
+        for entry in content.get("dependencies") or () if isinstance(content, dict) else ():
+            if isinstance(entry, dict) and _NAME.fullmatch(str(entry.get("name", ""))):
+                repository, version = (str(entry.get(key, "")) for key in ("repository", "version"))
+                entries.append((entry["name"], repository, version))
+    return entries
+
+
+def _list_archives(subchart: Subchart, chart: Path) -> list[Path]:
+    archives = sorted(chart.glob(f"charts/{subchart.name}-*.tgz"))
+    return [path for path in archives if _EXACT.fullmatch(path.stem[len(subchart.name) + 1 :])]
+
+
+def _is_vendored(subchart: Subchart, chart: Path) -> bool:
+    is_directory = (chart / "charts" / subchart.name / "Chart.yaml").is_file()
+    return is_directory or bool(_list_archives(subchart, chart))
+
+
+def _pull(subchart: Subchart, revision: str) -> Path:
+    """Return a subchart's archive from the cache. Let Helm fetch it if it is missing."""
+    version = subchart.locked or subchart.version
+    key = sha256(f"{subchart.repository} {version}".encode()).hexdigest()[:16]
+    directory = paths.cache() / "subcharts" / f"{subchart.name}-{key}"
+    if archives := sorted(directory.glob("*.tgz")):
+        return archives[-1]
+    directory.mkdir(parents=True, exist_ok=True)
+    arguments = [f"--version={version}", f"--repo={subchart.repository}", "--", subchart.name]
+    alias = re.fullmatch(r"(?:@|alias:)(.+)|(oci://.+?)/?", subchart.repository)
+    if alias:
+        arguments[1:] = ["--", f"{alias[1] or alias[2]}/{subchart.name}"]
+    command = shlex.join(["helm", "pull", f"--destination={directory}", *arguments])
+    with tempfile.TemporaryDirectory(dir=directory) as download:
+        try:
+            rendering.run_helm(["pull", f"--destination={download}", *arguments], "")
+        except InvalidSpec as error:
+            raise InvalidSpec(
+                f"--from: the subchart {subchart.name} {version} of {revision} is not available",
+                evidence=error.evidence[-2:],
+                todo=[f"get it: {command}", "or give --from a copy of the old chart that has it"],
+            ) from error
+        archive = next(Path(download).glob("*.tgz"))
+        return archive.replace(directory / archive.name)

@@ -1,0 +1,251 @@
+"""Rules about what Helm does with a chart: its hooks, its directory crds, its versions. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from kubedrill.application import references
+from kubedrill.application.metadata import annotations_of, api_group, key_of, labels_of, named
+from kubedrill.application.objects import FieldPath, Located, dotted, list_hooks
+from kubedrill.application.workloads import CONTROLLERS, Inventory, Workload
+from kubedrill.checkup import immutable, state
+from kubedrill.checkup.declaration import Problem, rule
+from kubedrill.checkup.findings import Disruption
+
+_SERVING = (*CONTROLLERS, "Service", "Ingress")
+_CERTIFICATE = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.IGNORECASE)
+_CHART_LABELS = ("helm.sh/chart", "chart")
+_CHART_VERSION = re.compile(r"-(v?\d+\.\d+\.\d+.*)")
+_HOOK = ("metadata", "annotations", "helm.sh/hook")
+
+
+def _list_written(inventory: Inventory | None) -> list[Located]:
+    items = inventory.everything if inventory else ()
+    return [item for item in items if isinstance(item, Located) and not item.is_derived]
+
+
+def _list_needs(item: Located) -> list[references.Reference]:
+    spec = {} if item.refusals else references.find_pod_spec(item)
+    return references.list_with_account(spec, item["metadata"]["namespace"])
+
+
+def _find_user(item: Located, inventory: Inventory) -> Workload | None:
+    for workload in inventory.workloads:
+        assert isinstance(workload.item, Located), "hooks are known only from files"
+        if not list_hooks(workload.item) and key_of(item) in _list_needs(workload.item):
+            return workload
+    return None
+
+
+@rule(
+    "deleted-by-helm",
+    rank=8,
+    severity="error",
+    about="Helm deletes an object that the files still have",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def deleted_by_helm(inventory: Inventory) -> Iterator[Problem]:
+    """Find objects that become a hook in a release, and hooks that pods need after their end."""
+    written = _list_written(inventory)
+    ordinary = {key_of(item) for item in written if not list_hooks(item)}
+    old = {key_of(item): item for item in _list_written(inventory.previous) if not list_hooks(item)}
+    for hook in (item for item in (*written, *inventory.later_hooks) if list_hooks(item)):
+        user = _find_user(hook, inventory)
+        needed = f"the pods of {user} cannot start without it" if user else "its clients lose it"
+        advice = "keep it an ordinary object, and give the hook a copy under another name"
+        policy = annotations_of(hook).get("helm.sh/hook-delete-policy", "")
+        before = old.get(key_of(hook))
+        if key_of(hook) in ordinary:
+            continue
+        if user and "hook-succeeded" in policy:
+            what = f"Helm deletes this {hook['kind']} once the hooks have succeeded"
+            yield Problem(hook, what, needed, hazard=advice, field=_HOOK)
+        elif before and (user or hook["kind"] in _SERVING) and _goes_in_upgrade(before, hook):
+            what = f"this {hook['kind']} becomes a hook, so the upgrade deletes it"
+            yield Problem(hook, what, needed, hazard=advice, field=_HOOK, before=(before, ()))
+
+
+def _goes_in_upgrade(old: Located, hook: Located) -> bool:
+    is_kept = annotations_of(old).get("helm.sh/resource-policy") == "keep"
+    return not is_kept and "post-upgrade" not in list_hooks(hook)
+
+
+@rule(
+    "early-hook",
+    rank=9,
+    severity="error",
+    about="A hook needs an object that Helm creates after it",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def early_hook(inventory: Inventory) -> Iterator[Problem]:
+    """Find hooks whose pod names a Secret, ConfigMap, claim or account that comes later."""
+    written = [*_list_written(inventory), *inventory.later_hooks]
+    moments: dict[str, set[tuple[str, ...]]] = {"pre-install": set()}
+    if inventory.previous:
+        moments["pre-upgrade"] = set(map(key_of, _list_written(inventory.previous)))
+    for hook in written:
+        for key in dict.fromkeys(_list_needs(hook) if list_hooks(hook) else ()):
+            sources = [item for item in written if key_of(item) == key]
+            for moment, existing in moments.items():
+                is_lacking = sources and key not in existing and moment in list_hooks(hook)
+                if is_lacking and all(_comes_later(item, hook, moment) for item in sources):
+                    yield Problem(
+                        hook,
+                        what=f"this {moment} hook needs the {key[0]} {key[2]}, which comes later",
+                        hurts=f"its pod cannot start, so helm {moment[4:]} fails",
+                        hazard=f"give it a {key[0]} that is a hook with a lower weight",
+                        field=_HOOK,
+                    )
+
+
+def _comes_later(item: Located, hook: Located, moment: str) -> bool:
+    """Helm sorts hooks by their weight and then by their name."""
+    if moment not in list_hooks(item):
+        # A file beside a chart is there before Helm begins.
+        return item.is_of_chart or not hook.is_of_chart
+    return _read_weight(item) > _read_weight(hook) or (
+        _read_weight(item) == _read_weight(hook) and item.name > hook.name
+    )
+
+
+def _read_weight(hook: Located) -> int:
+    try:
+        return int(annotations_of(hook).get("helm.sh/hook-weight", "0"))
+    except ValueError:  # Helm takes it for 0, too
+        return 0
+
+
+@rule(
+    "stale-crd",
+    rank=10,
+    severity="error",
+    about="A release needs a CRD that Helm does not install",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def stale_crd(inventory: Inventory) -> Iterator[Problem]:
+    """Find what is new or changed in a chart's directory crds, which no upgrade reads."""
+    old = {key_of(item): item for item in _list_written(inventory.previous)}
+    for crd in _list_written(inventory) if inventory.previous else ():
+        before = old.get(key_of(crd))
+        if not crd.is_never_upgraded or (before and not immutable.differs(before, crd, ("spec",))):
+            continue
+        kind = immutable.read(crd, ("spec", "names", "kind"))
+        group = immutable.read(crd, ("spec", "group"))
+        users = [item for item in inventory.unexamined if api_group(item) == group]
+        users = [item for item in users if item["kind"] == kind]
+        stops = bool(users) and before is None
+        hurts = "the program runs without it"
+        if stops:
+            hurts = f"the API does not know the {kind} {named(users[0])}, so the upgrade fails"
+        yield Problem(
+            crd,
+            what=f"this CRD is {'changed' if before else 'new'} in crds, which no upgrade installs",
+            hurts=hurts,
+            hazard="apply it with kubectl before the upgrade",
+            note=not stops,
+            before=(before, ()) if before else None,
+        )
+
+
+@rule(
+    "new-password",
+    rank=11,
+    severity="error",
+    about="Each upgrade replaces a password",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def new_password(inventory: Inventory) -> Iterator[Problem]:
+    """Find values of Secrets that a chart makes up in each upgrade, and that pods need."""
+    old = {key_of(item): item for item in _list_written(inventory.previous)}
+    for secret in _list_written(inventory):
+        keys = [key for key in secret.random_keys if not _CERTIFICATE.search(key)]
+        if not keys:
+            continue
+        harm = _find_harm(secret, keys, inventory)
+        before = old.get(key_of(secret))
+        yield Problem(
+            secret,
+            what=f"each upgrade makes up a new {', '.join(keys[:3])} for this Secret",
+            hurts=harm or "whoever has the old value loses access",
+            hazard="keep the old value with `lookup`, or give it as a value",
+            note=not harm,
+            field=("data",),
+            before=(before, ("data",)) if before else None,
+        )
+
+
+def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
+    if secret.get("immutable"):
+        return "the Secret is immutable, so the API refuses the upgrade"
+    for workload in inventory.workloads:
+        uses = references.list_uses(workload.template).get(("Secret", secret.name), {})
+        used = [key for key in keys if key in uses or "" in uses]
+        if workload.namespace != secret["metadata"]["namespace"] or not used:
+            continue
+        if any(map(references.is_password, used)) and state.kept(workload):
+            return f"the data of {workload} was written with the old value"
+        if any(map(references.is_password, used)) and not _restarts_each_time(workload):
+            return f"the pods of {workload} keep the old value, and later ones get the new one"
+    return ""
+
+
+def _restarts_each_time(workload: Workload) -> bool:
+    return isinstance(workload.item, Located) and workload.item.has_random_pods
+
+
+@rule(
+    "versioned-field",
+    rank=12,
+    severity="warning",
+    about="A field that cannot change holds the chart's version",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def versioned_field(inventory: Inventory) -> Iterator[Problem]:
+    """Find selectors and claim templates with a label that the next release will change."""
+    for workload in inventory.workloads:
+        item = workload.item
+        if not isinstance(item, Located) or list_hooks(item) or immutable.is_replaced(item):
+            continue
+        versions = _list_versions(item)
+        if any(version.replace(".", "-") in item.name.replace(".", "-") for version in versions):
+            continue  # each release has a workload of its own
+        for field, value in _list_fixed_labels(workload):
+            if any(re.search(rf"(^|-)v?{re.escape(version)}$", value) for version in versions):
+                yield Problem(
+                    workload,
+                    what=f"{dotted(field)} holds a version, and cannot change",
+                    hurts="the API will refuse the release that changes the version",
+                    hazard="leave the label out there; after a release, that takes a new workload",
+                    field=field,
+                )
+                break
+
+
+def _list_versions(item: Located) -> list[str]:
+    """Return the versions of an object's chart, which may be a subchart, and of its program."""
+    labels = labels_of(item)
+    versions = [*item.chart_versions]
+    for key in _CHART_LABELS:
+        versions += _CHART_VERSION.findall(labels.get(key, ""))
+    if item.template:
+        versions.append(labels.get("app.kubernetes.io/version", ""))
+    return [version.removeprefix("v") for version in versions if re.search(r"\d\.\d", version)]
+
+
+def _list_fixed_labels(workload: Workload) -> Iterator[tuple[FieldPath, str]]:
+    for key, value in workload.selector.get("matchLabels", {}).items():
+        yield ("spec", "selector", "matchLabels", key), value
+    for number, template in enumerate(workload.item["spec"].get("volumeClaimTemplates", ())):
+        for key, value in labels_of(template).items():
+            yield ("spec", "volumeClaimTemplates", number, "metadata", "labels", key), str(value)
