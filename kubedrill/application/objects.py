@@ -18,6 +18,7 @@ from kubedrill.kube.objects import Object
 # The keys and indexes that lead to a field of an object.
 FieldPath = tuple[str | int, ...]
 
+OF_KUBEDRILL = "the objects of kubedrill"
 NEVER_INSTALLED = "hooks that `helm install` does not run"
 # `helm template` writes this line before each object.
 _SOURCE = "# Source: "
@@ -170,6 +171,13 @@ def install(
             item.replaces = earlier.replaces if earlier == item else [earlier]
         by_identity[identity] = item
     return Installation(list(by_identity.values()), omissions, later_hooks)
+
+
+def of_kubedrill(content: Object) -> Located:
+    """Return an object that kubedrill adds to those of the user."""
+    item = Located(content)
+    item.file = OF_KUBEDRILL
+    return item
 
 
 def _identify(item: Located, namespace: str) -> object:

@@ -16,7 +16,7 @@ from kubedrill.errors import InvalidSpec
 _Path = tuple[str, ...]
 _REPLICAS = ("replicaCount", "replicas", "minReplicas")
 # By rule, the names that charts give a value, each with what to set.
-_SWITCHES = {
+_SWITCHES: dict[str, dict[_Path, str]] = {
     "no-budget": {
         ("podDisruptionBudget", "enabled"): "=true",
         ("podDisruptionBudget", "create"): "=true",

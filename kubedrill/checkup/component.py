@@ -24,6 +24,8 @@ _HEAD = f"""\
 whose resources are the examined objects.
 """
 _LONGEST_STEM = 200
+# The `file` of an object that a fix adds.
+FILE_OF_NEW = "the fixes"
 
 
 def as_written(patch: Object, finding: Finding, inventory: Inventory) -> dict[str, Any]:
@@ -102,7 +104,7 @@ def apply(
         fixed.append(item.like(json_patch.apply(item, by_origin.get(id(item.written), ()))))
     for content in fixes.new.values():
         new = Located(content)
-        new.file = "the fixes"
+        new.file = FILE_OF_NEW
         new.names_namespace = "namespace" in content["metadata"]
         fixed.append(new)
     return fixed

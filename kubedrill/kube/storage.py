@@ -98,6 +98,8 @@ def storage_class(name: str, *, default: bool) -> dict[str, object]:
         "provisioner": PROVISIONER,
         "volumeBindingMode": "WaitForFirstConsumer",
         "reclaimPolicy": "Delete",
+        # A directory has no size, so nothing needs to grow. Without this, the API would refuse a larger claim.
+        "allowVolumeExpansion": True,
     }
 
 

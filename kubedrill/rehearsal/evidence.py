@@ -170,6 +170,8 @@ class Setback(StrEnum):
     NO_ROOM = "no-room"
     # All pods were ready, but requests went on failing.
     STILL_FAILING = "still-failing"
+    # A release has deleted data, or changed a Secret under running pods.
+    HARMED = "harmed"
 
 
 @dataclass(frozen=True)

@@ -116,6 +116,8 @@ def _harm(cell: Cell) -> str:
     during = f"during {cell.event}"
     if cell.kind == CHECK:
         what = f"after {cell.event}," if cell.service == VERIFY else f"the {cell.event} did not complete:"
+        if cell.problem == "harmed":
+            what = f"after the {cell.event},"
         return f"{what} {cell.notes[0].splitlines()[0] if cell.notes else cell.service}"
     if cell.missed == (CONTAINERS,):
         if failures.KILLED in cell.failures:

@@ -227,7 +227,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
     plan=_print_plan,
     iterable=[
         *("filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow", "from_"),
-        "accept",
+        *("accept", "set"),
     ],
     help={
         "filename": "file, directory or kustomization with your manifests; - for standard input; repeatable",
@@ -252,6 +252,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "allow": "add a fix that is safe only for some programs: one-replica:shop/web; repeatable",
         "chart": "Helm chart with your application: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
+        "set": "value for the chart, as Helm takes it: replicaCount=2; repeatable",
         "needs": "manifests or chart to install first, untested, such as an operator or a Secret; repeatable",
         "from_": "also rehearse the release from this old version: files, a chart, or a git revision; repeatable",
         "slow": "request that takes up to 60 s, and must survive rollouts and drains: shop/web:80/export; repeatable",
@@ -274,6 +275,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "slow": "REQUEST",
         "from_": "OLD",
         "accept": "END:WORKLOAD",
+        "set": "KEY=VALUE",
     },
 )
 def rehearse(
@@ -305,6 +307,7 @@ def rehearse(
     from_: _Texts = None,
     verbose: bool = False,
     accept: _Texts = None,
+    set: _Texts = None,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -324,7 +327,7 @@ def rehearse(
     texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
     flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
-    flags |= {"slow": slow, "from_": from_, "accept": accept}
+    flags |= {"slow": slow, "from_": from_, "accept": accept, "set": set}
     return command.rehearse(console(verbose=verbose), settings.load(config, flags), name=name, keep=keep, out=out)
 
 

@@ -1,4 +1,4 @@
-"""Apply a set of manifests to a rehearsal's cluster, and leave its removal on a stack."""
+"""Prepare a rehearsal's cluster for manifests, install them, and leave their removal on a stack."""
 
 from __future__ import annotations
 
@@ -9,25 +9,36 @@ from collections.abc import Sequence
 from kubedrill.application.objects import Located, as_manifests
 from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.errors import KubedrillError
+from kubedrill.host import cache
 from kubedrill.kube.objects import Object
-from kubedrill.rehearsal.install import adjustments, fitting, guards, kube_proxy, refusals, stages
+from kubedrill.rehearsal.install import (
+    adjustments,
+    admission,
+    fitting,
+    guards,
+    kube_proxy,
+    refusals,
+)
+from kubedrill.rehearsal.install.deployer import Deployer, FittedVersion, is_ground
 from kubedrill.rehearsal.install.guards import ObjectKey
+from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.install.startup import Startup
-from kubedrill.rehearsal.plan.manifests import Manifests
+from kubedrill.rehearsal.plan.manifests import Manifests, stub
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.scenario.run_verdict import Unmet
+from kubedrill.system import paths
 
 _REFUSED = "the API refuses the manifests"
 _NEEDS_FAILED = "this belongs to --needs, so your application was not installed"
 
 
 class Applier:
-    """Applies sets of manifests one after another, and leaves their removal on a stack."""
+    """Installs sets of manifests one after another, and leaves their removal on a stack."""
 
     def __init__(
         self, lab: Lab, site: Site, undo: contextlib.ExitStack, plan: RehearsalPlan, *, stays: bool
@@ -42,25 +53,64 @@ class Applier:
         self._is_first = True
 
     def install(self, manifests: Manifests, *, is_judged: bool) -> tuple[Application, Startup]:
-        """Apply manifests in Helm's order, and wait until their workloads are ready."""
+        """Install manifests, and wait until their workloads are ready."""
         application = Application(self._lab, self.timeout, self.secrets)
         objects, left_out = self.select(manifests)
-        excuse = guards.find_excuse(left_out)
-        if not is_judged:
-            excuse = _NEEDS_FAILED
+        excuse = guards.find_excuse(left_out) if is_judged else _NEEDS_FAILED
         if not is_judged and not self._lab.controllers.is_audited:
             objects = fitting.spare_from_events(objects)
         fitted = fitting.fit(objects, manifests.inventory, adjustments.read_offer(self._lab))
         start = Startup(self._lab, application, fitted.objects, excuse)
         with start.blaming():
-            objects = self.reserve(fitted.objects, manifests.claims())
-            self.prepare_cluster(fitted)
-            for stage in stages.arrange(objects):
-                self.apply(stage.objects)
-                if stage.hook:
-                    start.await_hook(stage.hook)
+            name = "rehearsal" if is_judged else "needs"
+            self.install_first(start, [FittedVersion(manifests, fitted.objects)], fitted, name)
         start.await_workloads(needs_pods=is_judged)
         return application, start
+
+    def install_first(
+        self, start: Startup, versions: Sequence[FittedVersion], fitted: fitting.Fit, name: str
+    ) -> Deployer:
+        """Prepare the cluster for all versions of an application, and install the first.
+
+        Args:
+            name: of Helm's release, unless a chart has one.
+        """
+        with_chart = [version.manifests for version in versions if version.manifests.chart]
+        written = [item for found in with_chart for item in found.with_later_hooks().placed]
+        written = [item for item in written if item.is_of_chart]
+        stand_ins = guards.list_stand_in_crds(guards.lacking_crds(written, self._list_groups()))
+        helm = self._prepare_helm(versions, name)
+        created = [claim for version in versions for claim in version.manifests.claims()]
+        created += helm.list_records() if helm else []
+        # A chart's own StorageClass is not among the fitted objects if a cloud has its driver.
+        classes = [item for item in written if item["kind"] == "StorageClass"]
+        created += [stub(item["apiVersion"], *ObjectKey.of(item)) for item in classes]
+        objects = [item for version in versions for item in version.objects]
+        everything = self._reserve([*stand_ins, *objects], created, written, helm)
+        self._prepare_cluster(fitted)
+        if mutations := admission.list_mutations(written, fitted, self._site.images):
+            spaces = {item["metadata"]["namespace"] for item in written}
+            self._undo.enter_context(
+                admission.adapting(self._lab, self._site, mutations, spaces, stays=self._stays)
+            )
+        if helm and with_chart and not self._stays:
+            self._undo.callback(helm.uninstall)
+        ground = guards.list_ground(filter(is_ground, everything), written, versions[0].objects)
+        deployer = Deployer(self._lab, self.apply, helm, versions)
+        deployer.install(start, versions[0], ground)
+        return deployer
+
+    def _prepare_helm(self, versions: Sequence[FittedVersion], name: str) -> Helm | None:
+        if not any(version.manifests.uses_helm for version in versions):
+            return None
+        for manifests, _ in versions:
+            name = manifests.chart.release if manifests.chart else name
+        lab = self._lab
+        directory = self._undo.enter_context(cache.workplace(paths.cache()))
+        namespace = versions[0].manifests.namespace or "default"
+        # The rehearsal's own limit comes first, since it can say what it was waiting for.
+        timeout = lab.cluster.limit(2 * self.timeout)
+        return Helm(name, namespace, lab.cluster.admin_conf(), directory, timeout)
 
     def select(self, manifests: Manifests) -> tuple[list[Located], list[Located]]:
         """Return the objects that have a CRD if they need one, and the others."""
@@ -75,25 +125,39 @@ class Applier:
         versions = self._lab.kubectl_retrying("api-versions").stdout.split()
         return {version.rpartition("/")[0] for version in versions}
 
-    def reserve(self, objects: Sequence[Located], created: Sequence[Object]) -> list[Located]:
-        """Return the objects to apply, and journal the removal of those that are new.
+    def _reserve(
+        self,
+        objects: Sequence[Located],
+        created: Sequence[Object],
+        of_charts: Sequence[Located],
+        helm: Helm | None,
+    ) -> list[Located]:
+        """Return the objects with their namespaces, and journal the removal of those that are new.
 
         Args:
             created: stubs of what controllers and tools will create for them.
         """
-        objects = guards.with_namespaces(objects)
+        objects = guards.with_namespaces(objects, *([helm.namespace] if helm else []))
         everything = [*guards.stubs_of(objects, self._list_groups()), *created]
         stubs = list({ObjectKey.of(item): item for item in everything}.values())
         existing = _find_existing(self._lab, stubs)
         if self._site.borrowed:
-            guards.require_no_conflict(existing)
+            records = self._list_releases(helm) if helm else set()
+            guards.require_no_conflict(existing | records, of_charts)
             objects = [item for item in objects if not guards.exists(item, existing)]
         new = [item for item in stubs if not guards.exists(item, existing)]
         if new and not self._stays:
             self._undo.enter_context(adjustments.remove_afterwards(self._lab, new))
         return objects
 
-    def prepare_cluster(self, fitted: fitting.Fit) -> None:
+    def _list_releases(self, helm: Helm) -> set[ObjectKey]:
+        """A release of the user's may have lost its first records, and have other objects."""
+        path = f"/api/v1/namespaces/{helm.namespace}/secrets"
+        selector = f"owner=helm,name={helm.name}"
+        records = self._lab.read(lambda: self._lab.api.items(path, labelSelector=selector))
+        return {ObjectKey("Helm release", helm.name, helm.namespace)} if records else set()
+
+    def _prepare_cluster(self, fitted: fitting.Fit) -> None:
         """Give the cluster what the probes and some adapted objects need."""
         lab = self._lab
         if self._is_first:

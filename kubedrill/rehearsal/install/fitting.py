@@ -27,7 +27,7 @@ _DEFINITIONS = ("CustomResourceDefinition", "ConfigMap", "Secret")
 # The share of a worker that Kubernetes' own pods leave.
 _USABLE = 0.8
 # The unit in which a lowered request is written, and its size.
-_UNITS = {"cpu": ("m", 1e-3), "memory": ("Mi", 2.0**20)}
+UNITS = {"cpu": ("m", 1e-3), "memory": ("Mi", 2.0**20)}
 _Fields = dict[str, Any]
 
 
@@ -54,31 +54,31 @@ class Fit:
     Args:
         lines: one for each adaptation.
         factors: by which the requests of each resource were lowered; 1 if they were not.
+        aliases: by label, the value of the workers that stands for each wanted one.
+        avoided: the labels that all workers get, although some pods avoid them.
+        of_a_cloud: the names of the StorageClasses whose driver the cluster lacks.
     """
 
     objects: list[Located]
     labels: dict[str, str] = field(default_factory=dict)
     lines: list[str] = field(default_factory=list)
     factors: dict[str, float] = field(default_factory=dict, compare=False)
+    aliases: dict[str, dict[str, str]] = field(default_factory=dict, compare=False)
+    avoided: list[str] = field(default_factory=list, compare=False)
+    of_a_cloud: list[str] = field(default_factory=list, compare=False)
 
 
-def fit(
-    objects: Sequence[Located],
-    inventory: Inventory,
-    offer: Offer,
-    factors: Mapping[str, float] | None = None,
-) -> Fit:
+def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
     """Return changed copies of the objects, after the classes that they name.
 
-    Args:
-        factors: those of an earlier fit, if requests must stay as they were then.
+    For the objects of a chart, admission.py makes the same changes to their pods instead.
     """
     fitted = Fit([item.like(copy.deepcopy(dict(item))) for item in objects])
     _fit_labels(fitted, inventory, offer)
     _add_priority_classes(fitted, offer)
     _add_storage_classes(fitted, offer)
-    for resource in _UNITS:
-        factor = (factors or {}).get(resource) or _find_factor(fitted, inventory, offer, resource)
+    for resource in UNITS:
+        factor = _find_factor(fitted, inventory, offer, resource)
         fitted.factors[resource] = factor
         if factor < 1:
             _lower_requests(fitted, resource, factor)
@@ -142,6 +142,7 @@ def _drop_exclusions(fitted: Fit, item: Located, terms: Sequence[object]) -> Non
                 expression.pop("values", None)
                 expression["operator"] = "Exists"
                 key = expression["key"]
+                fitted.avoided.append(key)
                 fitted.lines.append(f"{item.name} no longer avoids nodes with the label {key}")
 
 
@@ -160,7 +161,6 @@ class _NodeLabels:
     def __init__(self, fitted: Fit, offer: Offer) -> None:
         self._fitted = fitted
         self._offer = offer
-        self._aliases: dict[str, dict[str, str]] = {}
 
     def provide_one_of(self, terms: Sequence[object]) -> None:
         """Make the first term of a node affinity match, unless one of them does."""
@@ -187,7 +187,7 @@ class _NodeLabels:
         return list(wanted)
 
     def _alias(self, key: str, value: str, present: Sequence[str]) -> str:
-        aliases = self._aliases.setdefault(key, {})
+        aliases = self._fitted.aliases.setdefault(key, {})
         if value not in aliases:
             aliases[value] = present[len(aliases) % len(present)]
             self._fitted.lines.append(f"pods for {key}={value} run on {key}={aliases[value]}")
@@ -243,6 +243,7 @@ def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
     for item in fitted.objects:
         if item["kind"] == "StorageClass" and item.get("provisioner") not in own_drivers:
             of_a_cloud[item.name] = item
+    fitted.of_a_cloud += of_a_cloud
     fitted.objects = [item for item in fitted.objects if item not in of_a_cloud.values()]
     known = [*offer.storage_classes, *_names_of(fitted, "StorageClass")]
     for volume in fitted.objects:
@@ -281,7 +282,7 @@ def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str)
 
 
 def _lower_requests(fitted: Fit, resource: str, factor: float) -> None:
-    unit, size = _UNITS[resource]
+    unit, size = UNITS[resource]
     for resources in _find(fitted.objects, "resources", dict):
         requested = _requested(resources, resource)
         if requested:

@@ -46,6 +46,11 @@ class Statuses(NamedTuple):
     door: int
     direct: int
 
+    @property
+    def is_redirected(self) -> bool:
+        """Whether the controller itself redirects. It would do so without any pod, too."""
+        return 300 <= self.door < 400 and self.door != self.direct
+
 
 @contextlib.contextmanager
 def open_doors(
@@ -77,7 +82,12 @@ def open_doors(
     if has_rules:
         objects = [item for item in objects if item["kind"] != "Ingress"]
     with adjustments.add_objects(lab, site.console, objects):
-        rows = judge_doors(doors, _try_doors(lab, site, doors, wanted), wanted)
+        statuses = _try_doors(lab, site, doors, wanted)
+        pairs = zip(doors, statuses, strict=True)
+        secured = [door.over_tls() if seen.is_redirected else door for door, seen in pairs]
+        if secured != list(doors):
+            statuses = _try_doors(lab, site, secured, wanted)
+        rows = judge_doors(secured, statuses, wanted)
         yield replace(rows, notes=(*notes, *rows.notes))
 
 
@@ -155,7 +165,8 @@ def _try_doors(lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings) ->
         return statuses
 
     def all_work(found: Sequence[Statuses]) -> CheckResult:
-        return all(_works(door, seen, wanted) for door, seen in zip(doors, found, strict=True)), ""
+        pairs = zip(doors, found, strict=True)
+        return all(_is_final(door, seen, wanted) for door, seen in pairs), ""
 
     with contextlib.suppress(TimedOut):  # `judge_doors` tells of each door that does not work
         lab.expect_quietly(send, all_work, within=_OPENS, every=0.1)
@@ -181,7 +192,13 @@ def _request(door: Door, service: str, port: int, wanted: Settings) -> str:
     return "".join([*lines, "silent\ninsecure\ngloboff\n"])
 
 
+def _is_final(door: Door, statuses: Statuses, wanted: Settings) -> bool:
+    return _works(door, statuses, wanted) or (statuses.is_redirected and bool(statuses.direct))
+
+
 def _works(door: Door, statuses: Statuses, wanted: Settings) -> bool:
+    if statuses.is_redirected:
+        return False
     return routing.probe_of(door, wanted).is_good(statuses.door) or _is_own_refusal(door, statuses)
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
+from kubedrill.application.dry_api import name_resource
 from kubedrill.application.metadata import api_group
-from kubedrill.application.objects import Located
+from kubedrill.application.objects import Located, of_kubedrill
 from kubedrill.application.pods import find_containers
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub
@@ -65,14 +66,52 @@ def find_excuse(left_out: Sequence[Located]) -> str:
     return f"it may need the objects that were left out; {_OPERATORS_FIRST}"
 
 
-def with_namespaces(objects: Sequence[Located]) -> list[Located]:
-    """Return objects after the Namespaces that they need and do not include."""
+def list_stand_in_crds(left_out: Sequence[Located]) -> list[Located]:
+    """Return CRDs that accept any object of some kinds. Helm installs a chart whole, or not."""
+    versions: dict[tuple[str, str], dict[str, None]] = {}
+    for item in left_out:
+        group, _, version = item["apiVersion"].partition("/")
+        versions.setdefault((group, item["kind"]), {})[version] = None
+    crds = []
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    for (group, kind), names in versions.items():
+        plural = name_resource(kind)
+        served = [
+            {"name": name, "served": True, "storage": number == 0, "schema": schema}
+            for number, name in enumerate(names)
+        ]
+        scope = "Cluster" if kind.startswith("Cluster") or kind.endswith("Class") else "Namespaced"
+        spec = {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}}
+        # The groups of k8s.io need this annotation.
+        annotations = {"api-approved.kubernetes.io": "unapproved, a stand-in of kubedrill's"}
+        metadata = {"name": f"{plural}.{group}", "namespace": "default", "annotations": annotations}
+        about = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+        content = {**about, "metadata": metadata, "spec": {**spec, "versions": served}}
+        crds.append(left_out[0].like(content))
+    return crds
+
+
+def list_ground(
+    candidates: Iterable[Located], of_charts: Sequence[Located], first: Sequence[Located]
+) -> list[Located]:
+    """Return the namespaces and classes to apply, each once, without those that Helm will create.
+
+    Args:
+        first: the objects of the first version. The deployer decides on their namespaces.
+    """
+    of_helm = {(item["kind"], item.name) for item in of_charts}
+    of_helm -= {("Namespace", item.name) for item in first if item["kind"] == "Namespace"}
+    ground = {(item["kind"], item.name): item for item in candidates}
+    return [item for key, item in ground.items() if key not in of_helm]
+
+
+def with_namespaces(objects: Sequence[Located], *further: str) -> list[Located]:
+    """Return objects after the Namespaces that they need and do not include, and further ones."""
     included = {item["metadata"]["name"] for item in objects if item["kind"] == "Namespace"}
     missing = {}
-    for item in objects:
-        name = item["metadata"]["namespace"]
+    for name in (*(item["metadata"]["namespace"] for item in objects), *further):
         if name not in included:
-            missing[name] = item.like(dict(stub("v1", "Namespace", name)))
+            missing[name] = of_kubedrill(stub("v1", "Namespace", name))
     return [*missing.values(), *objects]
 
 
@@ -91,13 +130,16 @@ def exists(item: Object, existing: Collection[ObjectKey]) -> bool:
     return key in existing or ObjectKey(key.kind, key.name) in existing
 
 
-def require_no_conflict(existing: Collection[ObjectKey]) -> None:
-    """Refuse a user's cluster that has objects of the application. Namespaces may be shared.
+def require_no_conflict(existing: Collection[ObjectKey], of_charts: Sequence[Located] = ()) -> None:
+    """Refuse a user's cluster that has objects of the application.
+
+    A namespace may be shared, unless a chart has it: Helm would delete it with the release.
 
     Raises:
         Inconclusive: a rehearsal would replace one of the user's objects.
     """
-    conflicts = sorted(key for key in existing if key.kind != "Namespace")
+    owned = [item.name for item in of_charts if item["kind"] == "Namespace"]
+    conflicts = sorted(key for key in existing if key.kind != "Namespace" or key.name in owned)
     if conflicts:
         names = ", ".join(f"{key.kind} {key.name}" for key in conflicts[:_NAMED_AT_MOST])
         raise Inconclusive(

@@ -1,7 +1,7 @@
-"""Let Helm install, upgrade and roll back objects in a rehearsal's cluster.
+"""Run Helm against a rehearsal's cluster.
 
-Helm gets a chart that only holds the objects, since they are adapted to the cluster. So the hooks,
-the merging and the removal of objects are Helm's own, with any version of it.
+Helm gets the user's own chart. Files that were rendered earlier have none, and Helm gets a chart
+that only holds their objects. Either way, hooks, merging and removal are Helm's own.
 """
 
 from __future__ import annotations
@@ -9,30 +9,24 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import shlex
+import shutil
 import signal
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 
-from kubedrill.application import files, rendering
-from kubedrill.application.files import Manifest
+from kubedrill.application import rendering
 from kubedrill.application.rendering import Chart
+from kubedrill.checkup import component
+from kubedrill.host import kubectl
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 
-# Each of these would lead Helm to another cluster, another user or another store of releases.
-_OVERRIDES = (
-    "HELM_KUBEAPISERVER",
-    "HELM_KUBEASGROUPS",
-    "HELM_KUBEASUSER",
-    "HELM_KUBECAFILE",
-    "HELM_KUBECONTEXT",
-    "HELM_KUBETLS_SERVER_NAME",
-    "HELM_KUBETOKEN",
-    "HELM_DRIVER",
-)
 # An installation, an upgrade and a rollback.
 _REVISIONS = 3
 # After `kill -9` of this process, Helm would go on creating what `invoke heal` removes.
@@ -41,65 +35,84 @@ echo $$ >"$0"
 while kill -0 $$; do kill -0 $PPID || kill -9 $$; sleep 1; done </dev/null >/dev/null 2>&1 &
 exec "$@"
 """
+# Helm 4 takes a post-renderer only as a plugin.
+_PLUGIN = """\
+{apiVersion: v1, type: postrenderer/v1, name: kubedrill-fixes, version: 1.0.0, runtime: subprocess,
+ runtimeConfig: {platformCommand: [{command: "${HELM_PLUGIN_DIR}/run"}]}}
+"""
 
 
 class Helm:
     """One release.
 
     Args:
-        directory: a private one, for the kubeconfig and the chart.
+        directory: a private one, for the kubeconfig and other files of Helm.
         timeout: seconds for each hook.
     """
 
     def __init__(
         self, name: str, namespace: str, kubeconfig: str, directory: Path, timeout: float
     ) -> None:
-        self._name = name
-        self._namespace = namespace
+        self.name = name
+        self.namespace = namespace
         self._directory = directory
         self._timeout = timeout
+        self._environment = dict.fromkeys(rendering.OVERRIDES, "")
+        self._environment["KUBECACHEDIR"] = str(directory / "cache")
         (directory / "kubeconfig").write_text(kubeconfig)
+
+    @cached_property
+    def version(self) -> str:
+        """Such as '4.2.0'."""
+        text = rendering.run_helm(["version", "--template={{.Version}}"], "Helm has no version")
+        return text.strip().removeprefix("v").partition("+")[0]
+
+    def describe(self) -> str:
+        """Return Helm's version and its way of applying. Each refuses what the other lets pass."""
+        way = "client-side merges" if self.version.startswith("3.") else "server-side apply"
+        return f"Helm {self.version} makes the release {self.name}, by {way}"
 
     def list_records(self) -> list[Object]:
         """Return the Secrets in which Helm will store the release, as stubs."""
-        names = [f"sh.helm.release.v1.{self._name}.v{number + 1}" for number in range(_REVISIONS)]
-        return [stub("v1", "Secret", name, self._namespace) for name in names]
+        names = [f"sh.helm.release.v1.{self.name}.v{number + 1}" for number in range(_REVISIONS)]
+        return [stub("v1", "Secret", name, self.namespace) for name in names]
 
-    def install(self, objects: Sequence[Object]) -> list[str]:
-        """Return the arguments that install objects."""
-        return ["install", "--create-namespace", "--", self._name, self._wrap(objects)]
+    def adopt(self, item: Object) -> Object:
+        """Return the name of an object with the marks by which Helm takes it for its own."""
+        annotations = {
+            "meta.helm.sh/release-name": self.name,
+            "meta.helm.sh/release-namespace": self.namespace,
+        }
+        marks = {"labels": {"app.kubernetes.io/managed-by": "Helm"}, "annotations": annotations}
+        named = stub(item["apiVersion"], item["kind"], item["metadata"]["name"])
+        return {**named, "metadata": {**named["metadata"], **marks}}
 
-    def upgrade(self, objects: Sequence[Object]) -> list[str]:
-        """Return the arguments that upgrade the release to other objects."""
-        return ["upgrade", "--", self._name, self._wrap(objects)]
+    def use_chart(self, chart: Chart, fixes: Mapping[str, str]) -> list[str]:
+        """Return the arguments of `install` and `upgrade` for a chart.
 
-    def rollback(self) -> list[str]:
-        """Return the arguments that go back to the installed objects."""
-        return ["rollback", "--", self._name, "1"]
+        Args:
+            fixes: the files of a kustomize component to apply to what the chart renders.
+        """
+        flags = [f"--post-renderer={self._write_post_renderer(fixes)}"] if fixes else []
+        return [*flags, *rendering.list_arguments(replace(chart, release=self.name))]
 
-    def render_upgrade(self, chart: Chart) -> list[str]:
-        """Return the arguments that render a chart with `lookup` and `.Release.IsUpgrade`."""
-        return ["upgrade", "--dry-run=server", "--output=json", *rendering.list_arguments(chart)]
+    def _write_post_renderer(self, fixes: Mapping[str, str]) -> str:
+        plugin = self._directory / "plugins" / "fixes"
+        shutil.rmtree(plugin, ignore_errors=True)
+        component.write(plugin / "fixes", fixes)
+        (plugin / "kustomization.yaml").write_text("{resources: [all.yaml], components: [fixes]}")
+        kustomize = shlex.join([kubectl.program(), "kustomize", "."])
+        script = f"#!/bin/sh\ncd {shlex.quote(str(plugin))} && cat >all.yaml && {kustomize}\n"
+        (plugin / "run").write_text(script)
+        (plugin / "run").chmod(0o700)
+        if self.version.startswith("3."):
+            return str(plugin / "run")
+        (plugin / "plugin.yaml").write_text(_PLUGIN)
+        self._environment["HELM_PLUGINS"] = str(plugin.parent)
+        return "kubedrill-fixes"
 
-    @contextlib.contextmanager
-    def running(self, arguments: Sequence[str]) -> Iterator[Future[shell.Result]]:
-        """Run Helm beside a block, and end it with the block."""
-        verb, *rest = arguments
-        pid_file = self._directory / "pid"
-        pid_file.write_text("")
-        flags = [f"--namespace={self._namespace}", f"--timeout={self._timeout:g}s"]
-        flags.append(f"--kubeconfig={self._directory / 'kubeconfig'}")
-        helm = [rendering.find_helm(), verb, *flags, *rest]
-        command = ["sh", "-c", _START, str(pid_file), *helm]
-        with ThreadPoolExecutor(1) as pool:
-            result = pool.submit(shell.run, command, env=dict.fromkeys(_OVERRIDES, ""), check=False)
-            try:
-                yield result
-            finally:
-                if not result.done():
-                    _kill(pid_file)
-
-    def _wrap(self, objects: Sequence[Object]) -> str:
+    def use_objects(self, objects: Sequence[Object]) -> list[str]:
+        """Return the arguments of `install` and `upgrade` for objects without a chart."""
         chart = self._directory / "chart"
         (chart / "templates").mkdir(parents=True, exist_ok=True)
         (chart / "Chart.yaml").write_text("{apiVersion: v2, name: rehearsal, version: 1.0.0}")
@@ -107,19 +120,33 @@ class Helm:
         (chart / "templates" / "objects.yaml").write_text('{{ .Files.Get "objects.txt" }}')
         documents = [f"---\n{json.dumps(item, ensure_ascii=False)}\n" for item in objects]
         (chart / "objects.txt").write_text("".join(documents), "utf-8", "replace")
-        return str(chart)
+        return ["--", self.name, str(chart)]
+
+    def uninstall(self) -> None:
+        """Remove the release, also the objects that only this cluster has led its chart to."""
+        with self.running(["uninstall", "--no-hooks", "--", self.name]) as running:
+            running.result()
+
+    @contextlib.contextmanager
+    def running(self, arguments: Sequence[str]) -> Iterator[Future[shell.Result]]:
+        """Run Helm beside a block, and end it with the block."""
+        verb, *rest = arguments
+        pid_file = self._directory / "pid"
+        pid_file.write_text("")
+        flags = [f"--namespace={self.namespace}", f"--timeout={self._timeout:g}s"]
+        flags.append(f"--kubeconfig={self._directory / 'kubeconfig'}")
+        helm = [rendering.find_helm(), verb, *flags, *rest]
+        command = ["sh", "-c", _START, str(pid_file), *helm]
+        with ThreadPoolExecutor(1) as pool:
+            result = pool.submit(shell.run, command, env=self._environment, check=False)
+            try:
+                yield result
+            finally:
+                if not result.done():
+                    _kill(pid_file)
 
 
 def _kill(pid_file: Path) -> None:
     pid = until(pid_file.read_text, lambda text: (bool(text), ""), within=10, what="Helm's start")
     with contextlib.suppress(ProcessLookupError):
         os.kill(int(pid), signal.SIGKILL)
-
-
-def read_rendered(output: str, chart: Chart) -> Manifest:
-    """Return the objects and hooks in the output of `render_upgrade`."""
-    release = json.loads(output)
-    texts = [release.get("manifest") or ""]
-    for hook in release.get("hooks") or ():
-        texts.append(f"# Source: {hook['path']}\n{hook['manifest']}")
-    return Manifest(f"{files.OF_CHART}{chart.path}", "\n---\n".join(texts))

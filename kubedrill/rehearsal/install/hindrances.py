@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from kubedrill.application import pods as pod_specs
+from kubedrill.application import references
 from kubedrill.application.metadata import is_deleting, key_of, named
+from kubedrill.application.objects import list_hooks
+from kubedrill.application.references import Reference
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
-# What a pod names: the kind (Secret or ConfigMap), the namespace and the name.
-Reference = tuple[str, str, str]
-
 # Seconds for which a hindrance may last: a volume or a service account takes some to appear.
+_AT_ONCE = 2
 _BRIEFLY = 5
 _A_WHILE = 15
 # The same if a Job or an operator may still create what is missing.
@@ -24,15 +25,8 @@ _ADVICE = {
     "node": "if it needs more nodes: --workers N",
     "configuration": "correct the pod's settings",
 }
-# The keys by which containers and volumes name an object, each with the key of its name.
-_REFERENCES = {
-    "secretKeyRef": ("Secret", "name"),
-    "secretRef": ("Secret", "name"),
-    "secret": ("Secret", "secretName"),
-    "configMapKeyRef": ("ConfigMap", "name"),
-    "configMapRef": ("ConfigMap", "name"),
-    "configMap": ("ConfigMap", "name"),
-}
+# The API's words for a missing service account.
+_NO_ACCOUNT = re.compile(r'serviceaccount "([^"]+)" not found')
 
 
 @dataclass(frozen=True)
@@ -67,44 +61,69 @@ class StartupCrash:
     pod: Object
 
 
+@dataclass(frozen=True)
+class Prospects:
+    """Whether an object that is missing may still appear.
+
+    Args:
+        in_files: the objects that the user's files have.
+        is_applying: whether Helm still runs.
+        has_creator: whether a Job or an operator may create objects that the files lack.
+    """
+
+    in_files: Collection[tuple[str, ...]] = ()
+    is_applying: bool = False
+    has_creator: bool = False
+
+    @property
+    def patience(self) -> float:
+        """Seconds for which to wait for an object that the files lack."""
+        return _LONG if self.has_creator else _BRIEFLY
+
+
 def list_references(pod: Object) -> list[Reference]:
-    """Return the Secrets and ConfigMaps without which a pod cannot start."""
-    holders = list(pod["spec"].get("volumes") or ())
-    for container in pod_specs.all_containers(pod["spec"]):
-        holders += container.get("envFrom") or ()
-        holders += [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
-    references = []
-    for holder in holders:
-        for key, (kind, name_key) in _REFERENCES.items():
-            source = holder.get(key) or {}
-            if source.get(name_key) and not source.get("optional"):
-                references.append((kind, pod["metadata"]["namespace"], source[name_key]))
-    return references
+    """Return the Secrets, ConfigMaps and claims without which a pod cannot start."""
+    return references.list_required(pod["spec"], pod["metadata"]["namespace"])
 
 
 def find(
     items: Sequence[Object],
     events: Sequence[Object],
     missing: Collection[Reference],
-    *,
-    may_be_created: bool,
+    prospects: Prospects,
 ) -> Iterator[Hindrance]:
     """Yield what hinders the workloads, Jobs and pods of an application.
 
     Args:
         events: the API's Events with the reason FailedCreate.
-        missing: the Secrets and ConfigMaps that pods name, and the cluster lacks.
-        may_be_created: whether a Job or an operator may still create missing objects.
+        missing: the objects that pods name, and the cluster lacks.
     """
     pods = [item for item in items if item["kind"] == "Pod" and not is_deleting(item)]
-    for job in items:
-        if job["kind"] == "Job":
-            yield from _find_failure(job, pods)
+    hooks: dict[str, Object] = {}
+    for item in items:
+        if item["kind"] == "Job":
+            yield from _find_failure(item, pods)
+        if list_hooks(item):
+            hooks |= {named(pod): item for pod in (item, *_pods_of(item, pods))}
     for pod in pods:
-        yield from _find_lacks(pod, missing, may_be_created=may_be_created)
+        yield from _find_lacks(pod, hooks.get(named(pod), pod), missing, prospects)
     for item in items:
         if item["kind"] != "Pod" and not _has_pods(item, pods):
-            yield from _find_refusal(item, events, may_be_created=may_be_created)
+            yield from _find_refusal(item, events, prospects)
+
+
+def _blame_order(user: Object, lacking: Reference, prospects: Prospects) -> Iterator[Hindrance]:
+    """Yield the hindrance of a pod, a workload or a hook that lacks an object of the files."""
+    kind, _, name = lacking
+    is_hook = bool(list_hooks(user))
+    who = f"the {'hook ' if is_hook else ''}{user['kind']} {named(user)}"
+    why = "Helm has deleted it as a hook, or never created it"
+    if is_hook and prospects.is_applying:
+        why = "Helm creates it only after that hook, or has deleted it"
+    elif prospects.is_applying:  # a later hook may still create it
+        return
+    text = f"{who} cannot start without the {kind} {name}, although your files have it: {why}"
+    yield Hindrance(f"{kind} {name}", text, _AT_ONCE, is_own_fault=True)
 
 
 def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[Hindrance]:
@@ -115,24 +134,29 @@ def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[Hindrance]:
 
 
 def _find_lacks(
-    pod: Object, missing: Collection[Reference], *, may_be_created: bool
+    pod: Object, user: Object, missing: Collection[Reference], prospects: Prospects
 ) -> Iterator[Hindrance]:
+    """`user` is the hook that a pod belongs to, or else the pod."""
     cannot = f"the pod {named(pod)} cannot start"
-    for kind, namespace, name in list_references(pod):
-        if (kind, namespace, name) in missing:
+    for lacking in list_references(pod):
+        kind, _, name = lacking
+        if lacking in missing and lacking in prospects.in_files:
+            yield from _blame_order(user, lacking, prospects)
+            return
+        if lacking in missing:
             text = f"{cannot}: your files have no {kind} {name}; {NEEDS}"
-            yield Hindrance(f"{kind} {name}", text, _LONG if may_be_created else _BRIEFLY)
+            yield Hindrance(f"{kind} {name}", text, prospects.patience)
             return
     obstacle = objects.find_obstacle(pod)
     if obstacle.lacks:
         why = obstacle.why.partition(" no new claims")[0].partition(" preemption:")[0]
         text = f"{cannot}: {why.rstrip('.')}; {_ADVICE[obstacle.lacks]}"
-        may_change = may_be_created and obstacle.lacks != "image"
+        may_change = prospects.has_creator and obstacle.lacks != "image"
         yield Hindrance(f"{named(pod)} {obstacle.lacks}", text, _LONG if may_change else _A_WHILE)
 
 
 def _find_refusal(
-    item: Object, events: Sequence[Object], *, may_be_created: bool
+    item: Object, events: Sequence[Object], prospects: Prospects
 ) -> Iterator[Hindrance]:
     kind, namespace, name = key_of(item)
     messages = []
@@ -146,8 +170,15 @@ def _find_refusal(
     text = f"the API refuses the pods of the {kind} {named(item)}: {why}"
     # These are the API's words for a missing object, and for a webhook that does not run.
     lacks_object = "not found" in why or "failed calling webhook" in why
-    if lacks_object:
-        yield Hindrance(named(item), f"{text}; {NEEDS}", _LONG if may_be_created else _BRIEFLY)
+    account = _NO_ACCOUNT.search(why)
+    lacking = ("ServiceAccount", namespace, account[1] if account else "")
+    if lacking in prospects.in_files and list_hooks(item):
+        yield from _blame_order(item, lacking, prospects)
+    elif lacking in prospects.in_files:  # the account may be there by now, and the event be old
+        late = _blame_order(item, lacking, prospects)
+        yield from (replace(hindrance, patience=_A_WHILE) for hindrance in late)
+    elif lacks_object:
+        yield Hindrance(named(item), f"{text}; {NEEDS}", prospects.patience)
     else:
         yield Hindrance(named(item), text, _BRIEFLY, is_own_fault=True)
 

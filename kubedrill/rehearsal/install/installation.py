@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from kubedrill.application.metadata import named
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
-from kubedrill.host import cache
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.install import (
@@ -29,7 +28,6 @@ from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
-from kubedrill.system import paths
 
 
 @dataclass(frozen=True)
@@ -62,8 +60,7 @@ def install(lab: Lab, plan: RehearsalPlan, site: Site, *, stays: bool) -> Iterat
         if plan.needs.objects:
             installer.install(plan.needs, is_judged=False)
         if plan.upgrade:
-            directory = undo.enter_context(cache.workplace(paths.cache()))
-            release = Release(lab, installer, plan, directory)
+            release = Release(lab, installer, plan)
             application, start = release.install_old()
             application.release = release
         else:

@@ -5,17 +5,19 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 
 from kubedrill.application import operators, workloads
 from kubedrill.application.metadata import key_of, named
+from kubedrill.application.references import Reference
 from kubedrill.errors import TimedOut
 from kubedrill.kube import objects
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import Setback
 from kubedrill.rehearsal.install import hindrances
-from kubedrill.rehearsal.install.hindrances import Reference, StartupCrash
+from kubedrill.rehearsal.install.hindrances import Prospects, StartupCrash
 from kubedrill.rehearsal.plan.manifests import stub
 from kubedrill.rehearsal.play import quotes, readiness
 from kubedrill.rehearsal.play.application import Application
@@ -72,9 +74,8 @@ class Startup:
         self._custom = [item for item in applied if operators.may_create_pods(item)]
         creators = ("Job", "Role", "ClusterRole")
         has_creator = any(item["kind"] in creators for item in applied)
-        self._may_be_created = has_creator or any(
-            "." in item["apiVersion"] for item in self._custom
-        )
+        has_creator = has_creator or any("." in item["apiVersion"] for item in self._custom)
+        self._prospects = Prospects(set(map(key_of, applied)), has_creator=has_creator)
         self._hindered_since: dict[str, float] = {}
         # The pods and Jobs that have worked, and the count of each crash when the last one did.
         self._worked: set[str] = set()
@@ -82,26 +83,13 @@ class Startup:
         self._crashed: set[str] = set()
         self._newest_objects: tuple[set[str], float] = (set(), 0.0)
 
-    def await_hook(self, hook: Object) -> None:
-        """Wait for the end of a Job or a Pod. Raise Unmet or Inconclusive unless it succeeds."""
-        title = f"the hook {hook['kind']} {named(hook)}"
-
-        def has_ended(items: _Items) -> CheckResult:
-            for item in items:
-                if key_of(item) != key_of(hook):
-                    continue
-                if item.get("status", {}).get("phase") == "Failed":
-                    raise _GivenUp(self._with_logs(f"{title} failed", [item]), is_own_fault=True)
-                return _has_succeeded(item), "it is running"
-            return False, "it is not created"
-
-        self._await(f"{title} ends", has_ended)
-
     def await_task(self, command: str, has_ended: Callable[[], bool]) -> None:
         """Wait for a program that creates the objects. Raise if one of them cannot start."""
+        self._prospects = replace(self._prospects, is_applying=True)
         self._await(f"{command} ends", lambda _: (has_ended(), f"{command} is still running"))
         with self.blaming():  # a Job that has failed just now has the better words
             self._lab.read(self._look)
+        self._prospects = replace(self._prospects, is_applying=False)
 
     def await_workloads(self, *, needs_pods: bool) -> None:
         """Wait until all workloads are ready, also those of operators, and until Jobs have ended.
@@ -199,9 +187,7 @@ class Startup:
         missing = self._find_missing(items)
         now = self._lab.now()
         lasting = {}
-        for hindrance in hindrances.find(
-            items, refusals, missing, may_be_created=self._may_be_created
-        ):
+        for hindrance in hindrances.find(items, refusals, missing, self._prospects):
             since = self._hindered_since.get(hindrance.subject, now)
             lasting[hindrance.subject] = since
             if now - since >= self._lab.cluster.limit(hindrance.patience):

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from kubedrill.application import defaults, operators
 from kubedrill.application.metadata import named
-from kubedrill.application.objects import Located
+from kubedrill.application.objects import Located, list_hooks
 from kubedrill.application.pods import find_containers
+from kubedrill.application.rendering import Chart
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import component, rules
 from kubedrill.checkup.findings import Disruption, Finding
@@ -28,6 +29,8 @@ class Manifests:
         namespace: that of objects without one.
         later_hooks: those that only an upgrade or a rollback runs.
         previous: the old version, if the findings are for a release.
+        chart: the one from which Helm will render some of the objects anew.
+        fixes: the files of the kustomize component that Helm must apply to that chart.
     """
 
     objects: Sequence[Located]
@@ -35,6 +38,13 @@ class Manifests:
     allowed: Sequence[str] = ()
     later_hooks: Sequence[Located] = ()
     previous: Inventory | None = None
+    chart: Chart | None = None
+    fixes: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def uses_helm(self) -> bool:
+        """Whether Helm installs the objects. Rendered files show that by their hooks."""
+        return bool(self.chart or self.later_hooks) or any(map(list_hooks, self.objects))
 
     @cached_property
     def placed(self) -> list[Located]:
@@ -52,7 +62,8 @@ class Manifests:
     @cached_property
     def inventory(self) -> Inventory:
         """The model that the rules of a check-up read."""
-        inventory = replace(defaults.inventory(self.placed), previous=self.previous)
+        hooks = replace(self, objects=self.later_hooks).placed
+        inventory = replace(defaults.inventory(self.placed, "", (), hooks), previous=self.previous)
         Gate(allowed=self.allowed).annotate(inventory)
         return inventory
 
@@ -103,7 +114,8 @@ class Manifests:
 
     def fixed(self) -> Manifests:
         """Return the objects as kustomize makes them with the component of the check-up."""
-        return replace(self, objects=component.apply(self.objects, self.findings, self.inventory))
+        objects = component.apply(self.objects, self.findings, self.inventory)
+        return replace(self, objects=objects, fixes=component.files(self.findings, self.inventory))
 
     def to_apply(self, loaded: Collection[str]) -> list[Located]:
         """Return the objects for a cluster that has these images, by their full names."""

@@ -7,8 +7,6 @@ from dataclasses import dataclass, replace
 
 from kubedrill.application import ports
 from kubedrill.application.metadata import key_of, named
-from kubedrill.application.objects import list_hooks
-from kubedrill.application.rendering import Chart
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import KubedrillError
 from kubedrill.probes import own_service
@@ -40,19 +38,11 @@ class Upgrade:
 
     Args:
         rows: those that the new version has on its own, like `doors`.
-        is_fixed: whether the manifests have the fixes of the check-up.
     """
 
     manifests: Manifests
     rows: Rows
     doors: Doors
-    chart: Chart | None = None
-    is_fixed: bool = False
-
-    def uses_helm(self, old: Manifests) -> bool:
-        """Return whether Helm makes the release. Rendered files show that by their hooks."""
-        objects = [*old.with_later_hooks().objects, *self.manifests.with_later_hooks().objects]
-        return self.chart is not None or any(map(list_hooks, objects))
 
     def narrow_doors(self, doors: Doors) -> Doors:
         """Return the old version's doors that the new one has, too."""
@@ -143,5 +133,7 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
 
 def are_alike(old: Manifests, new: Manifests) -> bool:
     """Return whether two versions have the same objects and hooks, in any order."""
+    if any(item.random_keys for item in new.objects):  # they have their old values here
+        return False
     before, after = (sorted(side.with_later_hooks().placed, key=key_of) for side in (old, new))
     return before == after

@@ -6,21 +6,18 @@ import math
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application import schemas
-from kubedrill.application.metadata import api_group, key_of, named
-from kubedrill.application.objects import Located
+from kubedrill.application.metadata import api_group
+from kubedrill.application.objects import Located, list_hooks
 from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ZONES
 from kubedrill.host import facts, processor
 from kubedrill.rehearsal.evidence import RowKind, TableRow
-from kubedrill.rehearsal.install import fitting, guards, hindrances, stages
+from kubedrill.rehearsal.install import fitting, guards
 from kubedrill.rehearsal.install.site import MAX_ZONES
 from kubedrill.rehearsal.judge import causes
-from kubedrill.rehearsal.plan import routing
+from kubedrill.rehearsal.plan import foresight, routing
+from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
-from kubedrill.scenario.run_verdict import Inconclusive
-
-_WITH_TEMPLATE = ("Deployment", "StatefulSet", "DaemonSet", "Job")
-_IN_EACH_NAMESPACE = "kube-root-ca.crt"
 
 
 def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
@@ -45,7 +42,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
         "on workers in drills of controllers" if plan.tests_controllers else "on the control plane"
     )
     installation = [f"--needs, {place}: {_count(needs)}"] if needs else []
-    installation += _describe_stages(objects)
+    installation += _describe_installation(plan.manifests, objects)
     sections = {
         "images": plan.images(),
         "installation": installation,
@@ -58,58 +55,19 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
             *(drill.name for drill in plan.drills),
         ],
         "left out": [line.removeprefix("left out, ") for line in omissions],
-        "would stop it": list(_foresee_stops(plan, left_out)),
+        "expected from a Job or an operator": list(foresight.list_expected(plan)),
+        "would stop it": list(dict.fromkeys(foresight.list_stops(plan, left_out))),
     }
     return {heading: lines for heading, lines in sections.items() if lines}
 
 
 def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
     if plan and plan.upgrade:
-        tool = "helm upgrade" if plan.upgrade.uses_helm(plan.manifests) else "kubectl apply --prune"
+        uses_helm = plan.manifests.uses_helm or plan.upgrade.manifests.uses_helm
+        tool = "helm upgrade" if uses_helm else "kubectl apply --prune"
         yield f"from {_count(plan.manifests.placed)}, by {tool}"
         yield from (item.text for item in causes.list_release_advice(plan.advice))
         yield from plan.omissions
-
-
-def _foresee_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str]:
-    """Yield what the files alone show to end a rehearsal before its events."""
-    yield from plan.doors.broken
-    for item in plan.manifests.inventory.everything:
-        if isinstance(item, Located):
-            for _, why in item.refusals:
-                yield f"the API would refuse the {item['kind']} {item.name}: {why}"
-    yield from _foresee_missing_objects(plan)
-    try:
-        guards.require_no_pods(left_out)
-    except Inconclusive as error:
-        yield str(error)
-
-
-def _foresee_missing_objects(plan: RehearsalPlan) -> Iterator[str]:
-    """Yield a line for each Secret and ConfigMap that a pod needs, and the files lack."""
-    known = {key_of(item) for item in (*plan.needs.placed, *plan.manifests.placed)}
-    for (kind, namespace, name), user in _list_needed_objects(plan):
-        if (kind, namespace, name) not in known and name != _IN_EACH_NAMESPACE:
-            known.add((kind, namespace, name))
-            yield (
-                f"your files have no {kind} {name}, which {user} needs. "
-                "Unless a Job or an operator creates it, add it with --needs PATH"
-            )
-
-
-def _list_needed_objects(plan: RehearsalPlan) -> Iterator[tuple[hindrances.Reference, str]]:
-    """Yield each Secret and ConfigMap with the workload or client that needs it."""
-    for item in (*plan.needs.placed, *plan.manifests.placed):
-        if item["kind"] not in _WITH_TEMPLATE:
-            continue
-        template = (item.get("spec") or {}).get("template") or {}
-        pod = {"metadata": item["metadata"], "spec": template.get("spec") or {}}
-        for reference in hindrances.list_references(pod):
-            yield reference, f"the {item['kind']} {named(item)}"
-    for client in plan.settings.clients:
-        if client.secret:
-            namespace = client.service.partition("/")[0]
-            yield ("Secret", namespace, client.secret), f"the client of {client.service}"
 
 
 def _describe_request(row: TableRow) -> str:
@@ -118,12 +76,12 @@ def _describe_request(row: TableRow) -> str:
     return row.request
 
 
-def _describe_stages(objects: Sequence[Located]) -> Iterator[str]:
-    for stage in stages.arrange(objects):
-        if stage.hook:
-            yield f"{_count(stage.objects)}, until the hook {named(stage.hook)} has ended"
-        else:
-            yield _count(stage.objects)
+def _describe_installation(manifests: Manifests, objects: Sequence[Located]) -> Iterator[str]:
+    hooks = [item for item in objects if list_hooks(item)]
+    tool = "helm install" if manifests.uses_helm else "kubectl apply"
+    yield f"{_count([item for item in objects if not list_hooks(item)])}, by {tool}"
+    if hooks:
+        yield f"hooks: {_count(hooks)}"
 
 
 def _count(objects: Sequence[Located]) -> str:

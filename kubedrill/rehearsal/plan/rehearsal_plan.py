@@ -83,7 +83,8 @@ class RehearsalPlan:
         of_clients = [client.image for client in self.settings.clients]
         images = [*self.needs.images(), *self.manifests.images(), *of_clients]
         if self.release:
-            for version in (self.manifests, self.release.manifests):
+            assert self.release.upgrade, "this is the plan of a release"
+            for version in (self.release.upgrade.manifests, self.release.manifests):
                 images += version.with_later_hooks().images()
         return list(dict.fromkeys(images))
 
@@ -111,7 +112,7 @@ class RehearsalPlan:
     def with_fixes(self) -> RehearsalPlan:
         """Return the same plan for the patched manifests."""
         if self.upgrade:
-            fixed = replace(self.upgrade, manifests=self.upgrade.manifests.fixed(), is_fixed=True)
+            fixed = replace(self.upgrade, manifests=self.upgrade.manifests.fixed())
             return replace(self, upgrade=fixed)
         release = self.release.with_fixes() if self.release else None
         return replace(self, manifests=self.manifests.fixed(), release=release)
@@ -195,11 +196,15 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
 def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     needed = _read_needs(settings)
     places = (settings.filename, settings.chart, settings.values, settings.namespace)
-    found = versions.read(versions.Sources(*places, settings.from_, needed.objects))
+    found = versions.read(versions.Sources(*places, settings.from_, needed.objects, settings.set))
     settings = replace(settings, namespace=found.namespace)
     installation = found.new
     manifests = Manifests(
-        installation.objects, settings.namespace, settings.allow, installation.later_hooks
+        installation.objects,
+        settings.namespace,
+        settings.allow,
+        installation.later_hooks,
+        chart=found.chart,
     )
     needs = Manifests(needed.objects, settings.namespace)
     _require_own_namespaces(manifests)
@@ -241,10 +246,17 @@ def _with_release(
 ) -> RehearsalPlan:
     """Return a plan with that of its release, or with a line on why there is none."""
     assert found.old, "--from names the old version"
+    assert found.upgraded, "each old version has its upgrade"
     settings = plan.settings
-    old = Manifests(found.old.objects, settings.namespace, later_hooks=found.old.later_hooks)
+    hooks = found.old.later_hooks
+    old = Manifests(found.old.objects, settings.namespace, later_hooks=hooks, chart=found.old_chart)
     _require_own_namespaces(old)
-    new = replace(plan.manifests, previous=old.inventory)
+    new = replace(
+        plan.manifests,
+        objects=found.upgraded.objects,
+        later_hooks=found.upgraded.later_hooks,
+        previous=old.inventory,
+    )
     # Each of these hooks runs in the release, or never.
     omitted = [*found.new.omissions, *found.old.omissions]
     lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
@@ -257,7 +269,7 @@ def _with_release(
         omissions=[*found.notes, *lines],
         events=[EVENTS["release"], *([EVENTS["rollback"]] if rolls_back else [])],
         drills=(),
-        upgrade=Upgrade(new, plan.rows, plan.doors, found.chart),
+        upgrade=Upgrade(new, plan.rows, plan.doors),
     )
     problem = new_version.UNCHANGED
     if not new_version.are_alike(old, new):

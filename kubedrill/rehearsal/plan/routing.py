@@ -35,12 +35,18 @@ class Door:
     Args:
         backend_port: the port of the rule's Service.
         port: that of the controller.
+        has_tls_port: whether the controller has port 443, too.
     """
 
     rule: Rule
     backend_port: int
     controller: str = _TRAEFIK_SERVICE
     port: int = _HTTP
+    has_tls_port: bool = False
+
+    def over_tls(self) -> Door:
+        """Return the same door at port 443, if its controller has one."""
+        return replace(self, port=_HTTPS) if self.has_tls_port else self
 
     @property
     def name(self) -> str:
@@ -132,7 +138,8 @@ def _through(door: Door, controller: Object | None) -> Door:
     numbers = [port["port"] for port in ports.tcp(controller["spec"])]
     # On port 80, a host with a certificate would only show its redirect.
     uses_tls = _HTTPS in numbers and (door.rule.tls or _HTTP not in numbers)
-    return replace(door, controller=named(controller), port=_HTTPS if uses_tls else _HTTP)
+    door = replace(door, controller=named(controller), has_tls_port=_HTTPS in numbers)
+    return door.over_tls() if uses_tls else door
 
 
 def _find_controllers(kind: str, installed: Sequence[Inventory]) -> Iterator[Object]:

@@ -143,6 +143,12 @@ def of_application(
     for workload in _list_unserved(inventory, probed)[: service_probes.MAX_PROBES]:
         if str(workload) not in with_own_client:
             rows.append(_describe_pods(workload, {row.service for row in rows}))
+    if not rows and not operators and inventory.custom:
+        kinds = ", ".join(dict.fromkeys(item["kind"] for item in inventory.custom))
+        raise InvalidSpec(
+            f"the manifests have no workload, and no operator for their {kinds}",
+            todo=["install the operator first: --needs PATH"],
+        )
     if not rows and not operators:
         raise InvalidSpec(
             "the manifests have no Deployment, no StatefulSet, and no Service with pods",

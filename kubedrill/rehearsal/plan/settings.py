@@ -64,6 +64,7 @@ class Settings:
     needs: tuple[str, ...] = ()
     slow: tuple[str, ...] = ()
     from_: tuple[str, ...] = ()
+    set: tuple[str, ...] = ()
     clients: tuple[UserClient, ...] = ()
     reactions: tuple[UserReaction, ...] = ()
     controllers: ControllerLimits = ControllerLimits()  # noqa: RUF009

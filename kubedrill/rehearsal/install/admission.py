@@ -1,0 +1,192 @@
+"""Adapt the pods of a chart as the API admits them. The chart's own objects stay as they are.
+
+https://kubernetes.io/docs/reference/access-authn-authz/mutating-admission-policy/
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+from kubedrill.application.objects import Located
+from kubedrill.application.pods import find_containers
+from kubedrill.config import versions
+from kubedrill.faults import api_server, perform
+from kubedrill.images import archives
+from kubedrill.kube import storage
+from kubedrill.kube.objects import Object
+from kubedrill.providers.base import names
+from kubedrill.rehearsal.install import adjustments
+from kubedrill.rehearsal.install.fitting import UNITS, Fit
+from kubedrill.rehearsal.install.site import Site
+from kubedrill.scenario.lab import Lab
+
+_GROUP = "admissionregistration.k8s.io"
+_KIND = "MutatingAdmissionPolicy"
+_NAME = "kubedrill-rehearsal"
+_MARK = "kubedrill.io/adapted"
+_CONTAINERS = ("containers", "initContainers")
+_AFFINITY = "affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution"
+# The first Kubernetes with the policy's beta version, and the first that has it switched on.
+_BETA, _STABLE = (1, 34), (1, 36)
+
+
+def list_mutations(
+    written: Sequence[Located], fitted: Fit, loaded: Collection[str]
+) -> dict[str, list[Object]]:
+    """Return the mutations of pods and of StorageClasses that a chart's objects need. Pure.
+
+    Args:
+        loaded: the full names of the images that nodes were given.
+    """
+    of_pods: list[Object] = []
+    pulled = sorted({item["image"] for item in find_containers(written) if _pulls(item, loaded)})
+    if pulled:
+        condition = f"c.image in {json.dumps(pulled)}"
+        of_pods += _change_containers(condition, 'imagePullPolicy: "IfNotPresent"')
+    for resource, factor in fitted.factors.items():
+        if factor < 1:
+            of_pods += _lower_requests(resource, factor)
+    of_pods += _move_to_workers(fitted.aliases, fitted.avoided)
+    of_classes = []
+    own_classes = {item.name for item in written if item["kind"] == "StorageClass"}
+    if classes := sorted(own_classes.intersection(fitted.of_a_cloud)):
+        local = storage.storage_class("", default=False)
+        fields = {key: local[key] for key in ("provisioner", "volumeBindingMode")}
+        patches = [_patch("add", f"/{key}", json.dumps(value)) for key, value in fields.items()]
+        of_classes.append(_if(f"object.metadata.name in {json.dumps(classes)}", *patches))
+    by_resource = {"pods": of_pods, "storageclasses": of_classes}
+    return {resource: found for resource, found in by_resource.items() if found}
+
+
+def _pulls(container: Object, loaded: Collection[str]) -> bool:
+    """Return whether a kubelet would pull an image that its node has."""
+    name = archives.full_name(container["image"])
+    default = "Always" if name.endswith(":latest") else ""
+    return name in loaded and (container.get("imagePullPolicy") or default) == "Always"
+
+
+def _change_containers(condition: str, fields: str) -> Iterator[Object]:
+    """In `fields`, TYPE stands for the type of the container."""
+    for key in _CONTAINERS:
+        changed = f"TYPE{{name: c.name, {fields}}}".replace("TYPE", f"Object.spec.{key}")
+        listed = f"object.spec.?{key}.orValue([]).filter(c, {condition}).map(c, {changed})"
+        expression = f"Object{{spec: Object.spec{{{key}: {listed}}}}}"
+        yield {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": expression}}
+
+
+def _lower_requests(resource: str, factor: float) -> Iterator[Object]:
+    """The API has copied each limit without a request by now."""
+    unit, size = UNITS[resource]
+    requested = f"quantity(c.resources.requests.{resource}).asApproximateFloat()"
+    amount = f"{requested} * {factor / size:e}"
+    condition = f"c.?resources.?requests.?{resource}.hasValue() && {amount} >= 1.0"
+    requests = f'{{"{resource}": string(int({amount})) + "{unit}"}}'
+    return _change_containers(condition, f"resources: TYPE.resources{{requests: {requests}}}")
+
+
+def _move_to_workers(
+    aliases: Mapping[str, Mapping[str, str]], avoided: Collection[str]
+) -> Iterator[Object]:
+    for key, by_value in aliases.items():
+        path = f"/spec/nodeSelector/{key.replace('~', '~0').replace('/', '~1')}"
+        for value, alias in by_value.items():
+            selects = f'object.spec.?nodeSelector[?{json.dumps(key)}].orValue("")'
+            yield _if(f"{selects} == {json.dumps(value)}", _patch("add", path, json.dumps(alias)))
+    if keys := sorted({*aliases, *avoided}):
+        terms = f"object.spec.?{_AFFINITY}.?nodeSelectorTerms.orValue([])"
+        names_key = f"t.?matchExpressions.orValue([]).exists(e, e.key in {json.dumps(keys)})"
+        # The affinity of a DaemonSet's pod also names its node.
+        condition = f"{terms}.exists(t, !has(t.matchFields) && {names_key})"
+        yield _if(condition, _patch("remove", f"/spec/{_AFFINITY.replace('.?', '/')}"))
+
+
+def _patch(operation: str, path: str, value: str = "") -> str:
+    fields = f'op: "{operation}", path: {json.dumps(path)}'
+    return f"JSONPatch{{{fields}, value: {value}}}" if value else f"JSONPatch{{{fields}}}"
+
+
+def _if(condition: str, *patches: str) -> Object:
+    expression = f"{condition} ? [{', '.join(patches)}] : []"
+    return {"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}
+
+
+def build_policies(
+    version: str, mutations: Mapping[str, Sequence[Object]], namespaces: Collection[str]
+) -> list[dict[str, Any]]:
+    """Return a policy and its binding for each resource. Each marks what it has seen. Pure."""
+    annotations = f'Object{{metadata: Object.metadata{{annotations: {{"{_MARK}": "true"}}}}}}'
+    mark = {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": annotations}}
+    among = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": sorted(namespaces)}
+    policies = []
+    for resource, changes in mutations.items():
+        is_pod = resource == "pods"
+        rule = {
+            "apiGroups": ["" if is_pod else "storage.k8s.io"],
+            "apiVersions": ["v1"],
+            "operations": ["CREATE"] if is_pod else ["CREATE", "UPDATE"],
+            "resources": [resource],
+        }
+        match = {"resourceRules": [rule], "namespaceSelector": {"matchExpressions": [among]}}
+        name = f"{_NAME}-{resource}"
+        about = {"apiVersion": f"{_GROUP}/{version}", "metadata": {"name": name}}
+        spec = {"matchConstraints": match, "reinvocationPolicy": "Never"}
+        policies.append({**about, "kind": _KIND, "spec": {**spec, "mutations": [*changes, mark]}})
+        policies.append({**about, "kind": f"{_KIND}Binding", "spec": {"policyName": name}})
+    return policies
+
+
+@contextlib.contextmanager
+def adapting(
+    lab: Lab,
+    site: Site,
+    mutations: Mapping[str, Sequence[Object]],
+    namespaces: Collection[str],
+    *,
+    stays: bool,
+) -> Iterator[None]:
+    """Mutate objects for the time of a block, unless the application `stays`."""
+    minor = versions.number(versions.minor_of(lab.cluster.spec.version()))
+    version = "v1alpha1" if minor < _BETA else "v1beta1" if minor < _STABLE else "v1"
+    with contextlib.ExitStack() as undo:
+        resources = lab.kubectl_retrying("api-resources", f"--api-group={_GROUP}").stdout
+        if _KIND not in resources.split():
+            _switch_on(lab, version, undo if site.borrowed else None)
+        # The policy of pods comes last, and `_await_effect` tries it.
+        ordered = {key: mutations[key] for key in mutations if key != "pods"}
+        ordered["pods"] = mutations.get("pods", ())
+        policies = build_policies(version, ordered, {*namespaces, "default"})
+        if stays:
+            lab.kubectl_retrying("apply", "--filename=-", stdin=adjustments.as_yaml(policies))
+        else:
+            undo.enter_context(adjustments.add_objects(lab, site.console, policies))
+        _await_effect(lab)
+        yield
+
+
+def _switch_on(lab: Lab, version: str, undo: contextlib.ExitStack | None) -> None:
+    nodes = tuple(names(lab.control_planes()))
+    flags = (f"--feature-gates={_KIND}=true", f"--runtime-config={_GROUP}/{version}=true")
+    change = api_server.ApiServerFlags(nodes, "admission", flags)
+    lab.say("restarting the API server with admission policies, which adapt the chart's pods")
+    if undo is not None:
+        undo.enter_context(adjustments.journalled(lab, change))
+    else:
+        for action in change.plans(lab.cluster, "")[0].inject:
+            perform.perform(lab.cluster, action)
+    for node in nodes:
+        for step in api_server.list_restart_steps(node):
+            perform.mend(lab.cluster, step)
+
+
+def _await_effect(lab: Lab) -> None:
+    """The API server learns of a policy a moment after it has stored it."""
+    arguments = ("run", _NAME, "--image=none", "--namespace=default", "--dry-run=server")
+    lab.expect_quietly(
+        lambda: lab.kubectl(*arguments, "--output=json").stdout,
+        lambda pod: (_MARK in pod, "it has no effect yet"),
+        within=60,
+        what="the admission policy",
+    )

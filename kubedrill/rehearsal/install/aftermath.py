@@ -1,0 +1,101 @@
+"""Compare a cluster before and after a release: what was lost that no request would show."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from kubedrill.application import references
+from kubedrill.application.metadata import is_deleting, is_owned_by, named
+from kubedrill.application.objects import list_hooks
+from kubedrill.checkup.findings import ACCEPT, listed_rules
+from kubedrill.kube.objects import Object
+from kubedrill.scenario.lab import Lab
+
+_LASTING = {
+    "CustomResourceDefinition": "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+    "PersistentVolumeClaim": "/api/v1/persistentvolumeclaims",
+    "Namespace": "/api/v1/namespaces",
+}
+_LOSSES = {
+    "CustomResourceDefinition": "all objects of its kind",
+    "PersistentVolumeClaim": "its data",
+    "Namespace": "everything in it",
+}
+
+
+@dataclass(frozen=True)
+class Holdings:
+    """The objects of a cluster at one moment, without those that are being deleted.
+
+    Args:
+        lasting: by kind and name, those whose deletion loses data.
+    """
+
+    lasting: Mapping[tuple[str, str], Object]
+    secrets: Sequence[Object]
+    pods: Sequence[Object]
+
+
+def read(lab: Lab) -> Holdings:
+    """Return what a cluster has now."""
+
+    def list_items(path: str, selector: str = "") -> list[Object]:
+        items = lab.read(lambda: lab.api.items(path, patience=5, fieldSelector=selector))
+        return [item for item in items if not is_deleting(item)]
+
+    lasting = {}
+    for kind, path in _LASTING.items():
+        for item in list_items(path):
+            metadata = item["metadata"]
+            name = named(item) if "namespace" in metadata else metadata["name"]
+            lasting[kind, name] = {"metadata": metadata}
+    secrets = list_items("/api/v1/secrets", "type!=helm.sh/release.v1")
+    return Holdings(lasting, secrets, list_items("/api/v1/pods", "status.phase=Running"))
+
+
+def list_harms(original: Holdings, before: Holdings, after: Holdings) -> list[str]:
+    """Return what a step has harmed. Pure.
+
+    Args:
+        original: what the old version had. A rollback rightly removes what the release has added.
+    """
+    return [*_list_losses(original, before, after), *_list_changed_secrets(before, after)]
+
+
+def _list_losses(original: Holdings, before: Holdings, after: Holdings) -> Iterator[str]:
+    for (kind, name), item in before.lasting.items():
+        is_fleeting = list_hooks(item) or is_owned_by("Pod", item)
+        is_accepted = "lost-data" in listed_rules(item, ACCEPT)
+        if is_fleeting or is_accepted or (kind, name) not in original.lasting:
+            continue
+        now = after.lasting.get((kind, name))
+        if now is None or now["metadata"]["uid"] != item["metadata"]["uid"]:
+            fate = "is gone" if now is None else "was made anew"
+            yield f"the {kind} {name} {fate}, and {_LOSSES[kind]} is lost"
+
+
+def _list_changed_secrets(before: Holdings, after: Holdings) -> Iterator[str]:
+    """The kubelet renews mounted files, so those count only if they hold a password."""
+    old_data = {named(secret): secret.get("data") or {} for secret in before.secrets}
+    old_pods = {pod["metadata"]["uid"] for pod in before.pods}
+    staying = [pod for pod in after.pods if pod["metadata"]["uid"] in old_pods]
+    for secret in after.secrets:
+        old, new = old_data.get(named(secret), {}), secret.get("data") or {}
+        changed = [key for key in old if new.get(key) != old[key]]
+        if not changed or "new-password" in listed_rules(secret, ACCEPT):
+            continue
+        for pod in staying:
+            uses = references.list_uses(pod["spec"]).get(("Secret", secret["metadata"]["name"]), {})
+            keys = [key for key in changed if _is_stale(key, uses)]
+            if keys and pod["metadata"]["namespace"] == secret["metadata"]["namespace"]:
+                yield (
+                    f"{', '.join(keys[:3])} of the Secret {named(secret)} changed, while the pod "
+                    f"{pod['metadata']['name']} stayed with the old value"
+                )
+                break
+
+
+def _is_stale(key: str, uses: Mapping[str, bool]) -> bool:
+    are_fixed = [is_fixed for used, is_fixed in uses.items() if used in ("", key)]
+    return any(are_fixed) or (bool(are_fixed) and references.is_password(key))

@@ -1,0 +1,195 @@
+"""Bring a version of an application into the cluster with the user's own tool: Helm, or kubectl."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from kubedrill.application import charts
+from kubedrill.application.metadata import annotations_of, key_of
+from kubedrill.application.objects import OF_KUBEDRILL, Located, list_hooks
+from kubedrill.checkup import component
+from kubedrill.rehearsal.install import adjustments, guards, refusals
+from kubedrill.rehearsal.install.helm import Helm
+from kubedrill.rehearsal.install.startup import Startup
+from kubedrill.rehearsal.plan.manifests import Manifests, stub
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Unmet
+
+_CRD = "CustomResourceDefinition"
+_FIRST = ("Namespace", _CRD, "PriorityClass", "StorageClass")
+_SHRINKS = "field can not be less than"
+
+
+class FittedVersion(NamedTuple):
+    """A version, and its objects as this cluster can run them. Helm renders a chart's anew."""
+
+    manifests: Manifests
+    objects: Sequence[Located]
+
+
+class Deployer:
+    """Installs one version, and changes it into another.
+
+    Args:
+        apply: applies objects with kubectl.
+        helm: None unless a version has a chart or a hook.
+        versions: all that will be deployed.
+    """
+
+    def __init__(
+        self,
+        lab: Lab,
+        apply: Callable[[Sequence[Located]], None],
+        helm: Helm | None,
+        versions: Sequence[FittedVersion],
+    ) -> None:
+        self._lab = lab
+        self._apply = apply
+        self._helm = helm
+        self._beside_charts: set[tuple[str, ...]] = set()
+        for manifests, objects in versions:
+            if manifests.chart:
+                self._beside_charts.update(key_of(item) for item in objects if not _is_charts(item))
+
+    def install(self, start: Startup, version: FittedVersion, ground: Sequence[Located]) -> None:
+        """Install the first version. `ground` are the namespaces and classes of all versions."""
+        first = list(ground)
+        if self._helm and version.manifests.chart:
+            first = self._leave_namespaces_to_chart(self._helm, version, ground)
+        early, late = self._list_for_kubectl(version)
+        self._apply_crds_first([*first, *early])
+        if self._helm:
+            self._lab.note(self._helm.describe())
+            self._run_helm(start, "install", self._use(self._helm, version))
+        self._apply(late)
+
+    def _leave_namespaces_to_chart(
+        self, helm: Helm, version: FittedVersion, ground: Sequence[Located]
+    ) -> list[Located]:
+        """Helm needs the namespace of its release first, even if the chart has it."""
+        own = {item.name for item in version.objects if _is_namespace(item) and _is_charts(item)}
+        needed = {item["metadata"]["namespace"] for item in self._list_for_kubectl(version)[0]}
+        first = []
+        for item in ground:
+            if not _is_namespace(item) or item.name not in own:
+                first.append(item)
+            elif item.name in (helm.namespace, *needed):
+                first.append(item.like(helm.adopt(item)))
+        return first
+
+    def change(
+        self,
+        start: Startup,
+        present: FittedVersion,
+        wanted: FittedVersion,
+        *,
+        is_back: bool,
+        meanwhile: Callable[[], None],
+    ) -> None:
+        """Go to another version. `meanwhile` is called at each look while Helm runs."""
+        self._delete([item for item in present.objects if _is_short_lived(item)], wait=True)
+        early, late = self._list_for_kubectl(wanted)
+        if not self._helm:
+            self._lab.change("applying the objects of this version, and deleting the others")
+        self._apply_crds_first([item for item in early if not item.is_never_upgraded])
+        if self._helm and is_back:
+            self._run_helm(start, "rollback", ["--", self._helm.name, "1"], meanwhile)
+        elif self._helm:
+            self._run_helm(start, "upgrade", self._use(self._helm, wanted), meanwhile)
+        self._apply(late)
+        staying = set(map(key_of, wanted.objects))
+        applied = [item for part in self._list_for_kubectl(present) for item in part]
+        gone = [item for item in applied if key_of(item) not in staying]
+        self._delete([item for item in gone if not item.is_never_upgraded], wait=False)
+
+    def _is_for_helm(self, item: Located, version: FittedVersion) -> bool:
+        if self._helm is None or item.is_derived or item.file == OF_KUBEDRILL:
+            return False
+        if version.manifests.chart:
+            return _is_charts(item)
+        # Helm takes only the CRDs of templates for a part of a release.
+        is_beside = item["kind"] == _CRD and "/templates/" not in item.template
+        return not (is_beside or is_ground(item) or key_of(item) in self._beside_charts)
+
+    def _list_for_kubectl(self, version: FittedVersion) -> tuple[list[Located], list[Located]]:
+        """Return the objects to apply before Helm, and those that need a CRD from Helm."""
+        of_helm = [item for item in version.objects if self._is_for_helm(item, version)]
+        later_kinds = charts.list_custom_versions(of_helm)
+        early: list[Located] = []
+        late: list[Located] = []
+        for item in version.objects:
+            if not is_ground(item) and not self._is_for_helm(item, version):
+                is_late = f"{item['apiVersion']}/{item['kind']}" in later_kinds
+                (late if is_late else early).append(item)
+        return early, late
+
+    def _use(self, helm: Helm, version: FittedVersion) -> list[str]:
+        manifests = version.manifests
+        if manifests.chart:
+            return helm.use_chart(manifests.chart, manifests.fixes)
+        return helm.use_objects(
+            [item for item in version.objects if self._is_for_helm(item, version)]
+        )
+
+    def _apply_crds_first(self, objects: Sequence[Located]) -> None:
+        first = [item for item in objects if item["kind"] in _FIRST]
+        others = [item for item in objects if item["kind"] not in _FIRST]
+        if any(item["kind"] == _CRD for item in first):
+            self._apply(first)
+            first = []
+        self._apply([*first, *others])
+
+    def _run_helm(
+        self,
+        start: Startup,
+        verb: str,
+        arguments: Sequence[str],
+        meanwhile: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Run Helm. Meanwhile give up on what cannot start."""
+        assert self._helm, "this application has Helm"
+        command = f"helm {verb}"
+        self._lab.change(f"$ {command}")
+        with self._helm.running([verb, *arguments]) as running:
+
+            def has_ended() -> bool:
+                meanwhile()
+                return running.done()
+
+            start.await_task(command, has_ended)
+        result = running.result()
+        if result.status:
+            why = refusals.describe(result.stderr.splitlines())
+            if verb == "rollback" and _SHRINKS in why:
+                why += "; a claim that has grown cannot shrink again, in production either"
+            raise Unmet(f"{command} failed: {why}")
+
+    def _delete(self, items: Sequence[Located], *, wait: bool) -> None:
+        if items:
+            stubs = [stub(item["apiVersion"], *guards.ObjectKey.of(item)) for item in items]
+            flags = ("--ignore-not-found", f"--wait={str(wait).lower()}", "--filename=-")
+            self._lab.kubectl_retrying("delete", *flags, stdin=adjustments.as_yaml(stubs))
+
+
+def is_ground(item: Located) -> bool:
+    """Return whether all versions stand on an object: a namespace, or a class of an adaptation."""
+    return _is_namespace(item) or item.is_derived
+
+
+def _is_namespace(item: Located) -> bool:
+    return bool(item["kind"] == "Namespace")
+
+
+def _is_charts(item: Located) -> bool:
+    """Return whether Helm creates an object when it gets the chart."""
+    return (item.is_of_chart or item.file == component.FILE_OF_NEW) and not item.is_derived
+
+
+def _is_short_lived(item: Located) -> bool:
+    """Return whether production no longer has a Job at the next release."""
+    if item["kind"] != "Job" or list_hooks(item):
+        return False
+    has_ttl = "ttlSecondsAfterFinished" in (item.written.get("spec") or {})
+    is_of_argo = "argocd.argoproj.io/hook" in annotations_of(item)
+    return has_ttl or is_of_argo or item.has_generated_name
