@@ -43,8 +43,8 @@ def test_helm_gets_the_values_the_namespace_and_the_kinds_of_the_cluster(tmp_pat
     arguments = Path("arguments").read_text().splitlines()
     assert arguments[-3:] == ["--", "shop", str(tmp_path / "-chart")]
     assert {f'"{tmp_path}/values.yaml"', "--namespace=default", "--include-crds"} <= set(arguments)
-    kinds = {word.removeprefix("--api-versions=") for word in arguments}
-    assert {"policy/v1/PodDisruptionBudget", "a.example/v1", "a.example/v1/Db"} <= kinds
+    kinds = set(chart[0].api_versions)
+    assert {"policy/v1/PodDisruptionBudget", "a.example/v1/Db"} <= kinds
     assert not [kind for kind in kinds if "v1beta" in kind]
 
 

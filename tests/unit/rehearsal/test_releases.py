@@ -224,10 +224,10 @@ def test_helm_reaches_no_other_cluster_and_ends_with_its_block(
     monkeypatch.setenv("HELM_KUBEAPISERVER", "https://production.example")
     monkeypatch.setenv("HELM_KUBECONTEXT", "production")
     helm = Helm("shop", "shop", "the kubeconfig", tmp_path, 60)
-    with helm.running(helm.install(WEB)) as running:
+    with helm.running(["install", *helm.use_objects(WEB)]) as running:
         called = running.result().stdout
     assert called.startswith(f"install --namespace=shop --timeout=60s --kubeconfig={tmp_path}/")
-    with helm.running(helm.rollback()) as running:
+    with helm.running(["rollback"]) as running:
         pass
     assert running.result().status == -signal.SIGKILL
 

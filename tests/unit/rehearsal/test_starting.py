@@ -6,11 +6,10 @@ from typing import Any
 
 import pytest
 import yaml
-from kubedrill.rehearsal.install import hindrances, stages
+from kubedrill.rehearsal.install import hindrances
 from kubedrill.results import failures
 from kubedrill.results.run import Run
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive
-from rehearsed import manifests
 from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)
@@ -44,56 +43,38 @@ def rehearse(cluster: ScriptedCluster, *items: Item, **more: Any) -> Run:
     return cluster.rehearse(*items, event=("rollout",), **more).run
 
 
-def test_crds_and_hooks_go_first_by_their_weights() -> None:
-    hooks = [
-        job("after", "post-install,post-upgrade"),
-        job("b", "pre-install"),
-        job("last", "pre-install", "5", "ConfigMap"),
-        job("a", "Pre-Install", "soon"),
-        job("z", "pre-install", "0", "Secret"),
-        job("first", "pre-install", "-1"),
-    ]
-    arranged = stages.arrange(manifests(*hooks, *WEB, job("plain"), CRD).placed)
-    names = [
-        ([item.name for item in stage.objects], stage.hook and stage.hook.name)
-        for stage in arranged
-    ]
-    assert names == [
-        (["dbs.db.example"], None),
-        (["first"], "first"),
-        (["z", "a"], "a"),
-        (["b"], "b"),
-        (["last"], None),
-        (["web", "web", "plain"], None),
-        (["after"], "after"),
-    ]
-
-
-@pytest.mark.parametrize("kind", ["Namespace", "PriorityClass", "StorageClass"])
-def test_what_pods_need_comes_with_the_first_hook(kind: str) -> None:
-    objects = manifests(job("migrate", "pre-install"), job("needed", kind=kind)).placed
-    assert stages.arrange(objects) == [stages.Stage(objects[::-1], objects[0])]
-
-
-@pytest.mark.parametrize(
-    ("hook", "stages_applied"), [("pre-install", 1), ("post-install", 2), ("", 1)]
-)
-def test_a_failed_job_fails_the_run(
-    cluster: ScriptedCluster, hook: str, stages_applied: int
-) -> None:
+def test_a_failed_job_fails_the_run(cluster: ScriptedCluster) -> None:
     cluster.statuses["migrate"] = FAILED
-    run = rehearse(cluster, *WEB, job("migrate", hook))
+    run = rehearse(cluster, *WEB, job("migrate"))
     assert (run.verdict, run.reason) == ("failed", "the Job shop/migrate failed: too many attempts")
-    assert (len(cluster.applied), cluster.did) == (stages_applied, [])
+    assert (len(cluster.applied), cluster.did) == (1, [])
     assert "ttlSecondsAfterFinished" not in cluster.applied[-1][-1]["spec"]
 
 
-def test_the_application_waits_for_its_hook(cluster: ScriptedCluster) -> None:
-    assert rehearse(cluster, *WEB, job("migrate", "pre-install")).verdict == "passed"
-    cluster.statuses["migrate"] = {}
-    run = rehearse(cluster, *WEB, job("migrate", "pre-install"), timeout="10s")
-    assert (run.verdict, len(cluster.applied)) == ("inconclusive", 3)
-    assert run.reason == "the hook Job shop/migrate ends: it is running; to wait longer: --timeout"
+def test_crds_are_applied_before_all_else(cluster: ScriptedCluster) -> None:
+    rehearse(cluster, *WEB, CRD)
+    kinds = [{item["kind"] for item in items} for items in cluster.applied[:2]]
+    assert kinds == [{"Namespace", "CustomResourceDefinition"}, {"Deployment", "Service"}]
+
+
+@pytest.mark.parametrize(
+    ("hook", "is_applying", "why"),
+    [
+        ("pre-upgrade", True, "Helm creates it only after that hook"),
+        ("", False, "Helm has deleted it as a hook"),
+        ("", True, ""),
+    ],
+)
+def test_the_order_is_at_fault_if_the_files_have_what_a_pod_lacks(
+    hook: str, is_applying: bool, why: str
+) -> None:
+    waiting = pod("a", ("Job", "migrate"), {"phase": "Pending"})
+    waiting["spec"] = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
+    lacking = {("Secret", "shop", "login")}
+    prospects = hindrances.Prospects(lacking, is_applying, has_creator=True)
+    found = list(hindrances.find([job("migrate", hook), waiting], [], lacking, prospects))
+    assert [(item.is_own_fault, item.patience) for item in found] == [(True, 2)] * bool(why)
+    assert all(f"the Secret login, although your files have it: {why}" in it.text for it in found)
 
 
 @pytest.mark.parametrize(
@@ -375,7 +356,7 @@ def test_the_newest_refusal_of_a_workload_without_pods(
         refusal("StatefulSet", "web", "of another kind", 3),
         refusal("ReplicaSet", "web-abc", "elsewhere", 3, "other"),
     ]
-    (found,) = hindrances.find(WEB[:1], events, (), may_be_created=True)
+    (found,) = hindrances.find(WEB[:1], events, (), hindrances.Prospects(has_creator=True))
     assert found.text.startswith(f"the API refuses the pods of the Deployment shop/web: {why}")
     assert (found.subject, found.is_own_fault, found.patience) == (
         "shop/web",
@@ -383,7 +364,9 @@ def test_the_newest_refusal_of_a_workload_without_pods(
         patience,
     )
     for items in ([WEB[0], pod("a", ("ReplicaSet", "web-abc"), {})], application("web", 0)[:1]):
-        assert list(hindrances.find(items, events, (), may_be_created=True)) == []
+        assert (
+            list(hindrances.find(items, events, (), hindrances.Prospects(has_creator=True))) == []
+        )
 
 
 def test_a_job_has_the_log_of_its_newest_attempt() -> None:
@@ -398,7 +381,7 @@ def test_a_job_has_the_log_of_its_newest_attempt() -> None:
     assert list(hindrances.find_crashes([complete, *items])) == []
     ending = {"conditions": [{"type": "FailureTarget", "status": "True", "reason": "Deadline"}]}
     (found,) = hindrances.find(
-        [{**retried, "status": ending}, *items], [], (), may_be_created=False
+        [{**retried, "status": ending}, *items], [], (), hindrances.Prospects()
     )
     assert (found.text, found.pods) == ("the Job shop/migrate failed: Deadline", (new,))
 

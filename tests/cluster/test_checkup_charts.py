@@ -1,0 +1,206 @@
+"""`checkup --chart` with the real Helm 3 and 4. These tests need neither Docker nor a cluster."""
+
+from __future__ import annotations
+
+import functools
+import json
+import shlex
+import threading
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+import helms
+import pytest
+from helms import CRD, KEPT, RANDOM, WEB, WEB_WITH_LOGIN, job, write_chart
+from repositories import commit
+
+from kubedrill.cli.main import program
+from kubedrill.system import shell
+
+Capture = pytest.CaptureFixture[str]
+NEW_SELECTOR = WEB.replace("{app: web}", "{app: web, tier: front}")
+SETTINGS = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings, annotations: {%s}}\n"
+WEB_WITH_SETTINGS = WEB + "          envFrom: [{configMapRef: {name: settings}}]\n"
+CLAIM = """\
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: uploads}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+"""
+READS_LOGIN = "envFrom: [{secretRef: {name: login}}]"
+REPLACED = "annotations: {argocd.argoproj.io/sync-options: 'Force=true,Replace=true'}, name:"
+# By name: the old templates, the new ones, and the rules that fail the release.
+RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
+    "a Job with the revision in its name": (
+        {"job": job("migrate-{{ .Release.Revision }}")},
+        {"job": job("migrate-{{ .Release.Revision }}", container="args: [two]")},
+        [],
+    ),
+    "a Job that Argo CD replaces": (
+        {"job": job("seed").replace("name:", REPLACED, 1)},
+        {"job": job("seed", container="args: [two]").replace("name:", REPLACED, 1)},
+        [],
+    ),
+    "a password that lookup keeps": (*[{"web": WEB_WITH_LOGIN, "login": KEPT + "immutable: true"}] * 2, []),
+    "a random value in a ConfigMap": (
+        *[{"web": WEB_WITH_SETTINGS, "map": SETTINGS % "" + "data: {id: '{{ randAlpha 9 }}'}"}] * 2,
+        [],
+    ),
+    "a lookup of an operator's kind": ({}, {"look": '{{ $_ := lookup "a.example/v1" "Meter" "" "" }}'}, []),
+    "a version that no cluster serves": (
+        {},
+        {"old": '{{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}{{ fail "too old" }}{{ end }}'},
+        [],
+    ),
+    "a password that each upgrade replaces": (*[{"web": WEB_WITH_LOGIN, "login": RANDOM}] * 2, ["new-password"]),
+    "a claim that only an installation has": (
+        {"claim": CLAIM},
+        {"claim": f"{{{{ if .Release.IsInstall }}}}\n{CLAIM}{{{{ end }}}}"},
+        ["lost-data"],
+    ),
+    "a CRD that moves to crds": ({"crd": CRD}, {"crds/crd.yaml": CRD}, ["lost-data"]),
+    "a new CRD in crds, with an object": (
+        {},
+        {"crds/crd.yaml": CRD, "meter": "{apiVersion: a.example/v1, kind: Meter, metadata: {name: a}}"},
+        ["stale-crd"],
+    ),
+    "a ConfigMap that becomes a hook": (
+        {"web": WEB_WITH_SETTINGS, "map": SETTINGS % ""},
+        {"web": WEB_WITH_SETTINGS, "map": SETTINGS % "helm.sh/hook: pre-upgrade"},
+        ["deleted-by-helm"],
+    ),
+    "a hook that needs a new Secret": (
+        {},
+        {"login": KEPT, "job": job("migrate", "pre-upgrade", READS_LOGIN)},
+        ["early-hook"],
+    ),
+    "a hook that needs an old Secret": (
+        {"login": KEPT},
+        {"login": KEPT, "job": job("migrate", "pre-upgrade", READS_LOGIN)},
+        [],
+    ),
+    "an invalid hook of upgrades": ({}, {"job": job("migrate", "pre-upgrade", "args: two")}, ["refused"]),
+}
+
+
+@pytest.fixture(params=helms.VERSIONS, autouse=True)
+def _with_helm(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    helms.use(request.param, monkeypatch)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+
+
+def checkup(capsys: Capture, *flags: str) -> tuple[int, str]:
+    """Return the exit status, and the result or else the error."""
+    status = 0
+    try:
+        program().run(["kubedrill", "checkup", *flags])
+    except SystemExit as end:
+        status = int(end.code or 0)
+    printed = capsys.readouterr()
+    return status, printed.out or printed.err
+
+
+def find(capsys: Capture, *flags: str) -> list[dict[str, Any]]:
+    """Return the findings that fail the gate."""
+    status, text = checkup(capsys, "--format=json", *flags)
+    assert status < 2, text
+    findings = [item for item in json.loads(text)["findings"] if item["severity"] != "note" and not item.get("known")]
+    assert bool(findings) == bool(status)
+    return findings
+
+
+def gate(capsys: Capture, chart: str = "shop", old: str = "HEAD") -> list[str]:
+    return [item["rule"] for item in find(capsys, f"--chart={chart}", f"--from={old}", "--only-new")]
+
+
+@pytest.mark.parametrize("name", RELEASES)
+def test_a_release(name: str, capsys: Capture) -> None:
+    old, new, rules = RELEASES[name]
+    write_chart(Path("old"), old)
+    write_chart(Path("shop"), new)
+    assert gate(capsys, old="old") == rules
+
+
+def test_a_version_in_a_selector_is_found_before_it_changes(capsys: Capture) -> None:
+    write_chart(Path("shop"), {"web": WEB.replace("{app: web}", "{app: web, of: 'shop-{{ .Chart.Version }}'}")})
+    (finding,) = find(capsys, "--chart=shop")
+    assert (finding["rule"], finding["field"], finding["line"]) == (
+        "versioned-field",
+        "spec.selector.matchLabels.of",
+        None,
+    )
+
+
+def test_the_flags_reach_the_chart(capsys: Capture) -> None:
+    seen = '{{ .Values.a }} {{ .Capabilities.KubeVersion.Minor }} {{ .Capabilities.APIVersions.Has "a.example/v1" }}'
+    write_chart(Path("shop"), {"show": f"{{{{ fail (tpl `{seen}` .) }}}}"})
+    flags = ("--set=a=b", "--kubernetes=1.30", "--api-versions=a.example/v1")
+    assert "b 30 true" in checkup(capsys, "--chart=shop", *flags)[1]
+
+
+def test_values_are_offered_only_if_they_add_no_finding(capsys: Capture) -> None:
+    service, budget, deployment = WEB.replace("replicas: 2", "replicas: {{ .Values.replicaCount }}").split("---\n")
+    files = {"web": f"{service}---\n{deployment}", "values.yaml": "{replicaCount: 1, pdb: {create: false}}"}
+    write_chart(Path("shop"), files)
+    assert "--set" not in checkup(capsys, "--chart=shop")[1], "a second pod would lack a budget"
+    write_chart(Path("shop"), {**files, "budget": f"{{{{ if .Values.pdb.create }}}}\n{budget}{{{{ end }}}}"})
+    values = json.loads(checkup(capsys, "--chart=shop", "--format=json")[1])["values"]
+    assert values == ["replicaCount=2", "pdb.create=true"]
+    assert find(capsys, "--chart=shop", *(f"--set={value}" for value in values)) == []
+
+
+def write_umbrella(version: str, repository: str) -> None:
+    Path("all").mkdir(exist_ok=True)
+    dependency = {"name": "shop", "version": version, "repository": repository}
+    about = {"apiVersion": "v2", "name": "all", "version": "1.0.0", "dependencies": [dependency]}
+    Path("all/Chart.yaml").write_text(json.dumps(about))
+    Path(".gitignore").write_text("*.tgz\ncache\nserved\n")
+    for archive in Path("all").glob("charts/*.tgz"):
+        archive.unlink()
+    shell.run(["helm", "package", "shop", "--destination=all/charts"])
+
+
+def test_a_local_subchart_is_that_of_the_commit(tmp_path: Path, capsys: Capture) -> None:
+    write_chart(Path("shop"), {})
+    write_umbrella("1.0.0", "file://../shop")
+    commit(tmp_path, {})
+    write_chart(Path("shop"), {"web": NEW_SELECTOR})
+    write_umbrella("1.0.0", "file://../shop")
+    assert "immutable-field" in gate(capsys, "all")
+
+
+def test_an_old_subchart_is_fetched_or_else_the_gate_has_no_verdict(tmp_path: Path, capsys: Capture) -> None:
+    handler = functools.partial(SimpleHTTPRequestHandler, directory=tmp_path / "served")
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        write_chart(Path("shop"), {})
+        write_umbrella("1.0.0", url)
+        shell.run(["helm", "package", "shop", "--destination=served"])
+        commit(tmp_path, {})
+        write_chart(Path("shop"), {"web": NEW_SELECTOR}, "version: 1.0.1")
+        write_umbrella("1.0.1", url)
+
+        status, text = checkup(capsys, "--chart=all", "--from=HEAD")
+        assert status == 2
+        assert "the subchart shop 1.0.0 of HEAD is not available" in text
+        shell.run(["helm", "repo", "index", "served", f"--url={url}"])
+        assert "immutable-field" in gate(capsys, "all")
+        # The advice leads to the same archive.
+        next(tmp_path.glob("cache/**/shop-1.0.0.tgz")).unlink()
+        shell.run(shlex.split(text.partition("get it: ")[2].splitlines()[0]))
+        server.shutdown()
+    assert "immutable-field" in gate(capsys, "all")
+
+
+def test_a_submodule_is_that_of_the_commit(tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+    commit(write_chart(tmp_path / "library", {}), {})
+    (outer := tmp_path / "outer").mkdir()
+    commit(outer, {"README": ""})
+    monkeypatch.chdir(outer)
+    shell.run(["git", "-c", "protocol.file.allow=always", "submodule", "add", str(tmp_path / "library"), "shop"])
+    commit(outer, {})
+    commit(outer / "shop", {"templates/web.yaml": NEW_SELECTOR})
+    assert "immutable-field" in gate(capsys)
