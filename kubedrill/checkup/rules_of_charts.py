@@ -12,6 +12,7 @@ from kubedrill.application.workloads import CONTROLLERS, Inventory, Workload
 from kubedrill.checkup import immutable, state
 from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.checkup.findings import Disruption
+from kubedrill.kube.objects import Object
 
 _SERVING = (*CONTROLLERS, "Service", "Ingress")
 _CERTIFICATE = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.IGNORECASE)
@@ -187,15 +188,24 @@ def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
     if secret.get("immutable"):
         return "the Secret is immutable, so the API refuses the upgrade"
     for workload in inventory.workloads:
-        uses = references.list_uses(workload.template).get(("Secret", secret.name), {})
-        used = [key for key in keys if key in uses or "" in uses]
-        if workload.namespace != secret["metadata"]["namespace"] or not used:
+        is_beside = workload.namespace == secret["metadata"]["namespace"]
+        if not is_beside or not _uses_password(workload.template, secret, keys):
             continue
-        if any(map(references.is_password, used)) and state.kept(workload):
+        if state.kept(workload):
             return f"the data of {workload} was written with the old value"
-        if any(map(references.is_password, used)) and not _restarts_each_time(workload):
+        if not _restarts_each_time(workload):
             return f"the pods of {workload} keep the old value, and later ones get the new one"
+    for hook in (*_list_written(inventory), *_list_written(inventory.previous)):
+        runs_once = "install" in list_hooks(hook) and "upgrade" not in list_hooks(hook)
+        is_user = runs_once and key_of(secret) in _list_needs(hook)
+        if is_user and _uses_password(references.find_pod_spec(hook), secret, keys):
+            return f"the hook {hook.name} has set up the old value, and runs in no upgrade"
     return ""
+
+
+def _uses_password(spec: Object, secret: Located, keys: list[str]) -> bool:
+    uses = references.list_uses(spec).get(("Secret", secret.name), {})
+    return any(references.is_password(key) for key in keys if key in uses or "" in uses)
 
 
 def _restarts_each_time(workload: Workload) -> bool:

@@ -54,6 +54,10 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
         [],
     ),
     "a password that each upgrade replaces": (*[{"web": WEB_WITH_LOGIN, "login": RANDOM}] * 2, ["new-password"]),
+    "a password that only a hook of the installation sets up": (
+        *[{"login": RANDOM, "job": job("set-up", "post-install", READS_LOGIN)}] * 2,
+        ["new-password"],
+    ),
     "a claim that only an installation has": (
         {"claim": CLAIM},
         {"claim": f"{{{{ if .Release.IsInstall }}}}\n{CLAIM}{{{{ end }}}}"},
