@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.images import conda_forge, pinned
+from kubedrill.system import shell
 
 VERSIONS = ("3.19.0", pinned.of(conda_forge.CHANNEL)["helm"].version)
 # An application in which a check-up finds nothing.
@@ -62,6 +63,7 @@ def use(version: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Make one version the `helm` on the PATH."""
     directory = conda_forge.binaries("helm", version, lambda _: None)
     monkeypatch.setenv("PATH", f"{directory}:{os.environ['PATH']}")
+    assert shell.run(["helm", "version", "--short"]).stdout.startswith(f"v{version}")
 
 
 def job(name: str, hook: str = "", container: str = "") -> str:
@@ -74,7 +76,7 @@ spec:
   template:
     spec:
       restartPolicy: Never
-      containers: [{{name: job, image: "kubedrill.local/hello:1", command: ["true"], {container}}}]
+      containers: [{{name: job, image: "kubedrill.local/hello:1", command: [sleep, "0"], {container}}}]
 """
 
 

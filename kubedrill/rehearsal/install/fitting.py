@@ -255,8 +255,9 @@ def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
         fitted.objects.insert(0, user.like(local))
         fitted.lines.append(f"the StorageClass {name} gives directories of nodes")
         of_a_cloud.pop(name, None)
-    for name in of_a_cloud:
-        fitted.lines.append(f"the StorageClass {name} is left out: the cluster lacks its driver")
+    for name, item in of_a_cloud.items():
+        fate = "gives directories of nodes" if item.is_of_chart else "is left out"
+        fitted.lines.append(f"the StorageClass {name} {fate}: the cluster lacks its driver")
 
 
 def _metadata(name: str) -> _Fields:

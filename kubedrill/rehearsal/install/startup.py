@@ -105,8 +105,9 @@ class Startup:
         with self.blaming():
             try:
                 self._lab.expect_quietly(self._look, _have_jobs_ended, within=_JOBS)
-            except TimedOut as error:
-                self._lab.note(f"not judged, since they go on running: {error.evidence[0]}")
+            except TimedOut:
+                jobs = _have_jobs_ended(self._look())[1]
+                self._lab.note(f"not judged, since they go on running: {jobs}")
 
     @contextlib.contextmanager
     def blaming(self) -> Iterator[None]:
