@@ -88,7 +88,8 @@ class Applier:
         objects = [item for version in versions for item in version.objects]
         everything = self._reserve([*stand_ins, *objects], created, written, helm)
         self._prepare_cluster(fitted)
-        if mutations := admission.list_mutations(written, fitted, self._site.images):
+        mutations = admission.list_mutations(written, fitted, self._site.images)
+        if written and mutations:
             spaces = {item["metadata"]["namespace"] for item in written}
             self._undo.enter_context(
                 admission.adapting(self._lab, self._site, mutations, spaces, stays=self._stays)

@@ -284,3 +284,41 @@ spec:
       - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
       containers:
       - {name: app, image: relay, ports: [{containerPort: 2525}], readinessProbe: {tcpSocket: {port: 2525}}}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: login, namespace: shop}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: migrate
+  namespace: shop
+  annotations: {helm.sh/hook: pre-install}
+spec:
+  template:
+    spec:
+      restartPolicy: Never
+      containers: [{name: migrate, image: migrate, envFrom: [{secretRef: {name: login}}]}]
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: queues
+  namespace: shop
+  annotations: {helm.sh/hook: pre-install, helm.sh/hook-delete-policy: hook-succeeded}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: packer
+  namespace: shop
+  labels: {helm.sh/chart: shop-1.2.0}
+spec:
+  selector:
+    matchLabels: {helm.sh/chart: shop-1.2.0}
+  template:
+    metadata:
+      labels: {helm.sh/chart: shop-1.2.0}
+    spec:
+      containers: [{name: packer, image: packer, envFrom: [{configMapRef: {name: queues}}]}]

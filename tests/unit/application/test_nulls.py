@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from manifest_text import read_as_file
-from shop_objects import SERVER, SERVICE, deployment
+from shop_objects import SERVER, SERVICE, deployment, marked
 
 from kubedrill.checkup import rules
 
@@ -19,9 +19,8 @@ WRITER = {**SERVER, "volumeMounts": [{"name": "data", "mountPath": "/data"}]}
 )
 def test_a_volume_without_a_source_is_an_empty_dir(source: dict[str, Any]) -> None:
     cart = deployment(1, containers=[WRITER], volumes=[{"name": "data", **source}])
-    inventory = read_as_file(cart, SERVICE)
-    findings = rules.findings_of(inventory)
-    assert [(finding.rule, finding.patches) for finding in findings] == [("one-replica", [])]
+    inventory = read_as_file(marked(cart, annotations={}), SERVICE)
+    assert "is deleted with the pod" in rules.findings_of(inventory)[0].no_patch
     assert inventory.workloads[0].template["volumes"] == [{"name": "data", "emptyDir": {}}]
 
 

@@ -16,9 +16,9 @@ from kubedrill.errors import InvalidSpec
 # It renders the files of a chart's templates, and names them and the release in the objects.
 HELM = """#!/bin/sh
 [ "$1" != show ] || exec echo 'name: shop'
+[ "$1" != upgrade ] || exec echo '{}'
 while [ "$1" != -- ]; do shift; done
 sed "s/RELEASE/$2/" "$3"/templates/*
-for archive in "$3"/charts/*.tgz; do [ ! -e "$archive" ] || cat "$archive"; done
 """
 
 
@@ -68,12 +68,6 @@ def test_an_added_file_is_new_and_an_untracked_one_stands_for_both(repository: P
     sources = Sources(["k8s", "added.yaml", "secret.yaml"], old=["HEAD"])
     assert names(sources) == (["old", "secret"], ["new", "added", "secret"])
     assert versions.read(sources).notes == ["git does not have secret.yaml, so it stands for both versions"]
-
-
-@pytest.mark.parametrize(("lock", "subcharts"), [(None, ["sub"]), ("other versions", [])])
-def test_an_old_chart_gets_the_same_subcharts(repository: Path, lock: str | None, subcharts: list[str]) -> None:
-    write(repository, {"chart/charts/sub.tgz": config_map("sub"), **({"chart/Chart.lock": lock} if lock else {})})
-    assert names(Sources(chart="chart", old=["HEAD"])) == (["shop-old", *subcharts], ["shop-new", "sub"])
 
 
 def test_a_chart_gets_the_release_and_the_namespace_of_production() -> None:

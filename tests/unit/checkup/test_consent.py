@@ -86,11 +86,14 @@ def test_consent_names_one_workload(text: str, words: str) -> None:
         ("env", [{"name": "MAX_MEMORY", "value": "1g"}], ""),
     ],
 )
-def test_signs_in_the_settings_outweigh_consent(key: str, value: list, sign: str) -> None:
+def test_settings_withhold_a_second_pod_and_consent_overrules_only_a_guess(key: str, value: list, sign: str) -> None:
     config_map = {**make("v1", "ConfigMap"), "data": {"STORE": "in-memory"}}
-    (finding,) = check(edit(SINGLE, {f"{APP}.{key}": value}), SERVICE, BUDGET, config_map, allow="one-replica:web")
+    items = (edit(SINGLE, {f"{APP}.{key}": value}), SERVICE, BUDGET, config_map)
+    (finding,) = check(*items)
     assert sign in finding.no_patch
-    assert bool(finding.patch) != bool(sign)
+    assert finding.held_back != bool(sign)
+    (allowed,) = check(*items, allow="one-replica:web")
+    assert bool(allowed.patch) != ("election" in sign)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +117,7 @@ def test_a_controller_without_a_lease(
     binding = {**make(RBAC, f"{kind}Binding"), "roleRef": {"kind": kind, "name": "web"}}
     binding["subjects"] = [{"kind": "ServiceAccount", "name": account}]
     web = edit(SINGLE, {f"{POD}.{field}": account, f"{APP}.lifecycle": None})
-    single, abrupt = check(web, SERVICE, BUDGET, role, binding, allow="one-replica:web")
+    single, abrupt = check(web, SERVICE, BUDGET, role, binding)
     assert ("no Lease" in single.no_patch, abrupt.held_back) == (stays_single, stays_single)
 
 

@@ -211,7 +211,8 @@ def test_where_pods_may_run_is_read_from_the_template() -> None:
 
 
 def test_a_store_gets_no_patch() -> None:
-    findings = found(deployment(1, containers=[{**BARE, "image": "redis:8"}]), SERVICE)
+    redis = deployment(1, containers=[{**BARE, "image": "redis:8"}])
+    findings = found(marked(redis, annotations={}), SERVICE)
     assert "one-replica" in findings
     assert not any(one.patch for one in findings.values())
 

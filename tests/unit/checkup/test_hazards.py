@@ -59,7 +59,11 @@ STATE = {
 
 @pytest.mark.parametrize("sign", STATE)
 def test_pods_with_data_are_neither_doubled_nor_replaced(sign: str) -> None:
-    objects = [deployment(1, **STATE[sign]), SERVICE, budget({"maxUnavailable": 0}, 1), *pods("a")]
+    cart = deployment(1, **STATE[sign])
+    allowed = findings(cart, SERVICE, *pods("a"))["one-replica"]
+    assert bool(allowed.patch) == (not sign.endswith(" data")), "the user may overrule a guess, but no fact"
+    del cart["metadata"]["annotations"]["kubedrill.io/allow"]
+    objects = [cart, SERVICE, budget({"maxUnavailable": 0}, 1), *pods("a")]
     made = findings(*objects)
     assert sign in made["one-replica"].no_patch
     assert not made["one-replica"].by_hand

@@ -96,11 +96,11 @@ def find(capsys: pytest.CaptureFixture[str], old: list[Item], new: list[Item]) -
 
 
 HARMFUL = {
-    "spec.selector of this Deployment changes from": (
+    'spec.selector.matchLabels.tier of this Deployment changes from nothing to "a"': (
         [],
         [changed(WEB, spec__selector__matchLabels__tier="a", spec__template__metadata__labels__tier="a")],
     ),
-    "spec.volumeClaimTemplates of this StatefulSet": (
+    "spec.volumeClaimTemplates[0].metadata.labels.chart of this StatefulSet": (
         [DB],
         [changed(DB, spec__volumeClaimTemplates__0__metadata__labels={"chart": "db-2"})],
     ),
@@ -108,11 +108,11 @@ HARMFUL = {
         [DB],
         [changed(DB, spec__podManagementPolicy="Parallel")],
     ),
-    "spec.template of this Job": ([JOB], [NEW_JOB]),
+    "spec.template.spec.containers[0].image of this Job": ([JOB], [NEW_JOB]),
     "spec.clusterIP of this Service": ([], [changed(SERVICE, spec__clusterIP="None")]),
     'changes from "1Gi" to "500Mi"': ([CLAIM], [changed(CLAIM, **{STORAGE: "500Mi"})]),
     "data of this Secret changes": ([SECRET], [changed(SECRET, stringData__a="c")]),
-    "spec.versions of this Custom": ([CRD], [changed(CRD, spec__versions__0__name="v2")]),
+    "spec.versions[0].name of this Custom": ([CRD], [changed(CRD, spec__versions__0__name="v2")]),
     "this StatefulSet replaces db": ([DB], [changed(DB, metadata__name="store")]),
     "lacks this PersistentVolumeClaim": ([CLAIM], []),
     "lacks this CustomResourceDefinition": ([CRD], []),

@@ -170,7 +170,8 @@ def test_the_applications_own_controller_goes_first(items: list[Item], url: str)
 @pytest.mark.parametrize(
     ("statuses", "is_own", "request_text"),
     [
-        (Statuses(302, 0), False, "GET through kubedrill's Traefik"),
+        (Statuses(302, 302), False, "GET through kubedrill's Traefik"),
+        pytest.param(Statuses(308, 200), True, "", id="the controller's own redirect"),
         (Statuses(401, 401), True, "GET through shop/proxy, which gives 401"),
         (Statuses(404, 404), False, "GET through kubedrill's Traefik, which gives 404"),
         (Statuses(404, 404), True, ""),

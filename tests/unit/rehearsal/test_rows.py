@@ -294,7 +294,7 @@ def test_dry_prints_the_plan(
     program().run(["kubedrill", "rehearse", "--filename", str(file), "--event=drain", "--dry"])
     assert capsys.readouterr().out.splitlines()[1:] == [
         *("images:", "  web"),
-        *("installation:", "  1 Deployment, 1 Service"),
+        *("installation:", "  1 Deployment, 1 Service, by kubectl apply"),
         *("adaptations:", "  all workers get the label pool=a"),
         *("what is tested:", "  shop/web: GET /"),
         *("events:", "  drain"),

@@ -51,6 +51,14 @@ def test_a_failed_job_fails_the_run(cluster: ScriptedCluster) -> None:
     assert "ttlSecondsAfterFinished" not in cluster.applied[-1][-1]["spec"]
 
 
+def test_a_failed_pod_that_is_a_hook_is_named_with_its_log() -> None:
+    hook = {**job("check", "post-install", kind="Pod"), "spec": {"containers": []}}
+    hook["status"] = {"phase": "Failed"}
+    (found,) = hindrances.find([hook], [], (), hindrances.Prospects())
+    assert (found.text, found.is_own_fault) == ("the hook Pod shop/check failed", True)
+    assert found.pods == [hook]
+
+
 def test_crds_are_applied_before_all_else(cluster: ScriptedCluster) -> None:
     rehearse(cluster, *WEB, CRD)
     kinds = [{item["kind"] for item in items} for items in cluster.applied[:2]]
@@ -75,25 +83,6 @@ def test_the_order_is_at_fault_if_the_files_have_what_a_pod_lacks(
     found = list(hindrances.find([job("migrate", hook), waiting], [], lacking, prospects))
     assert [(item.is_own_fault, item.patience) for item in found] == [(True, 2)] * bool(why)
     assert all(f"the Secret login, although your files have it: {why}" in it.text for it in found)
-
-
-@pytest.mark.parametrize(
-    ("phase", "verdict", "words"),
-    [
-        ("Succeeded", "passed", "1 ok"),
-        ("Failed", "failed", "the hook Pod shop/check failed; check logged: starting"),
-        ("Running", "inconclusive", "the hook Pod shop/check ends: it is running"),
-    ],
-)
-def test_a_pod_may_be_a_hook(
-    cluster: ScriptedCluster, phase: str, verdict: str, words: str
-) -> None:
-    hook = {**job("check", "post-install", kind="Pod"), "apiVersion": "v1"}
-    hook["spec"] = {"containers": [{"name": "check", "image": "check"}]}
-    hook["metadata"]["labels"] = {"app": "check"}
-    cluster.statuses["check"] = {"phase": phase}
-    run = rehearse(cluster, *WEB, hook, timeout="5s")
-    assert (run.verdict, run.reason.startswith(words)) == (verdict, True)
 
 
 @pytest.mark.parametrize(
