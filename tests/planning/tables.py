@@ -62,6 +62,7 @@ _LESSON = "test_course_commands.py*[{}: "
 _LAB = "test_repairs.py*[{}: "
 _APPLICATION = "test_rehearse_applications.py*[{}-"
 _CONTROLLERS = "test_controller_drills.py*[{}]"
+_HELM = "test_rehearse_charts.py*the_chart_itself"
 _KOPF = "test_rehearse_operators.py*kopf"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
@@ -82,12 +83,19 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/rehearsal/": (
         *(_APPLICATION.format(name) for name in ("orders", "mailer")),
         "test_rehearse_release.py",
+        _HELM,
         "test_rehearse_install.py",
         "test_rehearse.py*a_named_cluster",
         "test_rehearse.py",
     ),
-    "kubedrill/checkup/": ("test_checkup.py*nothing_old", "test_checkup.py"),
-    "kubedrill/application/": ("test_refusals.py", "test_rehearse.py", "test_checkup.py", "test_apply_at_creation.py"),
+    "kubedrill/checkup/": ("test_checkup_charts.py", "test_checkup.py*nothing_old", "test_checkup.py"),
+    "kubedrill/application/": (
+        "test_checkup_charts.py",
+        "test_refusals.py",
+        "test_rehearse.py",
+        "test_checkup.py",
+        "test_apply_at_creation.py",
+    ),
     "kubedrill/cli/": ("test_manual.py", "test_transcripts.py"),
     "kubedrill/images/": ("test_broken_first_run.py", "test_saved_builds.py", "test_base_image.py"),
     "images/": ("test_broken_first_run.py", "test_official_packages.py"),
@@ -175,6 +183,7 @@ PARTS: dict[str, tuple[str, ...]] = {
     "api-outage": (_CONTROLLERS.format("api-outage"),),
     "control-plane-lost": (_LOST,),
     "operators on kopf": (_KOPF,),
+    "Helm releases a chart": (_HELM,),
     "a frozen operator": ("test_rehearse_operators.py*frozen",),
     "a fake provider": ("contract/*[fake",),
     "the provider docker": ("contract/*[docker",),

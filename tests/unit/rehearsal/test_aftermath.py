@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-
 from kubedrill.rehearsal.install.aftermath import Holdings, list_harms
 
 CLAIM = ("PersistentVolumeClaim", "shop/data")
