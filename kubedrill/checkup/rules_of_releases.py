@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 
 from kubedrill.application import exports, ports, references, routes
 from kubedrill.application.metadata import annotations_of, key_of, named
@@ -85,12 +85,12 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
             )
 
 
-def _find_changed_parts(values: Sequence[object]) -> Iterator[FieldPath]:
+def _find_changed_parts(old: object, new: object) -> Iterator[FieldPath]:
     """Of labels that only one version has, name each."""
-    for part in find_differences(*values):
+    for part in find_differences(old, new):
         if part[-1:] in (("labels",), ("annotations",)):
-            labels = [immutable.read(value, part) or {} for value in values]
-            yield from find_differences(*labels, part)
+            before, after = (immutable.read(value, part) or {} for value in (old, new))
+            yield from find_differences(before, after, part)
         else:
             yield part
 
@@ -98,7 +98,7 @@ def _find_changed_parts(values: Sequence[object]) -> Iterator[FieldPath]:
 def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
     """Name the first part of a field that differs, with both values unless they may be secret."""
     values = [immutable.read_compared(item, field) for item in (old, new)]
-    parts = [] if field == ("data",) else list(_find_changed_parts(values))
+    parts = [] if field == ("data",) else list(_find_changed_parts(*values))
     if field == ("spec", "template") and exports.is_exported(old):  # it has defaults, too
         parts = [part for part in parts if immutable.read(values[1], part) is not None]
     if not parts:

@@ -15,7 +15,7 @@ BUDGET = _PLANNED - estimates.PREPARATION
 # Seconds for a slice. A longer turn is a slice by itself.
 SLICE_BUDGET = 20 * 60
 # .github/workflows/nightly.yml lists their numbers.
-SLICES = 50
+SLICES = 52
 
 
 class MissingTests(Exception):

@@ -78,7 +78,7 @@ class Applier:
         with_chart = [version.manifests for version in versions if version.manifests.chart]
         written = [item for found in with_chart for item in found.with_later_hooks().placed]
         written = [item for item in written if item.is_of_chart]
-        stand_ins = guards.list_stand_in_crds(guards.lacking_crds(written, self._list_groups()))
+        fakes = guards.list_fake_crds(guards.lacking_crds(written, self._list_groups()))
         helm = self._prepare_helm(versions, name)
         created = [claim for version in versions for claim in version.manifests.claims()]
         created += helm.list_records() if helm else []
@@ -86,7 +86,7 @@ class Applier:
         classes = [item for item in written if item["kind"] == "StorageClass"]
         created += [stub(item["apiVersion"], *ObjectKey.of(item)) for item in classes]
         objects = [item for version in versions for item in version.objects]
-        everything = self._reserve([*stand_ins, *objects], created, written, helm)
+        everything = self._reserve([*fakes, *objects], created, written, helm)
         self._prepare_cluster(fitted)
         mutations = admission.list_mutations(written, fitted, self._site.images)
         if written and mutations:

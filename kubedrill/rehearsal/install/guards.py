@@ -66,7 +66,7 @@ def find_excuse(left_out: Sequence[Located]) -> str:
     return f"it may need the objects that were left out; {_OPERATORS_FIRST}"
 
 
-def list_stand_in_crds(left_out: Sequence[Located]) -> list[Located]:
+def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
     """Return CRDs that accept any object of some kinds. Helm installs a chart whole, or not."""
     versions: dict[tuple[str, str], dict[str, None]] = {}
     for item in left_out:
@@ -83,7 +83,7 @@ def list_stand_in_crds(left_out: Sequence[Located]) -> list[Located]:
         scope = "Cluster" if kind.startswith("Cluster") or kind.endswith("Class") else "Namespaced"
         spec = {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}}
         # The groups of k8s.io need this annotation.
-        annotations = {"api-approved.kubernetes.io": "unapproved, a stand-in of kubedrill's"}
+        annotations = {"api-approved.kubernetes.io": "unapproved, a fake of kubedrill's"}
         metadata = {"name": f"{plural}.{group}", "namespace": "default", "annotations": annotations}
         about = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
         content = {**about, "metadata": metadata, "spec": {**spec, "versions": served}}

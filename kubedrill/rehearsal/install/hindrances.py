@@ -105,7 +105,7 @@ def find(
             yield from _find_failure(item, pods)
         if list_hooks(item) and item.get("status", {}).get("phase") == "Failed":
             text = f"the hook Pod {named(item)} failed"
-            yield Hindrance(named(item), text, 0, is_own_fault=True, pods=[item])
+            yield Hindrance(named(item), text, 0, is_own_fault=True, pods=(item,))
         if list_hooks(item):
             hooks |= {named(pod): item for pod in (item, *_pods_of(item, pods))}
     for pod in pods:

@@ -63,6 +63,10 @@ EXPLAINS = {
     "immutable-field": (Symptom.ABSENT, _ANY),
     "fewer-pods": (Symptom.ABSENT, _ANY),
     "lost-data": (Symptom.ERROR | Symptom.REJECTED, _ANY),
+    "deleted-by-helm": (Symptom.ABSENT, _ANY),
+    "early-hook": (Symptom.ABSENT, Moment.NO_POD),
+    "stale-crd": (Symptom.ABSENT, Moment.NO_POD),
+    "new-password": (Symptom.ERROR | Symptom.REJECTED, _ANY),
 }
 _UNFINISHED = (
     "a stopping pod did not finish the work that it had taken; fix: after SIGTERM, let the "

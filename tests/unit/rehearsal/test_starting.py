@@ -56,7 +56,7 @@ def test_a_failed_pod_that_is_a_hook_is_named_with_its_log() -> None:
     hook["status"] = {"phase": "Failed"}
     (found,) = hindrances.find([hook], [], (), hindrances.Prospects())
     assert (found.text, found.is_own_fault) == ("the hook Pod shop/check failed", True)
-    assert found.pods == [hook]
+    assert found.pods == (hook,)
 
 
 def test_crds_are_applied_before_all_else(cluster: ScriptedCluster) -> None:
