@@ -305,15 +305,14 @@ def as_drill(body: Callable[[Lab], None], drill: Scenario | None) -> Scenario:
     return replace(drill, body=body)
 
 
-def runner_parts(drill: Scenario | None, *, cluster_goes: bool) -> runner.Parts | None:
-    """Return the classes that a run is made of; None for the usual ones.
+def runner_parts(drill: Scenario | None, *, cluster_goes: bool) -> runner.Parts:
+    """Return the classes that a run is made of.
 
     Args:
         cluster_goes: whether the cluster is deleted after this run.
     """
-    if drill is not None:
-        return None
-    return runner.Parts(Lab, _ServiceMonitor, NoCleanUp if cluster_goes else Caretaker)
+    monitor = _ServiceMonitor if drill is None else Monitor
+    return runner.Parts(Lab, monitor, NoCleanUp if cluster_goes else Caretaker)
 
 
 class _ServiceMonitor(Monitor):

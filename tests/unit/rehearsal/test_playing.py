@@ -15,7 +15,7 @@ from kubedrill.rehearsal.play import events, readiness
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import run as runs
 from kubedrill.scenario import Scenario
-from kubedrill.scenario.caretaker import Caretaker
+from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from scripted_cluster import TOLERATION, ScriptedCluster, application
 
 WEB = application("web", 2)
@@ -285,7 +285,7 @@ class TestFurtherDrills:
         cluster.rehearse(*WEB, event=("rollout",), drills=[drill("dns")])
         assert (len(cluster.applied), cluster.removed.count("Service web")) == (2, 1)
         of_events, of_drill = cluster.runner_parts
-        assert (of_events.caretaker, of_drill) == (Caretaker, None)
+        assert (of_events.caretaker, of_drill.caretaker) == (Caretaker, NoCleanUp)
 
     @pytest.mark.parametrize(
         ("flags", "cleans"), [({}, False), ({"keep": True}, True), ({"name": "lab"}, True)]
