@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from kubedrill.report import figures
 from kubedrill.report.formatting import count
+from kubedrill.results import controllers
 from kubedrill.results.requirement_sentences import allowed, outage, seconds, subject, when
 from kubedrill.results.run import OWN, Cell, Gap, LaneFigures, Requirement, Run
 
@@ -229,7 +230,7 @@ def _duration(run: Run) -> Figure:
 
 
 def _of_rehearsal(run: Run) -> list[Figure]:
-    found = _checks(run.cells, "")
+    found = [*_of_controllers(run), *_checks(run.cells, "")]
     measured = [cell for cell in run.cells if cell.requests and cell.state != "not measured"]
     if measured:
         worst = max(measured, key=lambda cell: (cell.downtime, cell.failed))
@@ -237,7 +238,15 @@ def _of_rehearsal(run: Run) -> list[Figure]:
         sent = sum(cell.requests for cell in measured)
         failed = sum(cell.failed for cell in measured)
         found.append(Figure(f"{failed:,} of {sent:,}", "requests failed", "in all events"))
-    return [*found, *_checks(run.with_fixes, "with the fixes")]
+    return [*found, *_checks(run.with_fixes, "with the fixes")][:MOST]
+
+
+def _of_controllers(run: Run) -> list[Figure]:
+    words = {"met": "passed", "not met": "failed", "undecided": "undecided"}
+    states = [words[item.state] for item in run.requirements if controllers.read([item])]
+    if not states:
+        return []
+    return [replace(_tally(states, "checks", bad="failed", good="passed"), subject="of controllers")]
 
 
 def _checks(table: Sequence[Cell], about: str) -> list[Figure]:

@@ -9,6 +9,7 @@ import report_demo
 from report_demo import WEB
 
 from kubedrill.report.glance import first_figures, intended_outages
+from kubedrill.results import controllers
 from kubedrill.results.availability import WritesCheck
 from kubedrill.results.run import Cell, FaultSpan, Run
 from kubedrill.scenario import requirement_rules
@@ -112,6 +113,13 @@ def test_a_rehearsal_counts_only_the_cells_that_were_judged() -> None:
         "45 of 520 | requests failed | in all events",
         "2 of 2 | checks passed | with the fixes",
     ]
+
+
+def test_a_deaf_controller_comes_before_cells_that_passed() -> None:
+    deaf = controllers.as_requirement(controllers.ReactionTime("a", 1, None, 150))
+    run = replace(report_demo.rehearsed()[0], requirements=(deaf,))
+    first = first_figures(run)[0]
+    assert (first.value, first.label, first.subject) == ("1 of 1", "checks failed", "of controllers")
 
 
 def test_an_outage_that_the_baseline_excuses_does_not_read_as_a_missed_limit() -> None:
