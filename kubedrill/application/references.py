@@ -38,6 +38,11 @@ def find_pod_spec(item: Object) -> Object:
 
 def list_required(spec: Object, namespace: str) -> list[Reference]:
     """Return the Secrets, ConfigMaps and claims without which a pod cannot start."""
+    return [reference for reference, _ in list_required_keys(spec, namespace)]
+
+
+def list_required_keys(spec: Object, namespace: str) -> list[tuple[Reference, list[str]]]:
+    """Return what `list_required` does, each with the keys that it must have."""
     holders = list(spec.get("volumes") or ())
     for container in pods.all_containers(spec):
         holders += container.get("envFrom") or ()
@@ -47,7 +52,9 @@ def list_required(spec: Object, namespace: str) -> list[Reference]:
         for key, (kind, name_key) in _REQUIRED.items():
             source = holder.get(key) or {}
             if source.get(name_key) and not source.get("optional"):
-                references.append((kind, namespace, source[name_key]))
+                entries = filter(None, [source, *(source.get("items") or ())])
+                keys = [entry["key"] for entry in entries if entry.get("key")]
+                references.append(((kind, namespace, source[name_key]), keys))
     return references
 
 

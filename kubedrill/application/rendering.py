@@ -35,8 +35,8 @@ current-context: dry
 contexts: [{{name: dry, context: {{cluster: dry}}}}]
 clusters: [{{name: dry, cluster: {{server: "{url}"}}}}]
 """
-# Helm 4 says this of the flag that Helm 3 needs.
-_DEPRECATED = "Flag --validate has been deprecated"
+# What Helm says of flags that the user has not given, and cannot give.
+_ABOUT_FLAGS = ("Flag --validate has been deprecated", "Use --debug flag")
 # Seconds. A kustomization may clone its bases.
 _TIMEOUT = 120
 _QUOTED_LINES = 10
@@ -221,7 +221,7 @@ def _run(command: Sequence[str], what: str, environment: Mapping[str, str] | Non
         raise InvalidSpec(what, evidence=[f"it did not end within {_TIMEOUT} s"]) from error
     if result.status:
         lines = [line for line in result.stderr.splitlines() if line.strip()]
-        lines = [line for line in lines if not line.startswith(_DEPRECATED)]
+        lines = [line for line in lines if not line.startswith(_ABOUT_FLAGS)]
         raise InvalidSpec(what, evidence=lines[-_QUOTED_LINES:])
     return result.stdout
 

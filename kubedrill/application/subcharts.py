@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 import shlex
 import shutil
+import tarfile
 import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -33,6 +35,51 @@ class Subchart:
     repository: str
     version: str
     locked: str = field(default="", compare=False)
+
+
+def require_current(chart: Path) -> None:
+    """Raise InvalidSpec if the archives in a chart's directory charts are not what it asks for.
+
+    Helm would use them, and the comparison would miss each change of a subchart.
+    """
+    for subchart in _list_subcharts(chart):
+        archives = _list_archives(subchart, chart)
+        problem = ""
+        if archives and subchart.repository.startswith(_LOCAL):
+            source = chart / subchart.repository.removeprefix(_LOCAL)
+            if source.is_dir() and all(_differs(archive, source) for archive in archives):
+                problem = f"differs from {subchart.repository}"
+        elif archives and subchart.locked:
+            versions = [path.stem[len(subchart.name) + 1 :].lstrip("v") for path in archives]
+            if subchart.locked.lstrip("v") not in versions:
+                problem = f"is not version {subchart.locked}"
+        if problem:
+            raise InvalidSpec(
+                f"the chart's subcharts are out of date: charts/{archives[-1].name} {problem}",
+                todo=[shlex.join(["helm", "dependency", "update", str(chart)])],
+            )
+
+
+def _differs(archive: Path, source: Path) -> bool:
+    """Compare templates and values. Helm rewrites Chart.yaml, and .helmignore may omit files."""
+    packed = {}
+    try:
+        with tarfile.open(archive) as tar:
+            for member in tar:
+                name = member.name.partition("/")[2]
+                is_compared = name == "values.yaml" or name.startswith("templates/")
+                if is_compared and (file := tar.extractfile(member)):
+                    packed[source / name] = file.read()
+    except (tarfile.TarError, EOFError):  # Helm will say so
+        return False
+    if not (source / ".helmignore").exists():
+        written = {path for path in source.glob("templates/**/[!.]*") if path.is_file()}
+        if written - packed.keys():
+            return True
+    for path, content in packed.items():
+        if not path.is_file() or path.read_bytes().removeprefix(codecs.BOM_UTF8) != content:
+            return True
+    return False
 
 
 def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:

@@ -157,7 +157,11 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     if not any(map(revision.find, paths)):
         raise InvalidSpec(
             f"--from: {name} does not have {', '.join(paths)}",
-            todo=["for a first release, leave out --from", "for rendered files, use --chart"],
+            todo=[
+                "for a first release, leave out --from",
+                "if it has moved, give --from a copy of the old version",
+                *([] if sources.chart else ["for rendered files, use --chart"]),
+            ],
         )
     copies = {path: revision.find(path) for path in (*paths, *sources.values)}
     untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
@@ -166,6 +170,7 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     copies.update({path: path for path in untracked})
     chart = copies.get(sources.chart, "")
     if chart in shown:
+        subcharts.require_current(Path(sources.chart).expanduser())
         notes += subcharts.add_to(revision, Path(sources.chart).expanduser().resolve())
     filename = [copies[path] for path in sources.filename if copies[path]]
     values = [copies[path] for path in sources.values if copies[path]]

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from kubedrill.application.objects import Located
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import rules
+from kubedrill.checkup import placement, rules
 from kubedrill.checkup.findings import Finding
 from kubedrill.errors import InvalidSpec
 
@@ -31,6 +31,7 @@ _SWITCHES: dict[str, dict[_Path, str]] = {
     },
 }
 _SPREAD = "topologySpreadConstraints"
+_RELEASE_LABELS = ("app.kubernetes.io/instance", "release")
 # A number of pods that no chart has by itself. Each value gets another one above it.
 _MARK = 100
 # Two pods need a budget and a spread, and then one more rendering must prove all values together.
@@ -103,7 +104,10 @@ def _is_proven(
 ) -> bool:
     """Return whether the chosen values did their job. If not, add to them, or drop some."""
     is_proven = True
+    dropped = set()
     for finding in after:
+        if finding.workload in dropped:
+            continue
         of_workload = chosen.get(finding.workload, {})
         is_added = (finding.rule, finding.workload) not in known
         if not is_added and finding.rule not in of_workload:
@@ -114,8 +118,19 @@ def _is_proven(
         elif of_workload and finding.rule not in of_workload and (settings := propose(finding)):
             of_workload[finding.rule] = settings
         else:
-            of_workload.clear()
+            _drop_second_pod(of_workload, finding.workload, known)
+            dropped.add(finding.workload)
     return is_proven
+
+
+def _drop_second_pod(
+    chosen: dict[str, list[str]], workload: str, known: set[tuple[str, str]]
+) -> None:
+    """Drop the second pod with what it needs, or else all values of a workload."""
+    has_second_pod = chosen.pop("one-replica", None)
+    for rule in list(chosen):
+        if not has_second_pod or (rule, workload) not in known:
+            del chosen[rule]
 
 
 def _list_leaves(value: object, path: _Path) -> Iterator[tuple[_Path, object]]:
@@ -151,11 +166,21 @@ def _propose(
         is_free = leaves.get((*home, *name), True) in (None, False, "", {})
         if is_free:
             return [f"{_join((*home, *name))}{setting}"]
-    for change in (*finding.patches, *finding.by_hand):
-        spread = change["spec"].get("template", {}).get("spec", {}).get(_SPREAD)
-        if spread and leaves.get((*home, _SPREAD), True) in (None, []):
-            return [",".join(_flatten(_join((*home, _SPREAD)), spread))]
+    if finding.rule == "one-node" and leaves.get((*home, _SPREAD), True) in (None, []):
+        return [",".join(_flatten(_join((*home, _SPREAD)), [_build_spread(finding)]))]
     return []
+
+
+def _build_spread(finding: Finding) -> dict[str, object]:
+    """The user's release may have another name than the one that was rendered."""
+    labels = finding.subject["spec"].get("selector", {}).get("matchLabels", {})
+    lasting = {key: value for key, value in labels.items() if key not in _RELEASE_LABELS}
+    return {
+        "maxSkew": 1,
+        "topologyKey": placement.HOST,
+        "whenUnsatisfiable": "ScheduleAnyway",
+        "labelSelector": {"matchLabels": lasting},
+    }
 
 
 def _flatten(name: str, value: object) -> Iterator[str]:

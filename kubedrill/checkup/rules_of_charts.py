@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from kubedrill.application import references
+from kubedrill.application import pods, references
 from kubedrill.application.metadata import annotations_of, api_group, key_of, labels_of, named
 from kubedrill.application.objects import FieldPath, Located, dotted, list_hooks
 from kubedrill.application.workloads import CONTROLLERS, Inventory, Workload
@@ -102,6 +102,32 @@ def early_hook(inventory: Inventory) -> Iterator[Problem]:
                         hazard=f"give it a {key[0]} that is a hook with a lower weight",
                         field=_HOOK,
                     )
+        if "pre-upgrade" in list_hooks(hook) and not hook.refusals:
+            yield from _find_new_keys(hook, written, inventory)
+
+
+def _find_new_keys(
+    hook: Located, written: list[Located], inventory: Inventory
+) -> Iterator[Problem]:
+    """A pre-upgrade hook sees the ConfigMaps and Secrets of the old version."""
+    old = {key_of(item): item for item in _list_written(inventory.previous)}
+    spec = references.find_pod_spec(hook)
+    for reference, keys in references.list_required_keys(spec, hook["metadata"]["namespace"]):
+        sources = [item for item in written if key_of(item) == reference]
+        if reference not in old or not all(_comes_later(it, hook, "pre-upgrade") for it in sources):
+            continue
+        added = {key for item in sources for key in immutable.read_data(item)}
+        added -= immutable.read_data(old[reference]).keys()
+        for key in added.intersection(keys):
+            kind, _, name = reference
+            yield Problem(
+                hook,
+                what=f"this pre-upgrade hook needs the new key {key} of the {kind} {name}",
+                hurts="its pod cannot start, so helm upgrade fails",
+                hazard=f"give it a {kind} that is a hook with a lower weight",
+                field=_HOOK,
+            )
+            return
 
 
 def _comes_later(item: Located, hook: Located, moment: str) -> bool:
@@ -182,6 +208,46 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
             field=("data",),
             before=(before, ("data",)) if before else None,
         )
+    yield from _find_moved_passwords(inventory)
+
+
+def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
+    """Under a new name, `lookup` finds no Secret, and the chart makes up another password."""
+    previous = inventory.previous
+    old = {key_of(workload.item): workload for workload in previous.workloads} if previous else {}
+    for workload in inventory.workloads:
+        if previous is None or key_of(workload.item) not in old or not state.kept(workload):
+            continue
+        before = _read_passwords(old[key_of(workload.item)], previous)
+        for variable, (secret, value) in _read_passwords(workload, inventory).items():
+            old_secret, old_value = before.get(variable, (secret, value))
+            if secret.name != old_secret.name and value != old_value:
+                yield Problem(
+                    secret,
+                    what=f"this Secret replaces {old_secret.name}, with another {variable}",
+                    hurts=f"the data of {workload} was written with the old value",
+                    hazard="keep the old name, or take the value from the old Secret",
+                    field=("data",),
+                    before=(old_secret, ("data",)),
+                )
+                break
+
+
+def _read_passwords(workload: Workload, inventory: Inventory) -> dict[str, tuple[Located, str]]:
+    """Return the variables that are passwords, each with its Secret and its value."""
+    secrets = {key_of(item): item for item in _list_written(inventory) if item["kind"] == "Secret"}
+    passwords = {}
+    for container in pods.all_containers(workload.template):
+        sources = [("", entry.get("secretRef")) for entry in container.get("envFrom") or ()]
+        for entry in container.get("env") or ():
+            sources.append((entry["name"], (entry.get("valueFrom") or {}).get("secretKeyRef")))
+        for variable, source in sources:
+            secret = secrets.get(("Secret", workload.namespace, (source or {}).get("name", "")))
+            for key, value in immutable.read_data(secret).items() if secret else ():
+                name = variable or key
+                if secret and key == source.get("key", key) and references.is_password(name):
+                    passwords[name] = secret, value
+    return passwords
 
 
 def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:

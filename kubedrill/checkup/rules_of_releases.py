@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 
-from kubedrill.application import exports, ports, references, routes
+from kubedrill.application import exports, ports, references, routes, schemas
 from kubedrill.application.metadata import annotations_of, key_of, named
 from kubedrill.application.objects import FieldPath, Located, dotted, find_differences
 from kubedrill.application.ports import Port
@@ -318,6 +318,53 @@ def fewer_pods(inventory: Inventory) -> Iterator[Problem]:
         yield Problem(
             new, what, hurts, hazard=advice, field=_REPLICAS, before=(old.item, _REPLICAS)
         )
+
+
+@rule(
+    "lost-config",
+    rank=6,
+    severity="error",
+    about="A release removes a ConfigMap, a Secret or a key that pods still need",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def lost_config(inventory: Inventory) -> Iterator[Problem]:
+    """Find what pods name in the new version, and only the old version has."""
+    old = _by_key(inventory.previous)
+    new = _by_key(inventory)
+    written = {key_of(item) for item in (*inventory.everything, *inventory.later_hooks)}
+    for workload in inventory.workloads:
+        for reference, keys in references.list_required_keys(workload.template, workload.namespace):
+            kind, _, name = reference
+            if reference not in old or kind == "PersistentVolumeClaim":
+                continue
+            before = old[reference]
+            if reference in new:
+                lost = immutable.read_data(before).keys() - immutable.read_data(new[reference])
+                what = [f"the key {key} of the {kind} {name}" for key in keys if key in lost]
+            else:
+                is_kept = annotations_of(before).get("helm.sh/resource-policy") == "keep"
+                what = [] if is_kept or reference in written else [f"the {kind} {name}"]
+            if what:
+                yield Problem(
+                    workload,
+                    what=f"the release removes {what[0]}, which its pods still need",
+                    hurts="no new pod can start, unless something else creates it",
+                    hazard="keep it until no pod names it",
+                    note=reference not in new and _may_create(inventory, name),
+                    before=(before, ()),
+                )
+                break
+
+
+def _may_create(inventory: Inventory, name: str) -> bool:
+    """Return whether a Job or a custom object names an object."""
+    items = (*inventory.everything, *inventory.later_hooks)
+    creators = [item for item in items if item["kind"] == "Job" or not schemas.is_built_in(item)]
+    return any(
+        name in str(item.get("spec")) or item["metadata"]["name"] == name for item in creators
+    )
 
 
 @rule(

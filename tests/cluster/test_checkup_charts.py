@@ -29,6 +29,11 @@ metadata: {name: uploads}
 spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 """
 READS_LOGIN = "envFrom: [{secretRef: {name: login}}]"
+READS_KEY = "env: [{name: A, valueFrom: {configMapKeyRef: {name: settings, key: a}}}]"
+WEB_WITH_DATA = f"""{WEB_WITH_LOGIN}\
+          volumeMounts: [{{name: data, mountPath: /data}}]
+      volumes: [{{name: data, hostPath: {{path: /data}}}}]
+"""
 REPLACED = "annotations: {argocd.argoproj.io/sync-options: 'Force=true,Replace=true'}, name:"
 # By name: the old templates, the new ones, and the rules that fail the release.
 RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
@@ -83,6 +88,26 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
         {"login": KEPT},
         {"login": KEPT, "job": job("migrate", "pre-upgrade", READS_LOGIN)},
         [],
+    ),
+    "a hook that needs a new key": (
+        {"map": SETTINGS % ""},
+        {"map": SETTINGS % "" + "data: {a: b}", "job": job("migrate", "pre-upgrade", READS_KEY)},
+        ["early-hook"],
+    ),
+    "a key that pods still need": (
+        {"web": f"{WEB}          {READS_KEY}\n", "map": SETTINGS % "" + "data: {a: b}"},
+        {"web": f"{WEB}          {READS_KEY}\n", "map": SETTINGS % ""},
+        ["lost-config", "stale-config"],
+    ),
+    "a ConfigMap that pods still need": (
+        {"web": WEB_WITH_SETTINGS, "map": SETTINGS % ""},
+        {"web": WEB_WITH_SETTINGS},
+        ["lost-config"],
+    ),
+    "a Secret that lookup seeks under a new name": (
+        {"web": WEB_WITH_DATA, "login": KEPT},
+        {"web": WEB_WITH_DATA.replace("login", "other"), "login": KEPT.replace("login", "other")},
+        ["new-password"],
     ),
     "an invalid hook of upgrades": ({}, {"job": job("migrate", "pre-upgrade", "args: two")}, ["refused"]),
 }
@@ -155,6 +180,24 @@ def test_values_are_offered_only_if_they_add_no_finding(capsys: Capture) -> None
     assert find(capsys, "--chart=shop", *(f"--set={value}" for value in values)) == []
 
 
+def test_a_second_pod_gets_a_spread_for_any_release(capsys: Capture) -> None:
+    before, _, after = WEB.partition("      topologySpreadConstraints:\n")
+    spread = "      topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}\n      containers:"
+    web = before.replace("replicas: 2", "replicas: {{ .Values.replicas }}") + spread + after.partition("containers:")[2]
+    write_chart(Path("shop"), {"web": web, "values.yaml": "{replicas: 1, topologySpreadConstraints: []}"})
+    values = json.loads(checkup(capsys, "--chart=shop", "--format=json")[1])["values"]
+    assert find(capsys, "--chart=shop", *(f"--set={value}" for value in values)) == []
+
+
+def test_the_repair_of_a_broken_chart_passes_with_its_old_findings(tmp_path: Path, capsys: Capture) -> None:
+    weak = WEB.replace("replicas: 2", "replicas: 1")
+    write_chart(Path("shop"), {"web": weak + "a: b: c"})
+    commit(tmp_path, {})
+    write_chart(Path("shop"), {"web": weak})
+    status, text = checkup(capsys, "--chart=shop", "--from=HEAD", "--only-new")
+    assert (status, "YAML parse error" in text) == (0, True)
+
+
 def write_umbrella(version: str, repository: str) -> None:
     Path("all").mkdir(exist_ok=True)
     dependency = {"name": "shop", "version": version, "repository": repository}
@@ -171,6 +214,8 @@ def test_a_local_subchart_is_that_of_the_commit(tmp_path: Path, capsys: Capture)
     write_umbrella("1.0.0", "file://../shop")
     commit(tmp_path, {})
     write_chart(Path("shop"), {"web": NEW_SELECTOR})
+    status, text = checkup(capsys, "--chart=all", "--from=HEAD")
+    assert (status, "charts/shop-1.0.0.tgz differs from file://../shop" in text) == (2, True)
     write_umbrella("1.0.0", "file://../shop")
     assert "immutable-field" in gate(capsys, "all")
 

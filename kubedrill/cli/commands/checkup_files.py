@@ -18,6 +18,10 @@ from kubedrill.checkup.gate import NEVER, Gate
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console, raw
 
+_FATAL = ("refused", "early-hook", "deleted-by-helm")
+# The first Kubernetes in which a preStop hook can sleep without a program.
+_SLEEPS = 30
+
 
 def checkup(
     console: Console,
@@ -57,6 +61,9 @@ def checkup(
         inventory = replace(inventory, previous=_list_inventory(read.old, namespace))
     unknown = gate.annotate(inventory)
     everything = rules.findings_of(inventory)
+    if read.problem and gate.only_new:
+        # Nothing tells what the old version had. Its repair must pass if it can be installed.
+        everything = [replace(item, known=item.rule not in _FATAL) for item in everything]
     findings = [one for one in everything if not one.accepted]
     if patch and (texts := component.files(findings, inventory)):
         component.write(Path(patch), texts)
@@ -91,6 +98,8 @@ def _find_values(read: Versions, gate: Gate, findings: Sequence[Finding]) -> Val
     """Each try takes a run of Helm, so a release gets values only for what is new."""
     chart = read.chart
     wanted = [finding for finding in findings if chart_values.can_fix(finding) and not finding.known]
+    if chart and chart.kubernetes and int(chart.kubernetes.split(".")[1]) < _SLEEPS:
+        wanted = [finding for finding in wanted if finding.rule != "abrupt-end"]
     if chart is None or not wanted:
         return ValueFixes()
     beside = [item for item in read.new.objects if not item.is_of_chart]
