@@ -15,6 +15,7 @@ from kubedrill.kube.objects import Object
 
 # Seconds for which a hindrance may last: a volume or a service account takes some to appear.
 _AT_ONCE = 2
+_USUAL_RETRIES = 6
 _BRIEFLY = 5
 _A_WHILE = 15
 # The same if a Job or an operator may still create what is missing.
@@ -134,6 +135,13 @@ def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[Hindrance]:
     if failure:
         text = f"the Job {named(job)} failed: {failure.get('message') or failure.get('reason')}"
         yield Hindrance(named(job), text, 0, is_own_fault=True, pods=_pods_of(job, pods)[-1:])
+        return
+    # Helm or a short time to live may delete a Job with its logs as soon as it has the condition.
+    failed = [pod for pod in _pods_of(job, pods) if pod.get("status", {}).get("phase") == "Failed"]
+    has_own_rules = not {"podFailurePolicy", "backoffLimitPerIndex"}.isdisjoint(job["spec"])
+    if len(failed) > job["spec"].get("backoffLimit", _USUAL_RETRIES) and not has_own_rules:
+        text = f"the Job {named(job)} failed: it has no retry left"
+        yield Hindrance(named(job), text, 0, is_own_fault=True, pods=(failed[-1],))
 
 
 def _find_lacks(

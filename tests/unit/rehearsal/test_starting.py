@@ -51,6 +51,16 @@ def test_a_failed_job_fails_the_run(cluster: ScriptedCluster) -> None:
     assert "ttlSecondsAfterFinished" not in cluster.applied[-1][-1]["spec"]
 
 
+@pytest.mark.parametrize(("retries", "has_failed"), [(0, True), (1, False)])
+def test_a_job_has_failed_with_its_last_pod(retries: int, has_failed: bool) -> None:
+    migrate = job("migrate", "pre-install")
+    migrate["spec"]["backoffLimit"] = retries
+    last = pod("a", ("Job", "migrate"), {"phase": "Failed"})
+    last["spec"] = {"containers": []}
+    found = hindrances.find([migrate, last], [], (), hindrances.Prospects())
+    assert [item.pods for item in found] == [(last,)] * has_failed
+
+
 def test_a_failed_pod_that_is_a_hook_is_named_with_its_log() -> None:
     hook = {**job("check", "post-install", kind="Pod"), "spec": {"containers": []}}
     hook["status"] = {"phase": "Failed"}

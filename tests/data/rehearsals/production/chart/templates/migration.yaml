@@ -5,7 +5,7 @@ metadata:
   annotations: {helm.sh/hook: pre-install}
 spec:
   backoffLimit: 0
-  ttlSecondsAfterFinished: 0
+  ttlSecondsAfterFinished: 600
   template:
     spec:
       restartPolicy: Never
