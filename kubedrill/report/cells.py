@@ -170,10 +170,11 @@ def change(run: Run) -> str:
 def markdown(run: Run) -> str:
     """Return the result for a pull request or a job's summary."""
     first = sentences.verdict(run)
-    parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(first), "", *_markdown(run.cells)]
+    parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(first), ""]
     for columns, rows in controllers.list_tables(run.requirements):
         parts += [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
         parts += [*(f"| {' | '.join(map(plain, row))} |" for row in rows), ""]
+    parts += _markdown(run.cells)
     if run.with_fixes:
         parts += [f"#### {change(run).capitalize()}", "", *_markdown(run.with_fixes)]
     parts += [*(f"- {plain(note)}" for note in (*sentences.details(run), *run.notes)), ""]

@@ -21,7 +21,7 @@ _RELIST = (
     "or restart every controller after a restore"
 )
 _ANY_CLIENT = (
-    "give each watch a timeout on the client's side or HTTP/2 pings, and open it again after every end and every error"
+    "give each request a timeout in the client or HTTP/2 pings, and open a watch again after every end or error"
 )
 # By a pattern of the user agent.
 _REMEDIES = {
@@ -30,7 +30,7 @@ _REMEDIES = {
     ),
     r"kopf/": "lower settings.watching.inactivity_timeout, or set client_timeout there",
     r"OpenAPI-Generator/.*/python": (
-        "pass _request_timeout to Watch.stream, since timeout_seconds is up to the server, and call it again in a loop"
+        "pass _request_timeout=60 to Watch.stream and to every other call, and open the watch again in a loop"
     ),
     r"fabric8-kubernetes-client": "use an informer, and keep kubernetes.websocket.ping.interval on",
     r"Kubernetes Java Client": "give the ApiClient's OkHttpClient a pingInterval or a readTimeout",
@@ -217,7 +217,24 @@ def describe_pass(requirements: Iterable[Requirement]) -> str:
     if len(rows) == 1:
         return last.describe()
     count = "both" if len(rows) == 2 else f"all {len(rows)}"
-    return f"{count} controllers work again; as the last, {last.describe()}"
+    return f"{count} controllers watch again; as the last, {last.describe()}"
+
+
+def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[ReactionTime]) -> str:
+    """Return a note if the user's controllers watch again, but were not seen to act; else ''."""
+    if not rows or not all(row.is_ok for row in rows):
+        return ""
+    if not reactions:
+        return (
+            f"no reaction of {_list([row.name for row in rows])} was tested, and a controller can watch and "
+            "still hang; add one to `reactions` in rehearse.yaml"
+        )
+    if any(reaction.after is None for reaction in reactions):
+        return (
+            "your watches are open again, so your controller may hang in another request, on a connection "
+            "from before the fault; fix: give every request a timeout"
+        )
+    return ""
 
 
 def find_remedy(agent: str) -> str:

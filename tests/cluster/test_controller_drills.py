@@ -67,6 +67,7 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
     run = passes(lab, console, name)
     rows = list_rows(run)
     assert rows.keys() >= OF_KUBERNETES
+    assert not any("no reaction of" in note for note in run.notes), "this cluster has no operator"
     if name == "silent-connections":  # client-go pings after 30 s of silence, and gives up 15 s later
         assert 15 < rows["kube-system/coredns"].after < 110
     if name == "api-outage":

@@ -38,8 +38,11 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
     texts = _read_texts(entry, ("within", "restarts"), f"{where}: controllers", example)
     restarts = texts.get("restarts")
     if restarts is not None and not (restarts.isdecimal() and len(restarts) < 5):
-        raise InvalidSpec(f"{where}: restarts takes a number, not '{restarts}'", todo=[example])
-    within = duration(texts["within"]) if "within" in texts else WITHIN
+        raise InvalidSpec(f"{where}: restarts takes 0 or more, not '{restarts}'", todo=[example])
+    try:
+        within = duration(texts["within"]) if "within" in texts else WITHIN
+    except InvalidSpec as error:
+        raise InvalidSpec(f"{where}: controllers: within: {error.what}", todo=[example]) from error
     if not _SHORTEST <= within <= _LONGEST:
         raise InvalidSpec(f"{where}: within must be from 5s to 1h, not '{texts['within']}'")
     return ControllerLimits(within, None if restarts is None else int(restarts))

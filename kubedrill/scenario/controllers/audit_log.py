@@ -176,11 +176,15 @@ def switch_on(lab: Lab) -> Iterator[None]:
                 for node in nodes:
                     for step in api_server.list_restart_steps(node):
                         perform.mend(lab.cluster, step)
+            lab.say("waiting for all clients to open their watches again, which may take 2 minutes")
+            with live_line.running("clients to open their watches again"):
                 _await_watches(lab, before)
+            lab.from_now()
             lab.controllers.is_audited = True
             yield
         finally:
             lab.controllers.is_audited = False
+            lab.say("restarting the API server without its audit log")
             undoing.enter_context(live_line.running("the API server to restart without its log"))
 
 

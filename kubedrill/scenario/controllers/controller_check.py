@@ -177,6 +177,10 @@ class ControllerCheck:
         if allowed is not None and counts_restarts:
             lab.assume_true("a pod of yours watches the API", bool(own), f"{len(own)} workloads")
             observations += [RestartCount(row.name, row.restarts, allowed) for row in own]
+        added = {reaction.name for reaction in lab.controllers.reactions}
+        of_user = [time for time in self._times if time.name in added]
+        if doubt := controllers.describe_unproven(own, of_user):
+            lab.note(doubt)
         for observation in (*observations, *self._times):
             self._require(observation)
         for lane in ("service", "pod-service", "pod-dns"):

@@ -174,6 +174,13 @@ def test_the_remedy_is_that_of_the_library(agent: str, word: str) -> None:
     assert word in controllers.find_remedy(agent)
 
 
+def test_an_open_watch_alone_does_not_prove_that_a_controller_acts() -> None:
+    rows = [ControllerRow("a/b", ("Pods",), 9, 150)]
+    assert "no reaction of a/b was tested" in controllers.describe_unproven(rows, [])
+    assert "every request a timeout" in controllers.describe_unproven(rows, [ReactionTime("c", 1, None, 150)])
+    assert controllers.describe_unproven(rows, [ReactionTime("c", 1, 9, 150)]) == ""
+
+
 def test_a_report_stores_the_values() -> None:
     observations = [
         ControllerRow("a/b", ("Pods",), None, 90, 2, (DeafPod("a/b-1", ("Pods",), "x"),)),
