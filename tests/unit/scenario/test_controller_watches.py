@@ -167,7 +167,7 @@ def test_the_leader_is_the_last_pod_that_wrote_the_lease() -> None:
         ("kopf/1.45.2", "inactivity_timeout"),
         ("OpenAPI-Generator/31.0.0/python", "_request_timeout"),
         ("manager/v0.0.0 (linux/amd64) kubernetes/$Format", "client-go"),
-        ("curl/8.0", "a timeout on the client's side"),
+        ("curl/8.0", "a timeout in the client"),
     ],
 )
 def test_the_remedy_is_that_of_the_library(agent: str, word: str) -> None:
