@@ -27,6 +27,8 @@ FILES = [
 ]
 # In a cluster these rules read where pods run; in files, where they may run.
 PLACEMENT_RULES = ("one-node", "one-zone")
+# These rules are about the next run of Helm, which no cluster shows.
+CHART_RULES = ("deleted-by-helm", "early-hook", "versioned-field")
 # The name of the sample's objects that are refused or defined twice: no cluster has such.
 NOT_INSTALLABLE = "relay"
 WRITER = {**BARE, "volumeMounts": [{"name": "data", "mountPath": "/data"}]}
@@ -87,7 +89,7 @@ def describe_model(inventory: Inventory) -> dict[str, Any]:
 def describe_findings(inventory: Inventory) -> list[tuple[Any, ...]]:
     descriptions = []
     for finding in rules.findings_of(inventory):
-        if finding.rule not in PLACEMENT_RULES:
+        if finding.rule not in (*PLACEMENT_RULES, *CHART_RULES):
             what = finding.what.replace(" in these files", "")
             descriptions.append((finding.rule, finding.workload, what, bool(finding.patch)))
     return sorted(descriptions)
