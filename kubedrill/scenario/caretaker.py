@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,8 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.kubeconfig import PREFIX
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod, manifest
+from kubedrill.providers.base import Node
+from kubedrill.providers.nodes import of_role
 from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import workload
@@ -36,6 +39,17 @@ def tell_of_probes(cluster: Cluster, console: Console) -> None:
             console.say("probe pods are running. If their run was killed, remove them, and the headers that they send:")
             console.line(f"{kubectl} delete deployments,pods --selector {ours}")
             console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
+
+
+def _forget_unanswered(node: Node) -> None:
+    """Delete a node's conntrack entries of connections to Services that no pod has answered.
+
+    The kernel keeps such an entry for two minutes, and kube-proxy does not delete it. A new connection from the same
+    port would go to a pod that died in an earlier drill, and its failure would count for this drill.
+    """
+    delete = ["conntrack", "--delete", "--proto", "tcp", "--state", "SYN_SENT", "--dst-nat"]
+    with contextlib.suppress(KubedrillError):  # the drill itself reports a node that is off
+        node.run(delete, check=False, show=False, timeout=30)  # the status is 1 if there was none
 
 
 class Caretaker:
@@ -69,7 +83,7 @@ class Caretaker:
         history.append(history.of_run(run, self.cluster.made, taken))
 
     def prepare(self, lab: Lab) -> None:
-        """Remove what a killed run left, and find out which namespaces are the user's.
+        """Remove what earlier runs left, and find out which namespaces are the user's.
 
         Raises:
             KubedrillError: the user has a namespace with the name of the drill's, or the API does not respond.
@@ -89,6 +103,8 @@ class Caretaker:
             )
         self._ours = [name for name in _NAMESPACES if name not in others]
         self.clear(lab)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(_forget_unanswered, of_role(self.cluster.nodes, "control-plane", "worker")))
         if manifest.NAMESPACE in self._ours:
             about = {"name": manifest.NAMESPACE, "labels": manifest.OWNER}
             made = to_yaml([{"apiVersion": "v1", "kind": "Namespace", "metadata": about}])
@@ -128,7 +144,7 @@ class Caretaker:
 
 
 class NoCleanUp(Caretaker):
-    """Caretaker of a cluster that is deleted next, and has nothing of an earlier drill."""
+    """Caretaker of a cluster that is deleted next, and has no objects of an earlier drill."""
 
     def clear(self, lab: Lab) -> None:
         """Leave the drill's objects where they are."""

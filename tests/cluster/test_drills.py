@@ -14,6 +14,7 @@ from verdicts import demand
 from kubedrill.cli.commands.testing import FIRST_DRILLS
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import DropForward, LeftOut
+from kubedrill.providers.nodes import of_role
 from kubedrill.results import linearizability
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
@@ -33,6 +34,8 @@ TOKEN = "opensesame"
 # A Service that every cluster has, in place of one of the user's own. Without a path: TLS would load the API server.
 OWN = Watching.of([], ["default/kubernetes:443"], headers=[f'X-Key: "{TOKEN}"'])
 WATCHING = ("hello", "ha-failover")
+# A client's port that the kernel never chooses by itself, and that is no node port.
+OLD_PORT = "29999"
 
 
 @pytest.fixture
@@ -44,11 +47,31 @@ def drilled(request: pytest.FixtureRequest, lab: Cluster, console: Console) -> D
     return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name in WATCHING else None, parts=parts)
 
 
+def leave_a_connection_to_a_dead_pod(cluster: Cluster) -> None:
+    """Make the entry that a worker keeps if a request to the drill's node port went to a pod on a dead node."""
+    client, server = of_role(cluster.nodes, "worker")[:2]
+    ends = ["--src", client.address, "--sport", OLD_PORT, "--dst", server.address, "--dport", str(workload.NODE_PORT)]
+    entry = ["--proto", "tcp", *ends, "--state", "SYN_SENT", "--timeout", "120"]
+    server.run(["conntrack", "--create", *entry, "--dst-nat", f"10.244.255.1:{workload.PORT}"])
+
+
+def call_from_the_old_port(lab: Lab) -> None:
+    client, server = lab.workers()[:2]
+    call = ["curl", "-sS", "--max-time", "2", "--local-port", OLD_PORT, f"http://{server.address}:{workload.NODE_PORT}"]
+    lab.expect(
+        "a port that an earlier drill used reaches hello",
+        lambda: client.run(call, check=False),
+        lambda said: (said.status == 0, said.output),
+        within=15,
+    )
+
+
 def hello_then_failover(lab: Lab) -> None:
     """Make all checks of `hello` within `ha-failover`, so that `invoke test` needs only one run."""
     first, second = workload.run_hello(lab, 2)
     lab.assume_true("the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}")
     function("hello").__globals__["_look"](lab, first, second)
+    call_from_the_old_port(lab)
     function("ha-failover")(lab)
     first_fault = lab.spans[0].injected
     for lane in ("service", "pod-service", "pod-dns"):
@@ -66,7 +89,9 @@ def hello_then_failover(lab: Lab) -> None:
         pytest.param("cold-restart", marks=pytest.mark.slow),
     ],
 )
-def test_the_drill_passes(drilled: Drilled, name: str) -> None:
+def test_the_drill_passes(drilled: Drilled, lab: Cluster, name: str) -> None:
+    if name == "ha-failover":
+        leave_a_connection_to_a_dead_pod(lab)
     passes(drilled, name)
 
 
