@@ -11,7 +11,7 @@ from typing import Any
 
 from kubedrill.clusters import logs, status
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.client import Kube
 from kubedrill.kube.kubeconfig import PREFIX
@@ -41,15 +41,22 @@ def tell_of_probes(cluster: Cluster, console: Console) -> None:
             console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
 
 
-def _forget_unanswered(node: Node) -> None:
+def _forget_unanswered(node: Node, console: Console) -> None:
     """Delete a node's conntrack entries of connections to Services that no pod has answered.
 
     The kernel keeps such an entry for two minutes, and kube-proxy does not delete it. A new connection from the same
     port would go to a pod that died in an earlier drill, and its failure would count for this drill.
     """
     delete = ["conntrack", "--delete", "--proto", "tcp", "--state", "SYN_SENT", "--dst-nat"]
-    with contextlib.suppress(KubedrillError):  # the drill itself reports a node that is off
-        node.run(delete, check=False, show=False, timeout=30)  # the status is 1 if there was none
+    try:
+        node.run(delete, show=False, timeout=30)
+    except KubedrillError as error:
+        if isinstance(error, CommandFailed) and "0 flow entries" in error.output:  # its status is 1 then
+            return
+        console.say(
+            f"{node.name} may still send requests to dead pods of an earlier drill: {error.what}; "
+            "if one ended in the last two minutes, run this drill again"
+        )
 
 
 class Caretaker:
@@ -103,8 +110,9 @@ class Caretaker:
             )
         self._ours = [name for name in _NAMESPACES if name not in others]
         self.clear(lab)
+        nodes = of_role(self.cluster.nodes, "control-plane", "worker")
         with ThreadPoolExecutor() as pool:
-            list(pool.map(_forget_unanswered, of_role(self.cluster.nodes, "control-plane", "worker")))
+            list(pool.map(lambda node: _forget_unanswered(node, self.console), nodes))
         if manifest.NAMESPACE in self._ours:
             about = {"name": manifest.NAMESPACE, "labels": manifest.OWNER}
             made = to_yaml([{"apiVersion": "v1", "kind": "Namespace", "metadata": about}])

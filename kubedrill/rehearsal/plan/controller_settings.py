@@ -44,7 +44,8 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
     except InvalidSpec as error:
         raise InvalidSpec(f"{where}: controllers: within: {error.what}", todo=[example]) from error
     if not _SHORTEST <= within <= _LONGEST:
-        raise InvalidSpec(f"{where}: within must be from 5s to 1h, not '{texts['within']}'")
+        problem = f"{where}: within must be from 5s to 1h, not '{texts['within']}'"
+        raise InvalidSpec(problem, todo=[example])
     return ControllerLimits(within, None if restarts is None else int(restarts))
 
 

@@ -42,9 +42,9 @@ def show(
             console.line(f"{each.drill}:")
         show_controllers(each, console)
     show_table = _show_all if console.verbose else _show_table
-    # That the pod of a deaf operator is ready would read like a pass.
+    # A deaf operator's pod is ready, so its row would read like a pass.
     has_only_pods = all(cell.kind == "pods" and cell.state == "ok" for cell in run.cells)
-    if not (has_only_pods and controllers.read(run.requirements)):
+    if console.verbose or not (has_only_pods and controllers.read(run.requirements)):
         show_table(run.cells, console)
     causes = [] if console.verbose else _main_causes(run.cells)
     for line in causes:

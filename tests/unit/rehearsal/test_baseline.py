@@ -54,6 +54,18 @@ def test_how_far_a_limit_is_widened(name: str, kind: str, wanted: float, allowed
     assert limits.widen(BAD, kind_of(name), kind, wanted) == pytest.approx(allowed, abs=0.011)
 
 
+@pytest.mark.parametrize(("kept_failed", "allowed"), [(4, 28), (30, 55)])
+def test_the_worse_kind_of_connection_sets_a_known_share(kept_failed: int, allowed: int) -> None:
+    """First 12 % of the new connections failed, then 30 % of the kept ones."""
+    before = replace(BAD, kept_requests=100, kept_failed=kept_failed)
+    assert limits.widen(before, kind_of("drain"), "failures", 1) == allowed
+
+
+def test_a_known_status_stays_known_beside_a_missing_pod() -> None:
+    samples = [*requests([200], failure="404")[:300], *requests([400])[300:]]
+    assert cell(samples, "drain", baseline=[cell(samples, "drain")]).state == "known"
+
+
 def test_a_single_failed_request_can_be_known() -> None:
     blip = requests([200])
     assert cell(blip, "drain", baseline=[cell(blip, "drain")]).state == "known"

@@ -15,6 +15,7 @@ from kubedrill.rehearsal.evidence import (
     Setback,
 )
 from kubedrill.rehearsal.judge import causes
+from kubedrill.rehearsal.judge.busy import CoreWaits
 from kubedrill.report import cells
 from kubedrill.results import sentences
 from kubedrill.results.run import Cell
@@ -50,6 +51,16 @@ TIMEOUTS = requests(TWO_SECONDS, failure="timeout")
 BUSY = waiting(0.6)
 
 
+@pytest.mark.parametrize(
+    ("share", "seconds", "is_explained"),
+    [(0.5, 4, True), (0.4, 4, False), (0.6, 0.25, True), (1, 0, False)],
+)
+def test_a_wait_explains_a_timeout_if_it_took_half_of_the_time(
+    share: float, seconds: float, *, is_explained: bool
+) -> None:
+    assert CoreWaits(waiting(share)).explains((0, seconds)) == is_explained
+
+
 class TestFigures:
     def test_a_cell_shows_the_longest_outage_with_its_bounds(self) -> None:
         samples = requests([*range(150, 155), *range(200, 233), 300], slow=range(400, 410))
@@ -62,6 +73,11 @@ class TestFigures:
         )
         assert (shown.at_least, shown.downtime, shown.at_most) == (3.2, 3.31, 3.41)
         assert shown.p99 == 0.5
+
+    @pytest.mark.parametrize(("slow", "state"), [(3, "ok"), (5, "failed")])
+    def test_a_limit_on_p99_spares_one_request_in_a_hundred(self, slow: int, state: str) -> None:
+        samples = requests(slow=range(200, 200 + slow))
+        assert cell(samples, "drain", within=["all p99 100ms"]).state == state
 
     def test_a_cell_without_failures_has_only_a_latency(self) -> None:
         limit = {"allowed": "no failed request", "limits": {"downtime": 0}}

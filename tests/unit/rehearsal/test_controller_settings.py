@@ -37,6 +37,7 @@ def test_both_keys_are_read(tmp_path: Path) -> None:
         ("controllers: {restart: 0}", "did you mean 'restarts'"),
         ("controllers: {restarts: -1}", "restarts takes 0 or more"),
         ("controllers: {within: 1s}", "from 5s to 1h"),
+        ("controllers: {within: soon}", "controllers: within: .*soon"),
         ("reactions: {name: a}", "takes a list"),
         ("reactions: [{name: a, change: b}]", "needs the key effect"),
         ("reactions: [{name: a, change: [b], effect: c}]", "change takes text"),

@@ -48,6 +48,24 @@ def test_an_application_must_recover_while_the_node_is_dead(failed: range, state
     assert cell(requests(failed), CRASH).state == state
 
 
+@pytest.mark.parametrize(
+    ("failed", "unsent", "state"),
+    [
+        pytest.param([], [], "ok", id="all succeed"),
+        pytest.param([230], [], "failed", id="the first fails"),
+        pytest.param([239], [], "failed", id="the last fails"),
+        pytest.param([], range(230, 240), "undecided", id="none is sent"),
+    ],
+)
+def test_if_the_node_returns_early_the_last_second_decides(
+    failed: list[int], unsent: range, state: str
+) -> None:
+    """That second has too few requests for a series of good ones."""
+    early = replace(HIT, eviction=Eviction(20, 24, {CART: 340}, not_ready=18))
+    samples = requests([*range(100, 230, 3), *failed], unsent=unsent)
+    assert cell(samples, event("node-failure", early)).state == state
+
+
 def test_no_recovery_is_named_as_the_reason() -> None:
     run = judge(NEVER_RECOVERS, CRASH)
     assert (run.verdict, cells.line(run.cells[0])) == ("failed", "FAIL no recovery")

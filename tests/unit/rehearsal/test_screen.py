@@ -10,6 +10,7 @@ from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.judge import causes
 from kubedrill.rehearsal.report import result_screen
 from kubedrill.report import cells
+from kubedrill.results import controllers
 from kubedrill.results.run import Run
 from kubedrill.terminal import terminal_text
 from kubedrill.terminal.console import Console
@@ -37,6 +38,29 @@ def test_six_services_fit_a_screen(tmp_path: Path, capsys: Capture) -> None:
     assert lines[1].split() == ["shop/web-0", *["FAIL", "down", "20", "s"] * len(EVENTS)]
     assert sum("FAILED" in line for line in lines) == 1
     assert any(line.endswith("more, in the report or with --verbose") for line in lines)
+
+
+def with_a_controller(kind: RowKind) -> Run:
+    run = judge(requests(), event("drain"), kind=kind)
+    row = controllers.ControllerRow("shop/mirror", ("Pods",), 9, 150)
+    return replace(run, requirements=(*run.requirements, controllers.as_requirement(row)))
+
+
+@pytest.mark.parametrize(
+    ("kind", "verbose", "is_shown"),
+    [(RowKind.PODS, False, False), (RowKind.PODS, True, True), (RowKind.REQUEST, False, True)],
+)
+def test_ready_pods_alone_get_no_table_beside_controllers(
+    tmp_path: Path, capsys: Capture, kind: RowKind, *, verbose: bool, is_shown: bool
+) -> None:
+    result_screen.show(with_a_controller(kind), tmp_path, Console(verbose=verbose))
+    lines = capsys.readouterr().out.splitlines()
+    assert any(line.startswith("shop/cart  ") for line in lines) == is_shown
+
+
+def test_controllers_come_first_in_markdown() -> None:
+    text = cells.markdown(with_a_controller(RowKind.PODS))
+    assert text.index("| shop/mirror") < text.index("| shop/cart")
 
 
 def test_verbose_has_every_cause(tmp_path: Path, capsys: Capture) -> None:
