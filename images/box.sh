@@ -1,14 +1,17 @@
 #!/bin/sh
-# Turns the files of a node into those of a VM; run in a chroot by kubedrill/images/box.py, with the box's public key as
+# Turns the files of a node into those of a VM; run in a chroot by kubedrill/images/vagrant_box.py, with the box's public key as
 # its standard input.
 set -eu
 systemctl --quiet set-default multi-user.target
+# One at a time, since no distribution has them all. Ubuntu starts sshd by its socket.
+for unit in haproxy.service chrony.service networking.service ssh.socket; do
+    systemctl --quiet disable "$unit" 2>/dev/null || true
+done
 systemctl --quiet enable containerd.service kubelet.service kubedrill-cni.path kubedrill-cni-first.path kubedrill-boot.service kubedrill-address.service \
     systemd-networkd.service ssh.service
-systemctl --quiet disable haproxy.service chrony.service networking.service 2>/dev/null || true
 # A laboratory's nodes change when they are told to, and their disk is not theirs to look after.
 systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer fstrim.timer e2scrub_all.timer e2scrub_reap.service \
-    dpkg-db-backup.timer man-db.timer nftables.service systemd-resolved.service systemd-timesyncd.service getty@tty1.service \
+    dpkg-db-backup.timer man-db.timer motd-news.timer nftables.service systemd-resolved.service systemd-timesyncd.service getty@tty1.service \
     serial-getty@ttyS0.service
 # Modules that systemd asks for in case a computer has what they are for.
 for module in configfs dm_mod drm efi_pstore fuse loop; do systemctl --quiet mask "modprobe@$module.service"; done

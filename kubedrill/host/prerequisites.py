@@ -25,6 +25,14 @@ def program_path(program: str) -> str | None:
     return shutil.which(program) or shutil.which(program, path=_SYSTEM_PATH)
 
 
+def with_system_path() -> dict[str, str]:
+    """Return the environment in which a command finds the programs for root, too.
+
+    On Debian, an ordinary user's PATH lacks their directories, and `paths.as_root` keeps that PATH.
+    """
+    return {"PATH": f"{os.environ.get('PATH', os.defpath)}:{_SYSTEM_PATH}"}
+
+
 def path_exists(pattern: str) -> bool:
     """Return whether an absolute path exists. '*' matches anything."""
     return any(Path("/").glob(pattern.lstrip("/")))

@@ -10,7 +10,7 @@ from pathlib import Path
 from filelock import FileLock
 
 from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.host import facts, libvirtd
+from kubedrill.host import facts, libvirtd, prerequisites
 from kubedrill.images.store import Store
 from kubedrill.system import paths, shell
 
@@ -73,7 +73,8 @@ def ensure(
         make = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", store.kubernetes, "-O", "^has_journal", "-m", "0"]
         target.parent.mkdir(parents=True, exist_ok=True)
         unfinished.unlink(missing_ok=True)
-        shell.run([*make, "-d", str(source), str(unfinished), f"{round(used * _MORE) + _ROOM_MIB}M"])
+        size = f"{round(used * _MORE) + _ROOM_MIB}M"
+        shell.run([*make, "-d", str(source), str(unfinished), size], env=prerequisites.with_system_path())
         # vagrant-libvirt attaches the disk without <readonly/>. So QEMU, which may run as a user of its own, opens it
         # for writing. VMs mount it read-only.
         unfinished.chmod(0o644)

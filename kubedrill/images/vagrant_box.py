@@ -16,15 +16,16 @@ from typing import Literal, get_args
 from filelock import FileLock
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
-from kubedrill.host import cache, facts
-from kubedrill.images import components, digest, node_image, rootfs
+from kubedrill.host import cache, facts, prerequisites
+from kubedrill.images import box_kernel, components, digest, node_image, rootfs
 from kubedrill.system import paths, shell
 
 # Size that the disk of a VM can grow to. The file system has this size from the start, so that nothing must grow at
 # boot.
 DISK_GIB = 20
 LABEL = "kubedrill"
-KERNELS = {"debian": "linux-image-{architecture}", "ubuntu": "linux-image-generic"}
+# Ubuntu's 'virtual' is the kernel of its cloud images: 'generic' without the firmware and drivers of real hardware.
+KERNELS = {"debian": "linux-image-{architecture}", "ubuntu": "linux-image-virtual"}
 _ARCHITECTURES = {"x86_64": "amd64"}
 GRUB = Path("/usr/lib/grub/i386-pc")
 # The boot loader is between the partition table and the first partition. `grub_script` is its only configuration.
@@ -44,7 +45,15 @@ COMMAND_LINE = (
     "systemd.unified_cgroup_hierarchy=1 tsc=reliable norandmaps mitigations=off apparmor=0 selinux=0 audit=0 "
     "nowatchdog no_timer_check psi=0"
 )
-_MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot")
+_MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot", "serial", "terminal")
+# A kernel that does not depend on initramfs-tools may be set up before that package, and then gets no initramfs.
+_CREATE_INITRAMFS = """\
+for kernel in "$1"/boot/vmlinuz-*; do
+    version=${kernel##*/vmlinuz-}
+    if [ -e "$kernel" ] && [ ! -e "$1/boot/initrd.img-$version" ]; then
+        chroot "$1" update-initramfs -c -k "$version" || exit
+    fi
+done"""
 
 Say = Callable[[str], None]
 Kind = Literal["libvirt", "virtualbox"]
@@ -91,7 +100,7 @@ def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt"
     programs = [components.key(components.load(part), compiler) for part in (*node_image.RUNTIME, node_image.CNI)]
     scripts = [(images / name).read_text() for name in ("box.sh", "box-initramfs.conf", "box-initramfs.modules")]
     trees = [digest.of_tree(images / "files"), digest.of_tree(images / "box")]
-    settings = [COMMAND_LINE, *_MODULES, str(DISK_GIB), *([] if kind == "libvirt" else [kind])]
+    settings = [grub_script(), *_MODULES, str(DISK_GIB), *([] if kind == "libvirt" else [kind])]
     return digest.content_address(rootfs.key(suite, packages(suite, machine)), *programs, *scripts, *trees, *settings)
 
 
@@ -131,13 +140,14 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
             return found
         _check(kind)
         base = rootfs.build(suite, say, extra=packages(suite, machine), hooks=_initramfs_hooks())
-        programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
-        plugins = components.build(node_image.CNI, compiler, say)
-        say("building the box")
-        began = time.monotonic()
         with cache.workplace(folder) as place:
             try:
-                _build(place, base, programs, plugins, kind)
+                kernel = _unpack(base, place / "root")
+                programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
+                plugins = components.build(node_image.CNI, compiler, say)
+                say(f"building the box: {suite.distribution} {suite.codename} with Linux {kernel.version}")
+                began = time.monotonic()
+                _build(place, kernel, programs, plugins, kind)
             except CommandFailed as error:
                 raise BuildFailed(
                     "the box could not be built", evidence=error.evidence, todo=["see images/box.sh and images/box/"]
@@ -163,9 +173,10 @@ def boot_sectors(boot: bytes, core: bytes) -> bytes:
     return boot[:440] + bytes(_SECTOR - 440) + core
 
 
-def grub_script() -> str:
-    """Return the boot loader's configuration: one kernel, no menu."""
-    return f"set root=(hd0,msdos1)\nlinux /vmlinuz {COMMAND_LINE}\ninitrd /initrd.img\nboot\n"
+def grub_script(kernel: str = "/vmlinuz", initramfs: str = "/initrd.img") -> str:
+    """Return the boot loader's configuration: one kernel, no menu, and messages on the serial console."""
+    console = "serial --unit=0 --speed=115200\nterminal_output serial\n"
+    return f"{console}set root=(hd0,msdos1)\nlinux {kernel} {COMMAND_LINE}\ninitrd {initramfs}\nboot\n"
 
 
 def metadata(kind: Kind = "libvirt") -> str:
@@ -188,7 +199,14 @@ def _check(kind: Kind) -> None:
             evidence=["files of all owners are written into its file system"],
             todo=[f"run: {paths.as_root('invoke build --box')}"],
         )
-    tools = ["grub-mkimage", "sfdisk", "mke2fs", "ssh-keygen", *(["qemu-img"] if kind == "libvirt" else [])]
+    tools = [
+        "grub-mkimage",
+        "grub-fstest",
+        "sfdisk",
+        "mke2fs",
+        "ssh-keygen",
+        *(["qemu-img"] if kind == "libvirt" else []),
+    ]
     lacking = [name for name in tools if not _which(name)]
     if lacking or not (GRUB / "boot.img").exists():
         raise MissingPrerequisite(
@@ -204,14 +222,47 @@ def _initramfs_hooks() -> list[str]:
         '--essential-hook=mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/usr/share/initramfs-tools/modules.d"',
         f"--essential-hook=upload {images / 'box-initramfs.conf'} /etc/initramfs-tools/conf.d/kubedrill",
         f"--essential-hook=upload {images / 'box-initramfs.modules'} /usr/share/initramfs-tools/modules.d/kubedrill",
+        f"--customize-hook={_CREATE_INITRAMFS}",
     ]
 
 
-def _build(place: Path, base: Path, programs: list[Path], plugins: Path, kind: Kind) -> None:
-    images, root, disk = paths.repository() / "images", place / "root", place / "disk.raw"
+def _unpack(base: Path, root: Path) -> box_kernel.Kernel:
+    """Unpack the rootfs, and return its kernel.
+
+    Raises:
+        BuildFailed: a VM would not boot. The rootfs is removed from the cache, so that the next build makes a new one.
+    """
     root.mkdir()
     unpack = ["tar", "--extract", "--file", str(base), "--directory", str(root), "--numeric-owner"]
     shell.run([*unpack, "--preserve-permissions", "--xattrs", "--xattrs-include=*"])
+    images = paths.repository() / "images"
+    try:
+        kernel = box_kernel.find(root)
+        box_kernel.require_drivers(
+            root,
+            kernel,
+            lambda initramfs: _run_in(root, ["lsinitramfs", initramfs]).splitlines(),
+            early=rootfs.packages((images / "box-initramfs.modules").read_text()),
+            later=rootfs.packages((images / "box/etc/modules-load.d/kubedrill.conf").read_text()),
+        )
+    except BuildFailed as error:
+        base.unlink()
+        todo = [
+            f"see what mmdebstrap installed: {paths.state() / 'build-rootfs.log'}",
+            "or use containers, which need no kernel of their own: invoke up",
+        ]
+        raise BuildFailed(error.what, evidence=error.evidence, todo=todo) from error
+    return kernel
+
+
+def _run_in(root: Path, argv: list[str], stdin: str | None = None) -> str:
+    """Run a program of the box, and return its output. This host's TMPDIR may be missing in the box."""
+    env = {**prerequisites.with_system_path(), "TMPDIR": "/tmp", "LC_ALL": "C"}
+    return shell.run(["chroot", str(root), *argv], stdin=stdin, env=env).stdout
+
+
+def _build(place: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins: Path, kind: Kind) -> None:
+    images, root, disk = paths.repository() / "images", place / "root", place / "disk.raw"
     for source, target in (
         (images / "files", ""),
         (images / "box", ""),
@@ -222,9 +273,17 @@ def _build(place: Path, base: Path, programs: list[Path], plugins: Path, kind: K
         shell.run(["cp", "--recursive", "--preserve=mode", "--no-target-directory", str(source), str(root / target)])
     shell.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "kubedrill box", "-f", str(place / "key")])
     shutil.copy(images / "box.sh", root / "box.sh")
-    shell.run(["chroot", str(root), "/bin/sh", "/box.sh"], stdin=(place / "key.pub").read_text())
+    _run_in(root, ["/bin/sh", "/box.sh"], stdin=(place / "key.pub").read_text())
     (root / "box.sh").unlink()
-    _write_disk(root, disk)
+    _write_disk(root, disk, kernel)
+    # GRUB has its own driver for ext4, which may not know a feature that this host's mke2fs turns on.
+    for file in (kernel.image, kernel.initramfs):
+        shell.run(["grub-fstest", str(disk), "cmp", f"(loop0,msdos1){file}", f"{root}{file}"])
+    _pack(place, disk, kind)
+
+
+def _pack(place: Path, disk: Path, kind: Kind) -> None:
+    """Turn a disk into the file `box`."""
     files = _appliance(place, disk) if kind == "virtualbox" else _image(place, disk)
     disk.unlink()
     (place / "metadata.json").write_text(metadata(kind))
@@ -260,17 +319,19 @@ def _appliance(place: Path, disk: Path) -> list[str]:
     return ["box.ovf", *(file.name for file in place.glob("box-disk*.vmdk"))]
 
 
-def _write_disk(root: Path, disk: Path) -> None:
+def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
     """Write a disk with one partition. mke2fs copies the files into the file system, so nothing must be mounted."""
     with disk.open("wb") as opened:
         opened.truncate(DISK_GIB << 30)
-    shell.run(["sfdisk", "--quiet", str(disk)], stdin=f"label: dos\nstart={_FIRST_SECTOR}, type=83, bootable\n")
+    env = prerequisites.with_system_path()
+    table = f"label: dos\nstart={_FIRST_SECTOR}, type=83, bootable\n"
+    shell.run(["sfdisk", "--quiet", str(disk)], stdin=table, env=env)
     size = (DISK_GIB << 20) - _FIRST_SECTOR * _SECTOR // 1024
     options = f"offset={_FIRST_SECTOR * _SECTOR},lazy_itable_init=1,lazy_journal_init=1"
     make = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", LABEL, "-i", "65536", "-m", "1", "-d", str(root), "-E", options]
-    shell.run([*make, str(disk), f"{size}k"])
+    shell.run([*make, str(disk), f"{size}k"], env=env)
     script, core = root.parent / "grub.cfg", root.parent / "core.img"
-    script.write_text(grub_script())
+    script.write_text(grub_script(kernel.image, kernel.initramfs))
     image = ["grub-mkimage", "--directory", str(GRUB), "--format", "i386-pc", "--prefix", "(hd0,msdos1)/boot/grub"]
     shell.run([*image, "--config", str(script), "--output", str(core), *_MODULES])
     begin = boot_sectors((GRUB / "boot.img").read_bytes(), core.read_bytes())
@@ -281,4 +342,4 @@ def _write_disk(root: Path, disk: Path) -> None:
 
 
 def _which(program: str) -> str | None:
-    return shutil.which(program) or shutil.which(program, path="/usr/sbin:/sbin")
+    return prerequisites.program_path(program)

@@ -29,18 +29,18 @@ def test_a_boot_loader_that_is_too_big_is_refused() -> None:
 
 def test_it_boots_the_file_system_by_its_label_without_a_menu() -> None:
     lines = vagrant_box.grub_script().splitlines()
-    assert [line.split()[0] for line in lines] == ["set", "linux", "initrd", "boot"]
-    assert f"root=LABEL={vagrant_box.LABEL}" in lines[1]
-    assert "console=ttyS0" in lines[1]
+    assert [line.split()[0] for line in lines] == ["serial", "terminal_output", "set", "linux", "initrd", "boot"]
+    assert f"root=LABEL={vagrant_box.LABEL}" in lines[3]
+    assert "console=ttyS0" in lines[3]
 
 
 @pytest.mark.parametrize(
-    ("distribution", "kernel"), [("debian", "linux-image-amd64"), ("ubuntu", "linux-image-generic")]
+    ("distribution", "kernel"), [("debian", "linux-image-amd64"), ("ubuntu", "linux-image-virtual")]
 )
 def test_it_has_a_kernel_and_a_way_in(distribution: str, kernel: str) -> None:
     found = vagrant_box.packages(replace(SUITE, distribution=distribution), "x86_64")
     assert found[0] == kernel
-    assert "openssh-server" in found
+    assert {"openssh-server", "initramfs-tools"} <= set(found)
 
 
 def test_none_is_made_where_computers_are_no_pcs() -> None:

@@ -1,0 +1,114 @@
+"""Find the kernel and the initramfs among a box's files, and check that they can boot a VM.
+
+Distributions differ in where they link these files, in which drivers they build into the kernel,
+and in how they compress the others. So nothing here depends on the distribution's name.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from kubedrill.errors import BuildFailed
+
+_MODULE = re.compile(r"([^/\s]+)\.ko(?:\.\w+)?$")
+
+
+@dataclass(frozen=True)
+class Kernel:
+    """Kernel that is installed in a box. Its paths are those inside the box."""
+
+    version: str
+
+    @property
+    def image(self) -> str:
+        """Path of the kernel itself."""
+        return f"/boot/vmlinuz-{self.version}"
+
+    @property
+    def initramfs(self) -> str:
+        """Path of the kernel's initramfs."""
+        return f"/boot/initrd.img-{self.version}"
+
+
+def find(root: Path) -> Kernel:
+    """Return the newest kernel among a box's files.
+
+    Raises:
+        BuildFailed: there is no kernel, or the kernel has no initramfs.
+    """
+    boot = root / "boot"
+    files = sorted(file.name for file in boot.glob("*") if _has_content(file))
+    evidence = [f"/boot has: {', '.join(files) or 'no files'}"]
+    versions = [name.removeprefix("vmlinuz-") for name in files if name.startswith("vmlinuz-")]
+    if not versions:
+        raise BuildFailed("the box has no kernel, so it would not boot", evidence=evidence)
+    kernel = Kernel(max(versions, key=_numbers))
+    if Path(kernel.initramfs).name not in files:
+        raise BuildFailed(
+            f"the box has no initramfs for Linux {kernel.version}, so it would not boot",
+            evidence=evidence,
+        )
+    return kernel
+
+
+def require_drivers(
+    root: Path,
+    kernel: Kernel,
+    list_initramfs: Callable[[str], Sequence[str]],
+    *,
+    early: Iterable[str],
+    later: Iterable[str],
+) -> None:
+    """Raise if the kernel cannot reach its disk, or lacks a module that a node loads.
+
+    Args:
+        list_initramfs: returns the files in the initramfs that has this path inside the box.
+        early: the modules that must be in the kernel or in the initramfs.
+        later: the modules that may also be on the disk.
+
+    Raises:
+        BuildFailed: a module is missing, or the initramfs has no /init.
+    """
+    directory = root / "lib/modules" / kernel.version
+    built_in = _module_names(_lines(directory / "modules.builtin"))
+    packed = [file.removeprefix("./") for file in list_initramfs(kernel.initramfs)]
+    missing = _missing(early, built_in | _module_names(packed))
+    if "init" not in packed:
+        missing.append("/init")
+    if missing:
+        raise BuildFailed(
+            f"Linux {kernel.version} could not reach the box's disk, so the box would not boot",
+            evidence=[f"neither in the kernel nor in {kernel.initramfs}: {', '.join(missing)}"],
+        )
+    installed = [line.partition(":")[0] for line in _lines(directory / "modules.dep")]
+    if missing := _missing(later, built_in | _module_names(installed)):
+        raise BuildFailed(
+            f"the box's Linux {kernel.version} lacks modules that a node needs",
+            evidence=[f"missing: {', '.join(missing)}"],
+        )
+
+
+def _has_content(file: Path) -> bool:
+    # An absolute link would lead to a file of the host.
+    return not file.is_symlink() and file.is_file() and file.stat().st_size > 0
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", version)]
+
+
+def _lines(file: Path) -> list[str]:
+    return file.read_text().splitlines() if file.exists() else []
+
+
+def _module_names(files: Iterable[str]) -> set[str]:
+    """Return the modules among files. Linux takes '-' and '_' in a module's name for the same."""
+    matches = (_MODULE.search(file) for file in files)
+    return {match[1].replace("-", "_") for match in matches if match}
+
+
+def _missing(wanted: Iterable[str], present: set[str]) -> list[str]:
+    return [name for name in wanted if name.replace("-", "_") not in present]
