@@ -64,6 +64,8 @@ def _collect(node: Node, folder: Path) -> list[str]:
             (folder / name).write_text(read())
         except KubedrillError as error:
             problems.append(f"{node.name}: {name}: {error.what}")
+        except OSError as error:
+            problems.append(f"{node.name}: {name}: {error}")
     packed = _pack_trees(node)
     for tree in _TREES:
         try:

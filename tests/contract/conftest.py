@@ -16,8 +16,8 @@ from kubedrill.images.build import AUTO
 from kubedrill.providers.base import Node
 from kubedrill.terminal.console import Console
 
-# What takes no second VM and no boot but the first: the short part, a few minutes under software emulation.
-SHORT = ("TestNetwork", "TestRun", "TestFiles")
+# What takes no boot of Linux but the first: the short part, a few minutes under software emulation.
+SHORT = ("TestNetwork", "TestRun", "TestFiles", "TestBoxWithoutKernel")
 KINDS = {"fake": fake, "docker": docker, "vagrant": vagrant, "kubernetes": pods}
 
 

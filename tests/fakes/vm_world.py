@@ -96,6 +96,12 @@ class FakeVirsh:
         self.world.copying(domain)
         copy.write_text(self.world.disks[domain])
 
+    def copy_file(self, file: Path, copy: Path) -> None:
+        copy.write_bytes(file.read_bytes())
+
+    def release_directory(self, directory: Path) -> None:
+        self.world.said.append(f"release {directory.name}")
+
     def restore_disk(self, domain: str, copy: Path) -> None:
         assert self.state(domain) == "stopped"
         self.world.copying(domain)

@@ -47,6 +47,14 @@ class Hypervisor(Protocol):
         """Copy the own disk of a stopped VM to a new file."""
         ...
 
+    def copy_file(self, file: Path, copy: Path) -> None:
+        """Copy a file that the hypervisor has written for a VM, even if this user cannot open it."""
+        ...
+
+    def release_directory(self, directory: Path) -> None:
+        """Remove what an interrupted `copy_file` from this directory has left in the hypervisor."""
+        ...
+
     def restore_disk(self, domain: str, copy: Path) -> None:
         """Replace the own disk of a stopped VM by a file of `save_disk`, which stays as it is."""
         ...

@@ -7,15 +7,17 @@ import shlex
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path, PurePosixPath
 
-from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound
+from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound, TimedOut
 from kubedrill.providers.base import File, NamedNode, Observer, State
 from kubedrill.providers.files import read_pieces, tar_of
 from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.providers.vagrant import state
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.offline_disk import Offline
+from kubedrill.providers.vagrant.serial_console import SerialConsole
 from kubedrill.providers.vagrant.spec import BOOT_TIMEOUT, Vm
 from kubedrill.providers.vagrant.ssh import Ssh, Unreachable
 from kubedrill.providers.vagrant.vagrant_cli import Machines
@@ -38,6 +40,7 @@ class VagrantNode(NamedNode):
         super().__init__(vm.name, vm.role, vm.address, observer)
         self._folder, self._vm, self._hypervisor = folder, vm, hypervisor
         self._ssh = Ssh(vm.address, [folder / "id_ed25519", folder / "box.key"], folder / f"{vm.name}.known")
+        self._console = SerialConsole(folder, vm.name, hypervisor)
 
     def state(self) -> State:
         """Return whether the node is running, paused or stopped."""
@@ -96,8 +99,7 @@ class VagrantNode(NamedNode):
     def console(self) -> str:
         """Return what the kernel and the first process wrote on the serial console since the VM was switched on."""
         self.state()
-        file = self._folder / f"{self.name}.console"
-        return file.read_text(errors="replace") if file.exists() else ""
+        return self._console.read()
 
     def read_tree(self, path: str) -> bytes:
         """Return a tar of a file or folder in the node. Works on a stopped node too."""
@@ -144,6 +146,7 @@ class VagrantNode(NamedNode):
         if now == "stopped":
             self._ssh.forget()
             self._offline().forget()
+            self._console.clear()
             self._hypervisor.start_network(state.load(self._folder).network)
             self._hypervisor.act("start", self._vm.domain)
         self._wait_for_ssh()
@@ -201,7 +204,8 @@ class VagrantNode(NamedNode):
         return {"KUBECONFIG": "/etc/kubernetes/admin.conf"} if self.role == "control-plane" else {}
 
     def _offline(self) -> Offline:
-        return Offline(self._hypervisor.disk(self._vm.domain), self._folder, self.name)
+        download = partial(self._hypervisor.save_disk, self._vm.domain)
+        return Offline(self._hypervisor.disk(self._vm.domain), self._folder, self.name, download=download)
 
     def _copy_in(self, source: Path, script: str) -> None:
         with self._answering():
@@ -212,19 +216,24 @@ class VagrantNode(NamedNode):
     def _wait_for_ssh(self) -> None:
         def answers() -> bool:
             if self.state() != "running":
-                raise KubedrillError(
-                    f"{self.name} shut down while it booted", evidence=self.console().splitlines()[-5:]
-                )
-            return self._ssh.command(["true"], timeout=60).status == 0
+                raise KubedrillError(f"{self.name} shut down while it booted", evidence=self._console.last_lines())
+            try:
+                return self._ssh.command(["true"], timeout=60).status == 0
+            except Unreachable:
+                self._console.require_booting()
+                raise
 
-        until(
-            answers,
-            lambda there: (there, "ssh responds" if there else "no ssh yet"),
-            within=BOOT_TIMEOUT,
-            every=1,
-            what=f"the boot of {self.name}",
-            transient=(Unreachable, CommandFailed),
-        )
+        try:
+            until(
+                answers,
+                lambda there: (there, "ssh responds" if there else "no ssh yet"),
+                within=BOOT_TIMEOUT,
+                every=1,
+                what=f"the boot of {self.name}",
+                transient=(Unreachable, CommandFailed),
+            )
+        except TimedOut as error:
+            raise TimedOut(error.what, evidence=[*error.evidence, *self._console.last_lines()]) from error
 
     def _running(self) -> None:
         now = self.state()

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import tarfile
 import tempfile
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path, PurePosixPath
 
 from kubedrill.errors import KubedrillError, NotFound
+from kubedrill.host import prerequisites
 from kubedrill.providers.files import read_pieces
 from kubedrill.system import shell
 
@@ -23,10 +26,20 @@ class Offline:
     Args:
         disk: the file of the disk. Its suffix names the format; without a known suffix, the format is qcow2.
         folder: gets a copy of the file system, which is renewed only if the disk is newer.
+        download: copies the disk to a file, if this user cannot open it. libvirt keeps disks for root alone.
     """
 
-    def __init__(self, disk: Path, folder: Path, name: str, run: Callable[..., shell.Result] = shell.run) -> None:
-        self._disk, self._copy, self._name, self._run = disk, folder / f"{name}.offline", name, run
+    def __init__(
+        self,
+        disk: Path,
+        folder: Path,
+        name: str,
+        run: Callable[..., shell.Result] = shell.run,
+        *,
+        download: Callable[[Path], None] | None = None,
+    ) -> None:
+        self._disk, self._copy, self._name, self._download = disk, folder / f"{name}.offline", name, download
+        self._run = partial(run, env=prerequisites.with_system_path())
 
     def tree(self, path: str) -> bytes:
         """Return a tar of a file or folder, named after the last part of the path.
@@ -74,7 +87,13 @@ class Offline:
         if self._copy.exists() and self._copy.stat().st_mtime > self._disk.stat().st_mtime:
             return self._copy
         kind = self._disk.suffix.lstrip(".") if self._disk.suffix in (".vmdk", ".vdi") else "qcow2"
-        image = f"driver=raw,offset={OFFSET},file.driver={kind},file.file.driver=file,file.file.filename={self._disk}"
-        self._run(["qemu-img", "convert", "--image-opts", "-O", "raw", image, str(self._copy)], timeout=600)
-        self._run(["e2fsck", "-p", "-E", "journal_only", str(self._copy)], check=False, timeout=300)
+        with tempfile.TemporaryDirectory(prefix=".disk-", dir=self._copy.parent) as place:
+            disk, unfinished = self._disk, Path(place, "file-system")
+            if self._download and not os.access(disk, os.R_OK):
+                disk = Path(place, "disk")
+                self._download(disk)
+            image = f"driver=raw,offset={OFFSET},file.driver={kind},file.file.driver=file,file.file.filename={disk}"
+            self._run(["qemu-img", "convert", "--image-opts", "-O", "raw", image, str(unfinished)], timeout=600)
+            self._run(["e2fsck", "-p", "-E", "journal_only", str(unfinished)], check=False, timeout=300)
+            unfinished.replace(self._copy)
         return self._copy

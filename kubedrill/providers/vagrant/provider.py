@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from ipaddress import IPv4Network
 from pathlib import Path
 
@@ -20,6 +20,7 @@ from kubedrill.providers.nodes import in_order
 from kubedrill.providers.vagrant import checkpoints, state
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.node import VagrantNode
+from kubedrill.providers.vagrant.serial_console import BootStopped, SerialConsole
 from kubedrill.providers.vagrant.spec import FILE, Driver, Vm, VmCluster, network_xml
 from kubedrill.providers.vagrant.vagrant_cli import Machines
 from kubedrill.providers.vagrant.virsh import Virsh
@@ -32,6 +33,8 @@ DRIVER = "vm-driver"
 DRIVERS = ("auto", "kvm", "emulation", "virtualbox")
 # Seconds that the import of a box into libvirt's pool may take. The import took 10 s when measured.
 _IMPORT = 1800
+# Seconds between two looks at the console of a booting VM.
+_CONSOLE_EVERY = 2
 
 
 class VagrantProvider:
@@ -164,6 +167,7 @@ class VagrantProvider:
         kept = state.load(folder)
         if self._hypervisor(kept).remove_network(kept.network) or kept.driver == "virtualbox":
             removed.append(f"network {kept.network}")
+        self._hypervisor(kept).release_directory(folder)
         shutil.rmtree(folder)
         return removed
 
@@ -244,32 +248,48 @@ class VagrantProvider:
                 link.symlink_to(box)
         kept = state.load(folder)
         machines, hypervisor = Machines(folder, kept.vagrants_provider), self._hypervisor(kept)
-        if kept.driver == "virtualbox":
-            # Vagrant itself creates these one at a time. At once, each would get a host-only network of its own.
-            with file_lock(paths.state() / "virtualbox.lock"):
-                machines.up(vm.name)
-            return
-        if hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
-            machines.up(vm.name)
-            return
-        with ThreadPoolExecutor(max_workers=1) as pool:
-            with file_lock(paths.state() / f"box-{vm.box}.lock"):
+        console = SerialConsole(folder, vm.name, hypervisor)
+        console.clear()
+        with contextlib.ExitStack() as stack:
+            if kept.driver == "virtualbox":
+                # Vagrant itself creates these one at a time. At once, each would get a host-only network of its own.
+                stack.enter_context(file_lock(paths.state() / "virtualbox.lock"))
+            pool = stack.enter_context(ThreadPoolExecutor(max_workers=1))
+            if kept.driver == "virtualbox" or hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
                 up = pool.submit(machines.up, vm.name)
-                until(
-                    lambda: up.done() or hypervisor.exists(vm.domain),
-                    lambda there: (there, "not created yet"),
-                    within=_IMPORT,
-                    every=0.5,
-                    what=f"the VM {vm.domain}",
-                    transient=(KubedrillError,),
-                )
-            up.result()
+            else:
+                with file_lock(paths.state() / f"box-{vm.box}.lock"):
+                    up = pool.submit(machines.up, vm.name)
+                    until(
+                        lambda: up.done() or hypervisor.exists(vm.domain),
+                        lambda there: (there, "not created yet"),
+                        within=_IMPORT,
+                        every=0.5,
+                        what=f"the VM {vm.domain}",
+                        transient=(KubedrillError,),
+                    )
+            try:
+                _await_boot(up, console)
+            except BootStopped:
+                hypervisor.remove(vm.domain)  # Vagrant would wait for it for ten minutes
+                raise
 
     def _time(self, folder: Path, node: Node) -> None:
         file = folder / "slowness"
         with file_lock(f"{file}.lock"):
             if not file.exists():
                 file.write_text(f"{speed.measure_processor(node)}\n")
+
+
+def _await_boot(up: Future[None], console: SerialConsole) -> None:
+    """Wait until Vagrant has started a VM. Every error has the last lines of the VM's console."""
+    while not wait([up], timeout=_CONSOLE_EVERY).done:
+        console.require_booting()
+    try:
+        up.result()
+    except KubedrillError as error:
+        error.evidence += tuple(console.last_lines())
+        raise
 
 
 def _vm(spec: NodeSpec) -> Vm:

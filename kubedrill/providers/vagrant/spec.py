@@ -206,6 +206,8 @@ def _libvirt(cluster: VmCluster, vm: Vm, folder: Path) -> dict[str, Any]:
     # The plug-in accepts no processor features without a processor model. An additional option works, because QEMU uses
     # the last one of several.
     arguments = ["-cpu", ",".join(["max", *(f"-{feature}" for feature in _COSTLY)])] if emulated else []
+    # With this, the firmware writes to the serial console, as does a boot loader that knows only a screen.
+    arguments += ["-machine", "graphics=off"]
     disks = [
         {
             "path": Path(path).name,

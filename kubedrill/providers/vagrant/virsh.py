@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 import tempfile
 from collections.abc import Callable, Sequence
@@ -12,6 +13,7 @@ from kubedrill.host.libvirtd import POOL, URI
 from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.system import shell
+from kubedrill.system.locks import file_lock
 
 _SECONDS = 60
 # Seconds to copy a disk of up to 20 GiB.
@@ -27,6 +29,10 @@ _STATES: dict[str, State] = {
     "shut off": "stopped",
     "crashed": "stopped",
 }
+
+
+def _pool_of(directory: Path) -> str:
+    return f"kubedrill-{hashlib.sha256(bytes(directory)).hexdigest()[:10]}"
 
 
 class Virsh:
@@ -61,6 +67,21 @@ class Virsh:
     def save_disk(self, domain: str, copy: Path) -> None:
         """Copy the own disk of a stopped VM. It holds only what differs from the box."""
         self._ask("vol-download", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY)
+
+    def copy_file(self, file: Path, copy: Path) -> None:
+        """Copy a file of a cluster's directory. libvirt serves only volumes, so the directory is a pool meanwhile."""
+        pool = _pool_of(file.parent)
+        with file_lock(file.parent / "pool.lock"):
+            self.release_directory(file.parent)
+            try:
+                self._ask("pool-create-as", pool, "dir", "--target", str(file.parent))
+                self._ask("vol-download", "--pool", pool, file.name, str(copy))
+            finally:
+                self.release_directory(file.parent)
+
+    def release_directory(self, directory: Path) -> None:
+        """Remove the pool of `copy_file`, which a killed process may have left. Its files stay."""
+        self._ask("pool-destroy", _pool_of(directory), check=False)
 
     def restore_disk(self, domain: str, copy: Path) -> None:
         """Overwrite the own disk of a stopped VM. Its file does not shrink: qcow2 ignores what follows its end."""

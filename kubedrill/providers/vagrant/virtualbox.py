@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import shutil
 import uuid
 from collections.abc import Callable
 from ipaddress import IPv4Network
@@ -87,6 +88,16 @@ class VBox:
         """Copy the own disk of a stopped VM. VirtualBox forgets the copy, so that it can be deleted like any file."""
         self._ask("clonemedium", "disk", str(self.disk(domain)), str(copy), "--format", "VDI", timeout=_COPY)
         self._ask("closemedium", "disk", str(copy))
+
+    def copy_file(self, file: Path, copy: Path) -> None:
+        """Copy a file of a VM. VirtualBox runs as the user, and can read no more than the user."""
+        try:
+            shutil.copyfile(file, copy)
+        except OSError as error:
+            raise KubedrillError(f"{file} cannot be read", evidence=[str(error)]) from error
+
+    def release_directory(self, directory: Path) -> None:
+        """Do nothing: `copy_file` leaves nothing in VirtualBox."""
 
     def restore_disk(self, domain: str, copy: Path) -> None:
         """Attach a new clone of the copy instead of a stopped VM's own disk, and delete that disk."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import tarfile
 from io import BytesIO
@@ -74,9 +75,22 @@ def test_it_is_copied_once_for_each_time_that_it_ran(offline: Offline, tmp_path:
     assert not copy.exists()
 
 
+@needs_tools
+@pytest.mark.usefixtures("offline")
+def test_an_ordinary_user_gets_it_from_the_hypervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such a user cannot open the disk, and on Debian has no sbin on the PATH."""
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    disk = tmp_path / "disk.img"
+    offline = Offline(tmp_path / "closed.img", tmp_path, "lab", run, download=lambda copy: shutil.copy(disk, copy))
+    with tarfile.open(fileobj=BytesIO(offline.tree("/var/lib"))) as tar:
+        assert "lib/secret" in tar.getnames()
+    assert not list(tmp_path.glob(".*"))
+
+
 def test_the_lines_of_a_vm_without_a_journal(tmp_path: Path) -> None:
     disk = tmp_path / "disk.img"
     disk.touch()
+    os.utime(disk, (0, 0))
     (tmp_path / "lab.offline").touch()
     said = Result(0, "", "/var/log/journal: File not found by ext2_lookup\n")
     with pytest.raises(NotFound):

@@ -132,7 +132,7 @@ class TestStates:
         node.kill()
 
         class FakeOffline:
-            def __init__(self, disk: Path, folder: Path, name: str) -> None:
+            def __init__(self, disk: Path, folder: Path, name: str, **_: object) -> None:
                 self.name = name
 
             def stream_tree(self, path: str) -> Iterator[bytes]:

@@ -184,6 +184,7 @@ def test_a_cluster_goes_with_all_that_it_has(world: World) -> None:
     assert list(said) == ["node lab-worker-1", "node lab-worker-2", "network kubedrill-lab"]
     assert (world.vms, world.networks, list(provider.clusters())) == ({}, {}, [])
     assert not (world.home / "lab").exists()
+    assert "release lab" in world.said
     assert list(provider.remove_cluster("lab")) == []
 
 

@@ -81,7 +81,8 @@ def test_features_are_whole_elements_as_vagrants_plug_in_writes_them() -> None:
 
 @pytest.mark.parametrize("driver", ["kvm", "qemu"])
 def test_an_emulated_processor_lacks_what_it_is_faster_without(driver: Driver) -> None:
-    words = machine(driver, 0)["libvirt"]["arguments"]
+    *words, option, value = machine(driver, 0)["libvirt"]["arguments"]
+    assert (option, value) == ("-machine", "graphics=off"), "the firmware writes to the serial console"
     if driver == "kvm":
         assert words == []
         return

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 from typing import Any
 
@@ -106,3 +107,17 @@ def test_a_volume_is_known_by_the_beginning_of_its_name() -> None:
     listed = " kubedrill-abc_vagrant_box_image_0_17_box_0.img   /pool/x\n"
     assert Virsh(Libvirt(vol_list=listed).run).has_volume("kubedrill-abc_vagrant_box_image")
     assert not Virsh(Libvirt(vol_list=listed).run).has_volume("kubedrill-abd_vagrant_box_image")
+
+
+@pytest.mark.parametrize("answer", ["", Result(1, "", "error: Storage volume not found\n")])
+def test_a_file_is_read_through_a_pool_that_does_not_stay(tmp_path: Path, answer: Result | str) -> None:
+    libvirt = Libvirt(vol_download=answer)
+    with contextlib.suppress(KubedrillError):
+        Virsh(libvirt.run).copy_file(tmp_path / "node.console", Path("/copy"))
+    pool = libvirt.asked[0].split()[1]
+    assert libvirt.asked == [
+        f"pool-destroy {pool}",
+        f"pool-create-as {pool} dir --target {tmp_path}",
+        f"vol-download --pool {pool} node.console /copy",
+        f"pool-destroy {pool}",
+    ]

@@ -1,0 +1,65 @@
+"""Read the serial console of a VM, and tell from it whether the boot has stopped."""
+
+from __future__ import annotations
+
+import re
+import tempfile
+from pathlib import Path
+
+from kubedrill.errors import KubedrillError
+from kubedrill.providers.vagrant.hypervisor import Hypervisor
+
+_SHOWN = 12
+# What each stage prints when it gives up, and then waits for a person.
+_DEAD_ENDS = (
+    ("No bootable device", "its firmware"),
+    ("grub rescue>", "its boot loader"),
+    ("(initramfs)", "its initramfs"),
+    ("end Kernel panic", "a kernel panic"),
+    ("in emergency mode", "systemd's emergency mode"),
+)
+# The firmware and the boot loader move the cursor and set colours.
+_ESCAPES = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-z]|c)")
+
+
+class BootStopped(KubedrillError):
+    """Boot of a VM that will not go on. The evidence is the end of the VM's console."""
+
+
+class SerialConsole:
+    """File into which the hypervisor writes a VM's serial console."""
+
+    def __init__(self, directory: Path, node: str, hypervisor: Hypervisor) -> None:
+        self._file, self._node, self._hypervisor = directory / f"{node}.console", node, hypervisor
+
+    def read(self) -> str:
+        """Return the whole text. libvirt creates the file for root alone, and reads it for others."""
+        try:
+            return self._file.read_text(errors="replace")
+        except FileNotFoundError:
+            return ""
+        except PermissionError:
+            with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+                copy = Path(directory, "console")
+                self._hypervisor.copy_file(self._file, copy)
+                return copy.read_text(errors="replace")
+
+    def clear(self) -> None:
+        """Remove the text of a stopped VM. Some versions of vagrant-libvirt would append to it."""
+        self._file.unlink(missing_ok=True)
+
+    def last_lines(self) -> list[str]:
+        """Return the last lines as evidence for an error, or why they cannot be read."""
+        try:
+            text = _ESCAPES.sub("", self.read())
+        except KubedrillError as error:
+            return [f"the console cannot be read: {error.what}"]
+        lines = ["".join(filter(str.isprintable, line)).strip() for line in text.splitlines()]
+        return [f"console: {line}" for line in lines if line][-_SHOWN:]
+
+    def require_booting(self) -> None:
+        """Raise BootStopped if the last lines show that the boot has stopped."""
+        lines = self.last_lines()
+        for message, stage in _DEAD_ENDS:
+            if any(message in line for line in lines):
+                raise BootStopped(f"{self._node} does not boot: it stopped in {stage}", evidence=lines)

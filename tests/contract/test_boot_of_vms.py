@@ -1,0 +1,69 @@
+"""A box that is built like Ubuntu's boots, and a VM that stops while it boots says where."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from place import Place
+
+from kubedrill.errors import KubedrillError
+from kubedrill.host import libvirtd
+from kubedrill.images import box_kernel, components, rootfs, vagrant_box
+from kubedrill.providers.vagrant.serial_console import BootStopped
+from kubedrill.providers.vagrant.virsh import Virsh
+from kubedrill.system import paths, shell
+
+pytestmark = pytest.mark.parametrize("place", [pytest.param("vagrant", marks=pytest.mark.vagrant)], indirect=True)
+
+
+@pytest.fixture
+def box(tmp_path: Path) -> Iterator[Path]:
+    """Name of a box file for this test alone. Vagrant's and libvirt's copies of the box are removed afterwards."""
+    file = tmp_path / f"kubedrill-test-{os.getpid()}.box"
+    yield file
+    shell.run(["vagrant", "box", "remove", "--force", file.stem], check=False)
+    for volume in libvirtd.IMAGES.glob(f"{file.stem}_*"):
+        volume.unlink()
+    Virsh().refresh()
+
+
+class TestBoxWithoutKernel:
+    def test_the_boot_loader_is_named_and_no_vm_is_left(self, place: Place, box: Path, tmp_path: Path) -> None:
+        (tmp_path / "root").mkdir()
+        vagrant_box._write_disk(tmp_path / "root", tmp_path / "disk", box_kernel.Kernel("6.1"))
+        vagrant_box._pack(tmp_path, tmp_path / "disk", "libvirt")
+        (tmp_path / "box").rename(box)
+        box.with_suffix(".key").touch()
+        cluster = place.cluster("no-kernel")
+        with pytest.raises(KubedrillError, match="it stopped in its boot loader") as caught:
+            place.provider.create_node(cluster, replace(place.spec(cluster, "load-balancer", 1), image=str(box)))
+        assert "/boot/vmlinuz-6.1' not found" in str(caught.value)
+        assert list(place.provider.nodes(cluster)) == []
+        assert not Virsh().exists(f"kubedrill-{cluster}-load-balancer-1")
+
+
+class TestLikeUbuntu:
+    def test_it_boots_until_its_initramfs_cannot_find_the_disk(
+        self, place: Place, box: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        (tmp_path / "components").symlink_to(paths.cache() / "components")
+        with monkeypatch.context() as patched:
+            patched.setattr(paths, "cache", lambda: tmp_path)
+            patched.setenv("PATH", str(paths.repository() / "tests/vms/like-ubuntu"), prepend=os.pathsep)
+            built = vagrant_box.ensure(rootfs.choose(), components.go_version(), lambda _: None)
+        built.file.rename(box)
+        built.key.rename(box.with_suffix(".key"))
+        cluster = place.cluster("like-ubuntu")
+        node = place.provider.create_node(cluster, replace(place.spec(cluster, "load-balancer", 1), image=str(box)))
+        node.run(["sh", "-c", "[ -L /boot/vmlinuz ] && [ ! -L /vmlinuz ]"])
+
+        node.run(["e2label", "/dev/vda1", "other"])
+        node.stop()
+        with pytest.raises(BootStopped, match="it stopped in its initramfs") as caught:
+            node.start()
+        assert "LABEL=kubedrill does not exist" in str(caught.value)
+        node.remove()
