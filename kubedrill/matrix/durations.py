@@ -51,5 +51,7 @@ def _kind(cluster: str) -> str:
 def _made(cluster: str, wanted: str) -> frozenset[str] | None:
     """Return what the nodes were beyond the settings (EMULATED, PACKAGES); None for another kind of cluster."""
     kind = _kind(cluster)
-    further = frozenset(kind.removeprefix(wanted).split())
+    # Other versions of the nodes' parts start a new trend, but hardly change how long a job takes.
+    words = kind.removeprefix(wanted).split()
+    further = frozenset(word for word in words if not word.startswith("parts="))
     return further if kind.startswith(wanted) and further <= {EMULATED, PACKAGES} else None

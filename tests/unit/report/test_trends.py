@@ -289,6 +289,8 @@ class TestSizes:
             ([*values(60, 120, 240), *values(9, 9, 9, cluster="3+2 docker iptables packages")], 0.15),
             ([*values(60, 120, 240), *values(9, 9, cluster="3+2 docker iptables packages")], None),
             ([*values(*[600] * 10), *values(*[60] * 10)], 1.0),
+            # As real clusters record it.
+            (values(60, 120, 240, cluster="3+2 docker iptables parts=0a1b2c3d"), 2.0),
         ],
     )
     def test_minutes_of_a_drill(self, found: list[Record], minutes: float | None) -> None:
