@@ -1,4 +1,5 @@
-# Every drill on every cluster of kubedrill/matrix/matrix.toml.
+# One night of kubedrill/matrix/matrix.toml: the drills of the mission, and what has its turn. A manual start runs everything.
+# The plan counts the minutes of every job here; a new job needs an estimate in [night.minutes].
 # Failed drills fail it, and so do crashes and drills without a verdict; if only busy cores left none, that is a warning.
 # The page is published where the repository's settings name "GitHub Actions" as the source of Pages.
 name: nightly
@@ -28,6 +29,7 @@ jobs:
     outputs:
       jobs: ${{ steps.plan.outputs.jobs }}
       builds: ${{ steps.plan.outputs.builds }}
+      slices: ${{ steps.plan.outputs.slices }}
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
@@ -37,12 +39,14 @@ jobs:
         uses: ./.github/actions/history
       - name: Plan
         id: plan
+        env:
+          # The run's number, not the date: a night that GitHub does not start takes no turn away.
+          NIGHT: ${{ github.event_name == 'schedule' && github.run_number || 'all' }}
         run: |
-          # What there is no package of cannot be planned: the lists say so.
-          sudo apt-get update -qq
-          .venv/bin/invoke matrix --json >"$RUNNER_TEMP/matrix.json"
-          jq -r '"jobs=\({include: .jobs})", "builds=\({include: .builds})"' "$RUNNER_TEMP/matrix.json" >>"$GITHUB_OUTPUT"
-          { echo '```'; .venv/bin/invoke matrix; echo '```'; } >>"$GITHUB_STEP_SUMMARY"
+          .venv/bin/invoke matrix --night "$NIGHT" --json >"$RUNNER_TEMP/matrix.json"
+          jq -r '.jobs |= map(select(.provider != "vagrant"))
+            | "jobs=\({include: .jobs})", "builds=\({include: .builds})", "slices=\(.slices)"' "$RUNNER_TEMP/matrix.json" >>"$GITHUB_OUTPUT"
+          { echo '```'; .venv/bin/invoke matrix --night "$NIGHT"; echo '```'; } >>"$GITHUB_STEP_SUMMARY"
       # Jobs take theirs from it: planned anew, with another history, they would not be these.
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
@@ -161,6 +165,9 @@ jobs:
   # A run of .ci/run has one of these slices (tests/planning), and skips its end on a slow day.
   slow:
     name: slow tests, slice ${{ matrix.slice }}
+    needs: plan
+    # An empty matrix is an error.
+    if: needs.plan.outputs.slices != '[]'
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     permissions:
@@ -168,7 +175,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        slice: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51]
+        slice: ${{ fromJSON(needs.plan.outputs.slices) }}
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
@@ -184,6 +191,7 @@ jobs:
   # ubuntu-24.04 has KVM, but no package of Vagrant. So these drills run in Debian 12, as root and without systemd, like .ci/run.
   vms:
     name: drills in VMs
+    needs: plan
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     permissions:
@@ -192,7 +200,10 @@ jobs:
       image: debian:bookworm
       # --init: libvirt waits until an ended QEMU is reaped. The volume: Docker cannot put its layers on overlayfs.
       options: --privileged --init
-      volumes: [/var/lib/docker]
+      volumes:
+        - /var/lib/docker
+        # With this keyring kubedrill builds an Ubuntu box. Debian 12 has no package of it.
+        - /usr/share/keyrings/ubuntu-archive-keyring.gpg:/usr/share/keyrings/ubuntu-archive-keyring.gpg:ro
     steps:
       - name: Install Python
         run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git jq python3-venv
@@ -206,10 +217,25 @@ jobs:
           # Without KVM, VMs would be emulated for hours.
           .venv/bin/python -m kubedrill.host.kvm_probe
           .venv/bin/invoke setup --provider vagrant
+      # If Ubuntu's archive does not respond, kubedrill builds a Debian box. The drills get the box that is built here.
+      - name: Build and boot an Ubuntu box
+        run: |
+          .venv/bin/invoke up --name box --provider vagrant --kubernetes latest --workers 0
+          .venv/bin/invoke exec --name box control-plane-1 cat /etc/os-release >"$RUNNER_TEMP/os-release"
+          .venv/bin/invoke down --name box
+          cat "$RUNNER_TEMP/os-release"
+          if ! grep -qx 'ID=ubuntu' "$RUNNER_TEMP/os-release"; then
+            echo "::error title=No Ubuntu box::the node does not run Ubuntu; the line 'building the rootfs' above says why"
+            exit 1
+          fi
+      - name: Take the plan
+        uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: plan
+          path: plan
       - name: Run drills in VMs
         run: |
-          .venv/bin/invoke matrix --json >"$RUNNER_TEMP/matrix.json"
-          jq '.jobs |= map(select(.provider == "vagrant"))' "$RUNNER_TEMP/matrix.json" >"$RUNNER_TEMP/vms.json"
+          jq '.jobs |= map(select(.provider == "vagrant"))' plan/matrix.json >"$RUNNER_TEMP/vms.json"
           status=0
           .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/vms.json" || status=$?
           if [ "$status" = 3 ]; then

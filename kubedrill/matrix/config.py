@@ -63,6 +63,35 @@ class Minutes(_Strict):
     drills: dict[str, Annotated[float, Field(gt=0, strict=False)]] = Field(default_factory=dict)
 
 
+class Always(_Strict):
+    """Drills that run each night, on all clusters with the settings in `where`."""
+
+    where: dict[str, Any]
+    drills: tuple[str, ...] = Field(strict=False)
+
+
+class WorkflowMinutes(_Strict):
+    """Estimated minutes of what the nightly workflow runs besides drills."""
+
+    build: float = Field(default=0, ge=0, strict=False)
+    box: float = Field(default=0, ge=0, strict=False)
+    slice: float = Field(default=0, ge=0, strict=False)
+    page: float = Field(default=0, ge=0, strict=False)
+
+
+class NightRules(_Strict):
+    """The runner hours of a night, what runs each night, and the number of slices of slow tests."""
+
+    hours: float = Field(default=8, gt=0, strict=False)
+    slices: int = Field(default=0, ge=0)
+    always: tuple[Always, ...] = Field(default=(), strict=False)
+    minutes: WorkflowMinutes = WorkflowMinutes()
+
+    def always_runs(self, drill: str, cell: Cell) -> bool:
+        """Return whether a drill runs on a cluster each night."""
+        return any(drill in rule.drills and matches(rule.where, cell) for rule in self.always)
+
+
 class Table(_Strict):
     """Content of matrix.toml."""
 
@@ -71,6 +100,7 @@ class Table(_Strict):
     minutes: Minutes
     builds: dict[str, str] = Field(default_factory=dict)
     slower: tuple[Slower, ...] = Field(default=(), strict=False)
+    night: NightRules = NightRules()
 
     def cells(self) -> list[Cell]:
         """Return each combination of the axes, as the settings of a cluster."""
@@ -108,8 +138,10 @@ def load(text: str | None = None, *, drills: Collection[str]) -> Table:
 
 
 def _problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
-    for what, where in [("except", one.where) for one in table.exceptions] + [
-        ("slower", one.where) for one in table.slower
+    for what, where in [
+        *(("except", rule.where) for rule in table.exceptions),
+        *(("slower", rule.where) for rule in table.slower),
+        *(("night.always", rule.where) for rule in table.night.always),
     ]:
         for key, value in where.items():
             if key not in table.axes:
@@ -117,6 +149,7 @@ def _problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
             elif value not in table.axes[key]:
                 yield f"{what}: {key} cannot be {value!r}, only {', '.join(map(repr, table.axes[key]))}"
     named = [(name, "except") for one in table.exceptions for name in (*one.drills, *one.spare)]
+    named += [(name, "night.always") for rule in table.night.always for name in rule.drills]
     for name, what in [
         *named,
         *((name, "minutes.drills") for name in table.minutes.drills),

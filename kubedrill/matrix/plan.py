@@ -76,10 +76,14 @@ class _Bin:
     clusters: dict[str, list[str]] = field(default_factory=dict)
 
 
+def unmeasured(_drill: str, _cell: Cell) -> None:
+    """Know the time of no drill, so that the table's estimates count."""
+
+
 def plan(
     table: Table,
     drills: Sequence[Scenario],
-    measured: Measured = lambda _drill, _cell: None,
+    measured: Measured = unmeasured,
     cannot: Mapping[str, str] = MappingProxyType({}),
 ) -> Plan:
     """Divide the matrix into jobs.
@@ -95,9 +99,7 @@ def plan(
             if why := cannot.get(str(cell.get("provider"))) or _why_not(table, drill, cell):
                 skipped.append(Skipped(drill.name, cell, why))
                 continue
-            known = measured(drill.name, drill.within(cell).needs)
-            guess = table.minutes.drills.get(drill.name, table.minutes.drill) * table.times(cell)
-            minutes = guess if known is None else known * table.minutes.margin
+            minutes = _minutes(table, cell, drill, measured)
             whole = _setup(table) + _up(table, cell, drill) + minutes
             if whole > table.minutes.job:
                 why = f"takes {whole:.0f} minutes with its cluster, and a job has {table.minutes.job:.0f}"
@@ -106,6 +108,16 @@ def plan(
                 runs.append((drill, minutes))
         jobs += _jobs(table, cell, runs)
     return Plan(tuple(jobs), tuple(skipped))
+
+
+def divide(table: Table, cell: Cell, drills: Sequence[Scenario], measured: Measured) -> list[Job]:
+    """Divide drills on one cluster into jobs. A drill that is too long for a job gets its own."""
+    return _jobs(table, cell, [(drill, _minutes(table, cell, drill, measured)) for drill in drills])
+
+
+def name_of(cell: Cell) -> str:
+    """Return how the names of a cluster's jobs begin: '1.37-docker-3-iptables-stacked'."""
+    return "-".join(str(value) for value in cell.values())
 
 
 def from_data(data: Any) -> tuple[Job, ...]:
@@ -147,6 +159,13 @@ def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
         min(parts, key=lambda part: sum(one.minutes for one in part)).append(job)
     mine = {job.name for job in parts[part - 1]}
     return tuple(job for job in jobs if job.name in mine)
+
+
+def _minutes(table: Table, cell: Cell, drill: Scenario, measured: Measured) -> float:
+    known = measured(drill.name, drill.within(cell).needs)
+    if known is None:
+        return table.minutes.drills.get(drill.name, table.minutes.drill) * table.times(cell)
+    return known * table.minutes.margin
 
 
 def _setup(table: Table) -> float:
@@ -199,7 +218,7 @@ def _jobs(table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]) -> l
                 bins.append(place)
             place.minutes += more
             place.clusters.setdefault(key, []).append(drill.name)
-    name = "-".join(str(value) for value in cell.values())
+    name = name_of(cell)
     return [
         Job(
             f"{name}-{number}",

@@ -11,7 +11,7 @@ from urllib.parse import quote
 from markupsafe import Markup
 
 from kubedrill.errors import KubedrillError
-from kubedrill.report import formatting
+from kubedrill.report import combinations, formatting
 from kubedrill.report.page import asset, policy, template
 from kubedrill.results import run as history
 from kubedrill.results import sentences
@@ -57,7 +57,11 @@ def index(folder: Path) -> Path:
     found.sort(key=lambda item: item.when, reverse=True)
     page = folder / "index.html"
     html = template("index.html").render(
-        entries=found, trends=(folder / "trends.html").exists(), style=Markup(asset("style.css")), policy=policy([])
+        entries=found,
+        trends=(folder / "trends.html").exists(),
+        combinations=(folder / combinations.PAGE).exists(),
+        style=Markup(asset("style.css")),
+        policy=policy([]),
     )
     page.write_bytes(html.encode("utf-8", "replace"))
     return page

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from kubedrill.images import rootfs
 from kubedrill.system import paths
 
 GITHUB = paths.repository() / ".github"
@@ -161,6 +162,35 @@ def test_the_job_in_vms_takes_only_those_and_reaches_the_page() -> None:
     assert '--run --plan "$RUNNER_TEMP/vms.json"' in script
     assert "vms" in NIGHTLY["page"]["needs"]
     assert named(NIGHTLY["vms"]["steps"], "Upload reports")["with"]["name"].startswith("state-")
+
+
+def test_the_box_is_ubuntu_or_the_job_fails() -> None:
+    """test_nightly_scripts.py runs the step."""
+    job = NIGHTLY["vms"]
+    (keyring,) = rootfs.UBUNTU_KEYRINGS
+    assert f"{keyring}:{keyring}:ro" in job["container"]["volumes"]
+    assert "if" not in {**job, **named(job["steps"], "Build and boot an Ubuntu box")}
+
+
+class TestBudget:
+    def test_the_plan_counts_each_job(self) -> None:
+        """A new job needs an estimate: see `Rota._account`."""
+        assert set(NIGHTLY) == {"plan", "build", "drill", "slow", "vms", "page", "publish"}
+
+    def test_a_schedule_takes_the_next_turn_and_a_manual_start_everything(self) -> None:
+        night = named(NIGHTLY["plan"]["steps"], "Plan")["env"]["NIGHT"]
+        assert night == "${{ github.event_name == 'schedule' && github.run_number || 'all' }}"
+
+    def test_only_the_slices_of_the_plan_run(self) -> None:
+        assert NIGHTLY["plan"]["outputs"]["slices"] == "${{ steps.plan.outputs.slices }}"
+        matrix = NIGHTLY["slow"]["strategy"]["matrix"]
+        assert matrix == {"slice": "${{ fromJSON(needs.plan.outputs.slices) }}"}
+        assert NIGHTLY["slow"]["if"] == "needs.plan.outputs.slices != '[]'"
+
+    def test_no_other_job_makes_a_plan_of_its_own(self) -> None:
+        for file, name, step in each():
+            for command in re.findall(r"invoke matrix .*", step.get("run", "")):
+                assert name == "plan" or "--plan" in command, f"{file}: {name}"
 
 
 class TestCaches:

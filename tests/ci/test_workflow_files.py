@@ -112,7 +112,7 @@ class TestMatrix:
     def test_it_is_that_of_the_plan(self, file: Path) -> None:
         jobs = yaml.safe_load(file.read_text())["jobs"]
         (plan,) = [step for step in jobs["plan"]["steps"] if step.get("id") == "plan"]
-        assert ".venv/bin/invoke matrix --json >" in plan["run"]
+        assert re.search(r'\.venv/bin/invoke matrix (--night "\$NIGHT" )?--json >', plan["run"])
         matrices = {
             name: job["strategy"]["matrix"] for name, job in jobs.items() if "strategy" in job and name != "slow"
         }

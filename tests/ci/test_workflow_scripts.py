@@ -223,6 +223,8 @@ class TestPage:
             assert f"of-{job}" in index
             assert f'href="{job}/20261126-021700-hello/index.html"' in index
         assert 'href="trends.html"' in index
+        assert 'href="combinations.html"' in index
+        assert ">2026-11-21</time>" in (runs / "combinations.html").read_text()
         assert "slower than 9.0 s" in (tmp_path / "summary").read_text()
         assert len(records.read(tmp_path / "state" / "kubedrill" / "history.jsonl")) == 12
         assert len(records.read(runs / "history.jsonl")) == 12, "it is published with the page"

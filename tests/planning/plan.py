@@ -14,7 +14,7 @@ _PLANNED = 70 * 60
 BUDGET = _PLANNED - estimates.PREPARATION
 # Seconds for a slice. A longer turn is a slice by itself.
 SLICE_BUDGET = 20 * 60
-# .github/workflows/nightly.yml lists their numbers.
+# kubedrill/matrix/matrix.toml has this number, too.
 SLICES = 52
 
 

@@ -116,7 +116,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/dashboard/": ("test_dashboard_live.py",),
     "kubedrill/addons/": ("test_addon_drill.py",),
     "kubedrill/bench/": ("test_bench_peer.py",),
-    "kubedrill/matrix/": ("ci/test_nightly.py",),
+    "kubedrill/matrix/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
     "kubedrill/course/": ("test_repairs.py*an_exam", "test_exam_of_repairs.py", _LESSON.format("up")),
     "kubedrill/course/node_": ("test_node_ssh.py",),
     "README.md": ("test_transcripts.py*[readme]",),

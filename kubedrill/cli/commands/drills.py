@@ -246,8 +246,15 @@ def _judge_again(directory: Path) -> tuple[Run, Run]:
 
 
 def publish(console: Console) -> None:
-    """Make the pages of all runs smaller for a web server: what they share moves to one file."""
-    console.say(f"{reports.share(paths.state() / 'runs')} pages now share one copy of the timeline's code")
+    """Prepare the pages of all runs for a web server, and add that of the matrix's combinations."""
+    # Imported late: it needs the code that builds nodes.
+    from kubedrill.cli.commands import matrix
+
+    runs = paths.state() / "runs"
+    runs.mkdir(parents=True, exist_ok=True)
+    console.say(f"{reports.share(runs)} pages now share one copy of the timeline's code")
+    console.say(f"when each combination last ran: {matrix.write_combinations(runs)}")
+    reports.index(runs)
 
 
 def show(console: Console) -> None:

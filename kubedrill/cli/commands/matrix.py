@@ -13,39 +13,92 @@ from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
 from kubedrill.host import facts, setup_vms
 from kubedrill.images import components, digest
-from kubedrill.matrix import config, durations
+from kubedrill.matrix import config, durations, last_runs
 from kubedrill.matrix import plan as planning
 from kubedrill.matrix import run as running
-from kubedrill.matrix.plan import SCHEMA, Job, Plan, Skipped
+from kubedrill.matrix.config import Table
+from kubedrill.matrix.night import Night, Rota
+from kubedrill.matrix.plan import SCHEMA, Job, Measured, Plan, Skipped
+from kubedrill.report import combinations
 from kubedrill.results import history
-from kubedrill.scenario import discovery
+from kubedrill.scenario import Scenario, discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console, raw
 
+# The value of --night for everything at once.
+_ALL = "all"
 
-def show(console: Console, *, shard: str, job: str, as_json: bool) -> int:
-    """Print the jobs, and which drills do not run and why; return 0."""
-    planned, further = _plan()
+
+def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = "") -> int:
+    """Print the jobs, their hours, and which drills do not run and why; return 0."""
+    table, drills = _load()
+    if night:
+        _show_night(console, table, drills, night, shard=shard, job=job, as_json=as_json)
+        return 0
+    planned = _plan(table, drills)
     jobs = _chosen(planned.jobs, shard, job)
     if as_json:
-        raw(json.dumps(as_data(jobs, planned.skipped, _compiler(), further), indent=1) + "\n")
+        raw(json.dumps(as_data(jobs, planned.skipped, _compiler(), table.builds), indent=1) + "\n")
         return 0
-    console.table(
-        ("job", "minutes", "drills"), [(one.name, f"{one.minutes:.0f}", ", ".join(one.drills)) for one in jobs]
-    )
-    console.line(f"{len(jobs)} jobs, {sum(one.minutes for one in jobs) / 60:.1f} hours one after another")
+    _print_jobs(console, jobs)
     if not shard and not job:
+        console.line(_describe_cycle(Rota(table, drills)))
         console.line("\nWhat does not run, and why:")
         console.table(("drill", "where", "why"), skipped_rows(planned.skipped))
     return 0
 
 
-def run(console: Console, *, shard: str, job: str, plan: str = "") -> int:
+def _show_night(
+    console: Console,
+    table: Table,
+    drills: Sequence[Scenario],
+    which: str,
+    *,
+    shard: str,
+    job: str,
+    as_json: bool,
+) -> None:
+    rota = Rota(table, drills)
+    night = _night(rota, which)
+    jobs = _chosen(night.jobs, shard, job)
+    if as_json:
+        data = as_data(jobs, planning.plan(table, drills).skipped, _compiler(), table.builds)
+        data |= {"slices": night.slices, "hours": round(night.hours, 2)}
+        raw(json.dumps(data, indent=1) + "\n")
+        return
+    _print_jobs(console, jobs)
+    if shard or job:
+        return
+    console.line(f"slices of slow tests: {', '.join(map(str, night.slices)) or 'none'}")
+    for turn in night.postponed:
+        console.line(f"postponed, because drills take longer than estimated: {turn}")
+    console.line()
+    console.table(("for", "minutes"), [(what, str(spent)) for what, spent in night.minutes.items()])
+    console.line(f"{night.hours:.1f} runner hours in all, if no build is cached")
+
+
+def _print_jobs(console: Console, jobs: Sequence[Job]) -> None:
+    rows = [(job.name, f"{job.minutes:.0f}", ", ".join(job.drills)) for job in jobs]
+    console.table(("job", "minutes", "drills"), rows)
+    hours = sum(job.minutes for job in jobs) / 60
+    console.line(f"{len(jobs)} jobs, {hours:.1f} hours one after another")
+
+
+def _describe_cycle(rota: Rota) -> str:
+    longest = max(rota.night(number).hours for number in range(rota.nights))
+    return (
+        f"With builds and slow tests: {rota.everything().hours:.1f} runner hours at once, "
+        f"or {rota.nights} nights of up to {longest:.1f}"
+    )
+
+
+def run(console: Console, *, shard: str, job: str, plan: str = "", night: str = "") -> int:
     """Run jobs on this computer, and print a table of their results.
 
     Args:
         shard: 'K/N', a part of the jobs; '' for all.
         plan: a file that `invoke matrix --json` printed, perhaps on another computer; '' to make the plan here.
+        night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
 
     Returns:
         The exit status: 0, 1 (a drill failed) or 3 (none failed, one is inconclusive).
@@ -53,7 +106,12 @@ def run(console: Console, *, shard: str, job: str, plan: str = "") -> int:
     Raises:
         InvalidSpec: the file is not a plan, or there is no job to run.
     """
-    jobs = _read(Path(plan)) if plan else _plan()[0].jobs
+    if plan:
+        jobs = _read(Path(plan))
+    elif night:
+        jobs = _night(Rota(*_load()), night).jobs
+    else:
+        jobs = _plan(*_load()).jobs
     chosen = _chosen(jobs, shard, job)
     if not chosen:
         # If a run without jobs passed, CI would stay green for ever.
@@ -159,13 +217,39 @@ def _read(file: Path) -> Sequence[Job]:
         ) from error
 
 
-def _plan() -> tuple[Plan, Mapping[str, str]]:
-    """Return the plan, and the further Kubernetes minors that some drills need built."""
+def write_combinations(runs: Path) -> Path:
+    """Write the page that shows when each combination last ran, and return its path."""
+    jobs = planning.plan(*_load()).jobs
+    return combinations.write(last_runs.find(jobs, history.read()), runs)
+
+
+def _load() -> tuple[Table, Sequence[Scenario]]:
     drills = discovery.drills(paths.repository() / "scenarios")
-    measured = durations.measured(history.read(), history.kind_of_machine(facts.machine()))
-    asked = config.load(drills=[drill.name for drill in drills])
+    return config.load(drills=[drill.name for drill in drills]), drills
+
+
+def _measured() -> Measured:
+    return durations.measured(history.read(), history.kind_of_machine(facts.machine()))
+
+
+def _plan(table: Table, drills: Sequence[Scenario]) -> Plan:
+    """Return the plan of all jobs that this host can run."""
     cannot = setup_vms.unavailable()
-    return planning.plan(asked, drills, measured, {node_settings.VMS: cannot} if cannot else {}), asked.builds
+    return planning.plan(table, drills, _measured(), {node_settings.VMS: cannot} if cannot else {})
+
+
+def _night(rota: Rota, which: str) -> Night:
+    """Return a night. It has its jobs in VMs also if this host has none: another one runs them.
+
+    Raises:
+        InvalidSpec: `which` is neither a number nor 'all'.
+    """
+    if which == _ALL:
+        return rota.everything(_measured())
+    if not re.fullmatch(r"[0-9]{1,18}", which):
+        todo = [f"write a number, such as --night 1, or --night {_ALL}"]
+        raise InvalidSpec(f"'{which}' is not a night", todo=todo)
+    return rota.night(int(which), _measured())
 
 
 def _chosen(jobs: Sequence[Job], shard: str, job: str) -> Sequence[Job]:

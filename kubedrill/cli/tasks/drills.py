@@ -341,7 +341,8 @@ def rehearse(
         "list": "open the index of all runs instead",
         "again": "judge the run again from its saved samples, and update its report",
         "trends": "open the page of all figures over time, and print changes beyond the noise",
-        "publish": "make the pages of all runs smaller for a web server: move their shared part to one file",
+        "publish": "prepare all pages for a web server: move their shared part to one file, "
+        "and add a page of when each combination of the matrix last ran",
     },
     values={"drill": "NAME"},
 )
@@ -402,10 +403,19 @@ def heal(_: Context, name: str = "") -> None:
         "shard": "only part K of N parts that take about equally long",
         "job": "name of the only job to show or run",
         "plan": "with --run: run the jobs of this file, which --json printed, perhaps on another machine",
+        "night": "only what night N runs, with all its runner hours; 'all' for everything at once",
     },
-    values={"shard": "K/N", "job": "NAME", "plan": "FILE"},
+    values={"shard": "K/N", "job": "NAME", "plan": "FILE", "night": "N"},
 )
-def matrix(_: Context, json: bool = False, run: bool = False, shard: str = "", job: str = "", plan: str = "") -> int:
+def matrix(
+    _: Context,
+    json: bool = False,
+    run: bool = False,
+    shard: str = "",
+    job: str = "",
+    plan: str = "",
+    night: str = "",
+) -> int:
     """Show what the nightly run covers, or run it.
 
     Exit status: 0 passed, 1 failed, 3 inconclusive.
@@ -420,6 +430,9 @@ def matrix(_: Context, json: bool = False, run: bool = False, shard: str = "", j
     if (plan and not run) or (json and run):
         what = "--json and --run cannot be combined" if run else "--plan needs --run"
         raise InvalidSpec(what, todo=["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"])
+    if plan and night:
+        todo = ["invoke matrix --night N --json >FILE, and: invoke matrix --run --plan FILE"]
+        raise InvalidSpec("--night and --plan cannot be combined", todo=todo)
     if run:
-        return command.run(console(), shard=shard, job=job, plan=plan)
-    return command.show(console(), shard=shard, job=job, as_json=json)
+        return command.run(console(), shard=shard, job=job, plan=plan, night=night)
+    return command.show(console(), shard=shard, job=job, as_json=json, night=night)

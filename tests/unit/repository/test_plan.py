@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 import deadline
 import pytest
-import yaml
 from planning import estimates, plan, plugin, tables, times
 from planning.names import matches, shorten
 from planning.plan import Turn
 
 from kubedrill.cli.commands import testing
+from kubedrill.matrix import config
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 
@@ -46,6 +46,20 @@ def test_the_plans_of_this_repository(pytester: pytest.Pytester) -> None:
         assert_that_each_test_runs_in_time(turns, planned, changed_paths)
     assert_that_the_tables_mean_tests(planned)
     assert_that_the_required_tests_surely_fit(turns)
+    slow = {shorten(item.nodeid) for item in collector.items if item.get_closest_marker("slow")}
+    assert_that_nights_count_each_slice(turns, slow)
+
+
+def assert_that_nights_count_each_slice(turns: Sequence[Turn], slow: set[str]) -> None:
+    drills = discovery.drills(ROOT / "scenarios")
+    night = config.load(drills=[drill.name for drill in drills]).night
+    assert night.slices == plan.SLICES
+    default_build = 3 * 60
+    for number in range(plan.SLICES):
+        seconds = default_build
+        for turn in plan.make_plan(turns, number, []).turns:
+            seconds += sum(took for test, took in turn.tests.items() if test in slow)
+        assert seconds <= 60 * night.minutes.slice, "raise night.minutes.slice in matrix.toml"
 
 
 def assert_that_each_test_runs_in_time(
@@ -100,11 +114,6 @@ def test_each_drill_on_containers_asks_for_tests() -> None:
         if drill.needs.get("provider") != "vagrant":
             file = drill.body.__globals__["__file__"].removeprefix(f"{ROOT}/")
             assert file in tables.CHANGES, drill.name
-
-
-def test_every_slice_runs_each_night() -> None:
-    workflow = yaml.safe_load((ROOT / ".github/workflows/nightly.yml").read_text())
-    assert workflow["jobs"]["slow"]["strategy"]["matrix"]["slice"] == list(range(plan.SLICES))
 
 
 ALWAYS = {

@@ -1,0 +1,55 @@
+"""Write the page that shows when each drill last ran on each cluster of the nightly matrix."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from markupsafe import Markup
+
+from kubedrill.report import formatting
+from kubedrill.report.page import asset, policy, template
+from kubedrill.results.history import Record
+
+PAGE = "combinations.html"
+
+
+@dataclass(frozen=True)
+class Combination:
+    """A drill on one cluster of the matrix.
+
+    Args:
+        cluster: the cluster's value on each axis.
+        last: the newest run; None if the history has none.
+    """
+
+    drill: str
+    cluster: Mapping[str, Any]
+    last: Record | None
+
+
+def write(combinations: Sequence[Combination], folder: Path) -> Path:
+    """Write the page, with a table for each kind of cluster and a column for each version."""
+    tables: dict[str, dict[str, dict[str, Combination]]] = {}
+    for combination in combinations:
+        settings = dict(combination.cluster)
+        version = str(settings.pop("kubernetes"))
+        title = ", ".join(f"{key} {value}" for key, value in settings.items())
+        row = tables.setdefault(title, {}).setdefault(combination.drill, {})
+        row[version] = combination
+    versions = [str(combination.cluster["kubernetes"]) for combination in combinations]
+    html = template(PAGE).render(
+        tables=tables,
+        versions=list(dict.fromkeys(versions)),
+        total=len(combinations),
+        ran=sum(combination.last is not None for combination in combinations),
+        verdicts=formatting.VERDICTS,
+        calendar=formatting.calendar,
+        style=Markup(asset("style.css")),
+        policy=policy([]),
+    )
+    page = folder / PAGE
+    page.write_bytes(html.encode("utf-8", "replace"))
+    return page

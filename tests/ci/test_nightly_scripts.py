@@ -1,0 +1,77 @@
+"""The scripts that plan a night and run its VMs. The plan is real; fakes replace the VMs."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kubedrill.system import paths, shell
+from kubedrill.system.shell import Result
+
+WORKFLOW = paths.repository() / ".github" / "workflows" / "nightly.yml"
+JOBS = yaml.safe_load(WORKFLOW.read_text())["jobs"]
+REAL = f'cd "{paths.repository()}" && exec "{sys.executable}" -m invoke "$@"'
+
+
+def run_step(job: str, name: str, directory: Path, invoke: str, **variables: str) -> Result:
+    """Run a step with the shell that GitHub gives it, and with a script as `invoke`."""
+    program = directory / ".venv" / "bin" / "invoke"
+    program.parent.mkdir(parents=True, exist_ok=True)
+    program.write_text(f"#!/bin/sh\n{invoke}\n")
+    program.chmod(0o755)
+    (step,) = [step for step in JOBS[job]["steps"] if step.get("name") == name]
+    environment = {
+        "RUNNER_TEMP": str(directory),
+        "GITHUB_OUTPUT": str(directory / "output"),
+        "GITHUB_STEP_SUMMARY": str(directory / "summary"),
+        "XDG_STATE_HOME": str(directory / "state"),
+        **variables,
+    }
+    command = ["sh" if "container" in JOBS[job] else "bash", "-e", "-c", step["run"]]
+    return shell.run(command, env=environment, cwd=directory, check=False, timeout=120)
+
+
+@pytest.mark.parametrize("night", ["5", "all"])
+def test_each_job_of_the_plan_runs_once(tmp_path: Path, night: str) -> None:
+    result = run_step("plan", "Plan", tmp_path, REAL, NIGHT=night)
+    assert result.status == 0, result.output
+    planned = json.loads((tmp_path / "matrix.json").read_text())
+    outputs = {}
+    for line in (tmp_path / "output").read_text().splitlines():
+        name, _, value = line.partition("=")
+        outputs[name] = json.loads(value)
+    assert set(outputs) == set(JOBS["plan"]["outputs"])
+    assert outputs["slices"] == planned["slices"]
+    assert outputs["builds"]["include"] == planned["builds"]
+    assert (planned["hours"] <= 8) is (night != "all")
+    assert "runner hours in all" in (tmp_path / "summary").read_text()
+
+    (take,) = [step["with"] for step in JOBS["vms"]["steps"] if step.get("name") == "Take the plan"]
+    (tmp_path / take["path"]).mkdir()
+    (tmp_path / "matrix.json").rename(tmp_path / take["path"] / "matrix.json")
+    assert run_step("vms", "Run drills in VMs", tmp_path, 'cp "$4" given.json').status == 0
+    in_vms = json.loads((tmp_path / "given.json").read_text())["jobs"]
+    in_containers = outputs["jobs"]["include"]
+    assert {job["provider"] for job in in_vms} == {"vagrant"}
+    started = sorted(job["name"] for job in in_vms + in_containers)
+    assert started == sorted(job["name"] for job in planned["jobs"])
+
+
+@pytest.mark.parametrize(
+    ("release", "failing", "status"),
+    [
+        ("ID=ubuntu\nID_LIKE=debian", "", 0),
+        ("ID=debian", "", 1),
+        ("ID=linuxmint\nID_LIKE=ubuntu", "", 1),
+        ("", "", 1),
+        ("ID=ubuntu", "up", 1),
+        ("ID=ubuntu", "exec", 1),
+    ],
+)
+def test_only_a_node_with_ubuntu_passes(tmp_path: Path, release: str, failing: str, status: int) -> None:
+    invoke = f'[ "$1" != exec ] || echo "{release}"\n[ "$1" != "{failing}" ]'
+    assert run_step("vms", "Build and boot an Ubuntu box", tmp_path, invoke).status == status
