@@ -72,6 +72,11 @@ def test_each_job_of_the_plan_runs_once(tmp_path: Path, night: str) -> None:
         ("ID=ubuntu", "exec", 1),
     ],
 )
-def test_only_a_node_with_ubuntu_passes(tmp_path: Path, release: str, failing: str, status: int) -> None:
+def test_only_a_node_with_ubuntu_passes(
+    tmp_path: Path,
+    release: str,
+    failing: str,
+    status: int,
+) -> None:
     invoke = f'[ "$1" != exec ] || echo "{release}"\n[ "$1" != "{failing}" ]'
     assert run_step("vms", "Build and boot an Ubuntu box", tmp_path, invoke).status == status

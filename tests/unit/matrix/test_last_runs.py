@@ -18,7 +18,15 @@ from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 
 DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}
-RUN = Record("2026-11-20T02:30:00+00:00", "drain", "v1.35.4", "3+2 docker iptables", "", "passed", {})
+RUN = Record(
+    "2026-11-20T02:30:00+00:00",
+    "drain",
+    "v1.35.4",
+    "3+2 docker iptables",
+    "",
+    "passed",
+    {},
+)
 
 
 @functools.cache
@@ -68,7 +76,9 @@ def test_the_published_page(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(matrix.setup_vms, "unavailable", lambda: "no package vagrant")
     history.append(replace(RUN, at="2026-11-22T02:30:00+00:00", verdict="failed"))
     history.append(RUN)
-    history.append(replace(RUN, kubernetes="v1.37.2", cluster="1+2 vagrant iptables", verdict="<b>"))
+    history.append(
+        replace(RUN, kubernetes="v1.37.2", cluster="1+2 vagrant iptables", verdict="<b>"),
+    )
     drills.publish(Console())
     runs = paths.state() / "runs"
     assert 'href="combinations.html"' in (runs / "index.html").read_text()

@@ -167,13 +167,19 @@ class TestCommand:
         assert f"{ours().night(3).hours:.1f} runner hours in all" in capsys.readouterr().out
 
     def test_it_takes_measured_times_and_names_what_they_postpone(
-        self, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+        self,
+        capsys: Capture,
+        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setattr(matrix.durations, "measured", lambda *_: slower(2))
         matrix.show(Console(), shard="", job="", as_json=False, night="3")
         assert "postponed, because drills take longer" in capsys.readouterr().out
 
-    def test_a_host_without_vagrant_plans_the_vms(self, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_host_without_vagrant_plans_the_vms(
+        self,
+        capsys: Capture,
+        monkeypatch: pytest.MonkeyPatch,
+    ) -> None:
         monkeypatch.setattr(matrix.setup_vms, "unavailable", lambda: "no package vagrant")
         matrix.show(Console(), shard="", job="", as_json=True, night="3")
         data = json.loads(capsys.readouterr().out)
