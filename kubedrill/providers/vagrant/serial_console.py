@@ -13,6 +13,7 @@ _SHOWN = 12
 # What each stage prints when it gives up, and then waits for a person.
 _DEAD_ENDS = (
     ("No bootable device", "its firmware"),
+    ("grub>", "its boot loader"),
     ("grub rescue>", "its boot loader"),
     ("(initramfs)", "its initramfs"),
     ("end Kernel panic", "a kernel panic"),

@@ -20,7 +20,7 @@ world = vm_world.world  # a fixture
 FIRMWARE = "\x1bc\x1b[?7l\x1b[2J\x1b[0mSeaBIOS (version 1.16.2)\r\nBooting from Hard Disk...\r\n"
 DEAD_ENDS = {
     "its firmware": "Boot failed: not a bootable disk\r\n\r\nNo bootable device.\r\n",
-    "its boot loader": "error: file `/vmlinuz' not found.\n\rEntering rescue mode...\n\r\x1b[0mgrub rescue> ",
+    "its boot loader": "error: file `/vmlinuz' not found.\r\n\r\ngru\x1b[09;03H\x1b[09;04Hb> ",
     "its initramfs": "ALERT!  LABEL=kubedrill does not exist.  Dropping to a shell!\r\n(initramfs) ",
     "a kernel panic": "[    2.1] ---[ end Kernel panic - not syncing: VFS: Unable to mount root fs ]---\r\n",
     "systemd's emergency mode": 'You are in emergency mode. After logging in, type "journalctl -xb"\r\n',
