@@ -5,10 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.errors import KubedrillError
+from kubedrill.faults.needs import Lack
 
 
 class FaultRefused(KubedrillError):
     """A fault cannot be injected here and now; nothing was changed."""
+
+
+class Unsupported(FaultRefused):
+    """The nodes, or the kernel that they would get, lack what a fault needs; nothing was changed."""
+
+    def __init__(self, what: str, lacks: Sequence[Lack], *, todo: Sequence[str]) -> None:
+        reasons = dict.fromkeys(lack.reason for lack in lacks)
+        super().__init__(what, evidence=list(reasons), todo=todo)
+        self.lacks = tuple(lacks)
 
 
 class BrokenJournal(KubedrillError):

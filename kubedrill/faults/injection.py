@@ -24,11 +24,11 @@ from types import FrameType
 from typing import TYPE_CHECKING, TypeVar
 
 from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.faults import needs
 from kubedrill.faults.entering import must_be_entered
-from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
+from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
 from kubedrill.faults.etcd import renewed
 from kubedrill.faults.model import ClusterUndo, Fault, Plan, plans_of
-from kubedrill.faults.needs import lacking
 from kubedrill.faults.perform import holds, mend, perform, verify
 from kubedrill.providers.base import Computers
 from kubedrill.system import endings
@@ -172,9 +172,10 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
     """Return the first plan of a fault that is possible here.
 
     Raises:
-        FaultRefused: no plan is possible, or the target is broken already.
+        Unsupported: no plan is possible.
+        FaultRefused: the target is broken already.
     """
-    reasons: list[str] = []
+    lacks: list[needs.Lack] = []
     for plan in plans_of(fault, cluster, mark):
         try:
             verdicts = [holds(cluster, check) for check in plan.before]
@@ -191,18 +192,17 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
                 evidence=[f"its target is broken already: {why}" for why in wrong],
                 todo=["see what is broken: invoke status", "undo earlier faults: invoke heal"],
             )
-        missing = lacking(cluster.node, plan.needs)
+        missing = needs.lacks_of_plan(cluster.node, plan.needs)
         if not missing:
             return plan
-        reasons += missing
-    raise FaultRefused(
-        f"the nodes do not support this fault: {fault!s}",
-        evidence=reasons,
-        todo=[
-            "see what your machine supports: invoke doctor",
-            "or use VMs, which have their own kernel: docs/virtual-machines.md",
-        ],
-    )
+        lacks += missing
+    missed = {lack.need for lack in lacks if lack.is_certain}
+    todo = []
+    if missed & needs.OF_KERNEL.keys():
+        todo.append(needs.OTHER_KERNEL)
+    elif needs.OWN_MACHINE in missed:
+        todo.append("use VMs, on a machine that runs Linux: docs/virtual-machines.md")
+    raise Unsupported(f"the nodes do not support this fault: {fault!s}", lacks, todo=todo)
 
 
 def _heal_own(

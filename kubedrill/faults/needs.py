@@ -1,14 +1,17 @@
-"""Check whether the kernel and the programs of a node can do what a fault needs.
+"""What faults need of their nodes, and whether a kernel or a node has it.
 
-`invoke doctor` checks the kernel of this computer (kubedrill/host/kernel.py). A fault depends on the node itself: on
-its kernel and programs, which differ in a VM, and on what the node's rights allow.
+An event or a drill lists its needs as `kernel=[...]`. Before there are nodes, the files of a host's
+kernel may show that a need is missing. The last word has a trial in the node itself, whose kernel
+and programs differ in a VM or a pod.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 
 from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.host.kernel import Feature
 from kubedrill.providers.base import Node
 
 OWN_MACHINE = "own_machine"
@@ -21,7 +24,9 @@ TRIALS = {
     "nft_ct": _NFT.format(chain=_POSTROUTING, rule="ct mark != 1 drop"),
     "nft_rt": _NFT.format(chain=_POSTROUTING, rule="rt ip nexthop 192.0.2.1 drop"),
     "netem": "tc qdisc add dev lo root netem loss 1%",
-    "delay": "command -v kubedrill-delay >/dev/null || { echo an older kubedrill created this node; exit 1; }; "
+    "nfqueue": "iptables -w -A OUTPUT -j NFQUEUE --queue-bypass",
+    "delay": "command -v kubedrill-delay >/dev/null || "
+    "{ echo an older kubedrill created this node: use a new cluster; exit 1; }; "
     "iptables -w -t security -A OUTPUT -m conntrack --ctdir ORIGINAL -j NFQUEUE --queue-bypass",
     # Without CONFIG_INET_DIAG_DESTROY, ss leaves the socket open, and does not fail.
     "close_sockets": "ip link set lo up; timeout 20 socat TCP-LISTEN:9 - </dev/null >/dev/null 2>&1 & "
@@ -34,6 +39,78 @@ TRIALS = {
     # A container shares clock, disk and kernel with this computer, and a fault must not break those.
     OWN_MACHINE: "! systemd-detect-virt --container || { echo is a container, and this fault needs a VM; false; }",
 }
+# The needs that depend on the kernel, each with its features in host/kernel.py. The other needs
+# follow from the settings of a cluster.
+OF_KERNEL = {
+    "iptables": (),
+    "nftables": ("nftables",),
+    "nft_numgen": ("nftables", "nft_numgen"),
+    "nft_ct": ("nftables", "nft_ct"),
+    "nft_rt": ("nftables",),
+    "netem": ("netem",),
+    "nfqueue": ("nfqueue",),
+    "delay": ("nfqueue",),
+    "close_sockets": ("inet_diag_destroy",),
+}
+OTHER_KERNEL = "use a host with another kernel, such as that of Debian or Ubuntu"
+
+
+@dataclass(frozen=True)
+class Lack:
+    """A need that is not met.
+
+    Args:
+        is_certain: False if the trial gave no result.
+    """
+
+    need: str
+    reason: str
+    is_certain: bool = True
+
+
+def declared(needs: Iterable[str]) -> tuple[str, ...]:
+    """Return the argument `kernel` of an event or a drill.
+
+    Raises:
+        ValueError: a need is unknown.
+    """
+    names = tuple(needs)
+    if not OF_KERNEL.keys() >= set(names):
+        raise ValueError(f"kernel takes a list of these: {', '.join(OF_KERNEL)}; not {needs!r}")
+    return names
+
+
+def features_of(need: str, features: Sequence[Feature]) -> list[Feature]:
+    """Return the features of a kernel on which a need depends."""
+    return [feature for feature in features if feature.name in OF_KERNEL[need]]
+
+
+def lacks_of_kernel(features: Sequence[Feature], needs: Iterable[str]) -> list[Lack]:
+    """Return the needs that a kernel cannot meet. A feature that is unknown does not count."""
+    lacks = []
+    for need in needs:
+        for feature in features_of(need, features):
+            if feature.state == "absent":
+                lacks.append(Lack(need, f"the kernel lacks {feature.name}: {feature.how}"))
+                break
+    return lacks
+
+
+def lacks_of_nodes(nodes: Sequence[Node], needs: Iterable[str], *, one_kernel: bool) -> list[Lack]:
+    """Return the needs that some node cannot meet. A trial without a result does not count."""
+    lacks = []
+    for need in needs:
+        for node in nodes[:1] if one_kernel else nodes:
+            lack = try_need(node, need)
+            if lack and lack.is_certain:
+                lacks.append(lack)
+                break
+    return lacks
+
+
+def describe(lacks: Iterable[Lack]) -> str:
+    """Return the reasons in one line, each once."""
+    return "; ".join(dict.fromkeys(lack.reason for lack in lacks))
 
 
 def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[str]:
@@ -42,20 +119,28 @@ def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> li
     Args:
         needs: pairs of a node's host name and a key of TRIALS.
     """
-    return [why for node, need in needs if (why := _trial(find(node), need))]
+    return [lack.reason for lack in lacks_of_plan(find, needs)]
 
 
-def _trial(node: Node, need: str) -> str:
+def lacks_of_plan(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[Lack]:
+    """Return the needs of a fault's plan that are not met, or could not be tested."""
+    return [lack for node, need in needs if (lack := try_need(find(node), need))]
+
+
+def try_need(node: Node, need: str) -> Lack | None:
+    """Run the trial of a need in a network namespace of its own. Return None if it works."""
+    where = f"{need} on {node.name}"
+    command = ["unshare", "--net", "--", "sh", "-c", TRIALS[need]]
     try:
-        result = node.run(["unshare", "--net", "--", "sh", "-c", TRIALS[need]], check=False, timeout=60, show=False)
+        result = node.run(command, check=False, timeout=60, show=False)
     except CommandFailed:
-        return f"{need} on {node.name}: '{TRIALS[need]}' did not end"
+        return Lack(need, f"{where}: '{TRIALS[need]}' did not end", is_certain=False)
     except KubedrillError as error:
-        return f"{need} on {node.name}: could not be tested: {error}"
+        return Lack(need, f"{where}: could not be tested: {error}", is_certain=False)
+    if result.status == 0:
+        return None
     said = " ".join(result.output.split())[:160]
-    return "" if result.status == 0 else f"{need} on {node.name}: {_shown(need)} says: {said}"
-
-
-def _shown(need: str) -> str:
-    """Return a trial's command for an error, unless the trial explains its failure itself."""
-    return "the check" if need in ("close_sockets", "delay", "memory_size") else f"'{TRIALS[need]}'"
+    if need in ("close_sockets", "memory_size"):  # these trials explain their failure
+        return Lack(need, f"on {node.name}, {said}")
+    shown = "the check" if need == "delay" else f"'{TRIALS[need]}'"
+    return Lack(need, f"{where}: {shown} says: {said}")

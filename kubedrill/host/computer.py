@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.host import capabilities, facts
+from kubedrill.host import capabilities, facts, kernel
 
 # File among the copies with the free MiB of the engine's disk.
 FREE = "free-disk"
@@ -74,6 +74,10 @@ class Computer:
     def lacking(self) -> frozenset[str]:
         """Return the capabilities that containers cannot have there, if it is not this computer."""
         return frozenset(() if self.is_this_one else capabilities.missing_capabilities(1, proc=self.proc) or ())
+
+    def kernel_features(self) -> tuple[kernel.Feature, ...]:
+        """Return which features its kernel has."""
+        return facts.kernel_features() if self.is_this_one else kernel.features_in_copy(self.proc)
 
     def has(self, path: str) -> bool:
         """Return whether it has a file or folder: /lib/modules, /dev/mapper or /dev/kmsg."""

@@ -50,6 +50,7 @@ __all__ = [
 # systemd in a node mounts file systems, configures the network and creates devices.
 NODE_CAPABILITIES = frozenset({"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "MKNOD", "SETUID", "SETGID", "SYS_CHROOT"})
 TINY_MODULE = "golang.org/x/text"
+NEED_LINUX = "VMs need a machine that runs Linux"
 
 EngineInfo = Callable[[], Mapping[str, Any] | None]
 Unreachable = Callable[[], tuple[str, ...]]
@@ -148,9 +149,9 @@ def look(
         inotify=host.inotify_limits(proc=nodes.proc),
         memory=nodes.memory(),
         disk=free_for_cluster(docker_root(info), nodes.free_disk()),
-        features=host.kernel_features() if nodes.is_this_one else (),
+        features=nodes.kernel_features(),
         kvm=host.kvm(),
-        no_vms=setup_vms.unavailable(),
+        no_vms=why_no_vms(),
         go=go,
         go_required=required,
         mmdebstrap=bool(shutil.which("mmdebstrap")),
@@ -163,6 +164,11 @@ def look(
         base_image=(base.image if base else "") if network and info else None,
         confined=apparmor.confined_servers() if nodes.is_this_one else (),
     )
+
+
+def why_no_vms() -> str:
+    """Return why this machine can have no nodes in VMs. Empty if it can."""
+    return setup_vms.unavailable() if host.is_linux() else NEED_LINUX
 
 
 def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Finding]:
@@ -236,8 +242,6 @@ def _folders_row(unwritable: Sequence[str]) -> Finding:
 
 
 def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[Finding]:
-    if not features:  # nobody has looked at the kernel of another computer
-        return []
     needed = {"vxlan"} if (spec.network, spec.flannel_backend) == ("flannel", "vxlan") else set()
     needed |= {"nftables"} if spec.proxy_mode == "nftables" else set()
     by_state = {
@@ -266,6 +270,8 @@ def _kvm_row(kvm: host.Kvm) -> Finding:
 def _vms_row(no_vms: str) -> Finding:
     if not no_vms:
         return Finding("VMs", "possible; to install what VMs need: invoke setup --provider vagrant", "ok")
+    if no_vms == NEED_LINUX:
+        return Finding("VMs", no_vms, "warn", "nodes are containers")
     return Finding("VMs", no_vms, "warn", f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}, and its plugin")
 
 

@@ -33,6 +33,7 @@ class _Recipe:
 
     Args:
         option: the option in the kernel's configuration, without CONFIG_.
+        module: '' if the option cannot be a module.
         trace: a path below /proc/sys that exists while the feature is active.
         trials: commands that need the feature. The first one whose program is installed runs in a temporary network
             namespace.
@@ -57,6 +58,9 @@ _RECIPES = {
     "vxlan": _Recipe("VXLAN", "vxlan", trials=("ip link add kd0 type vxlan id 1 dstport 4789",)),
     "br_netfilter": _Recipe("BRIDGE_NETFILTER", "br_netfilter", trace="net/bridge/bridge-nf-call-iptables"),
     "nftables": _Recipe("NF_TABLES", "nf_tables", trials=("nft add table inet kd", "iptables-nft -w -N kd")),
+    "nft_ct": _Recipe("NFT_CT", "nft_ct"),
+    "nft_numgen": _Recipe("NFT_NUMGEN", "nft_numgen"),
+    "inet_diag_destroy": _Recipe("INET_DIAG_DESTROY", ""),
     "nfqueue": _Recipe(
         "NETFILTER_XT_TARGET_NFQUEUE", "xt_NFQUEUE", trials=("iptables -w -A INPUT -j NFQUEUE --queue-num 100",)
     ),
@@ -93,6 +97,18 @@ def kernel_features(
     return tuple(_find(name, recipe, proc, config, files, trial) for name, recipe in _RECIPES.items())
 
 
+def features_in_copy(proc: Path) -> tuple[Feature, ...]:
+    """Return the features of another host's kernel, from a copy of its /proc.
+
+    The files and tools of this machine say nothing about that kernel.
+    """
+    config = _config(proc / "config.gz")
+    if config is not None:
+        config = ("/proc/config.gz of Docker's host", config[1])
+    files = _Modules(_Modules.read(proc, proc).loaded, None, None)
+    return tuple(_find(name, recipe, proc, config, files, None) for name, recipe in _RECIPES.items())
+
+
 @dataclass(frozen=True)
 class _Modules:
     """Kernel modules that are loaded, built in, and on disk. None if this computer has no such list."""
@@ -127,12 +143,15 @@ def _find(
             return Feature(name, "absent", f"{option} is not set in {source}")
         if found.group(1) == "y":
             return Feature(name, "present", f"{option}=y in {source}")
+    if not recipe.module:
+        return Feature(name, "unknown", "only the kernel's configuration tells, and it is missing")
     if files.builtin is not None and recipe.module in files.builtin:
         return Feature(name, "present", "built into the kernel (modules.builtin)")
     if files.on_disk is not None:
         if recipe.module in files.on_disk:
             return Feature(name, "present", "a module that can be loaded (modules.dep)")
-        return Feature(name, "absent", f"there is no module {recipe.module} for this kernel (modules.dep)")
+        if config is not None or files.builtin is not None:  # else it may be built in
+            return Feature(name, "absent", f"there is no module {recipe.module} for this kernel (modules.dep)")
     return _by_trial(name, recipe, trial)
 
 

@@ -300,22 +300,28 @@ class UserLimits:
 
 @dataclass(frozen=True)
 class Played:
-    """The events of a run. There are none if the run broke off."""
+    """The events of a run. There are none if the run broke off.
+
+    Args:
+        left_out: by name, why the cluster is not fit for an event that the user did not ask for.
+    """
 
     events: tuple[PlayedEvent, ...] = ()
     conditions: Conditions = Conditions()
     pods: tuple[PodLife, ...] = ()
+    left_out: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """The verdict and the cells of one run. `by_cells` is that of a `Run`."""
+    """The verdict and the cells of one run. `by_cells` and `left_out` are those of a `Run`."""
 
     verdict: Verdict
     cause: Cause
     reason: str
     cells: tuple[Cell, ...]
     by_cells: bool = False
+    left_out: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -48,6 +48,7 @@ def xml(run: Run) -> bytes:
         problem.text = _clean("\n".join([run.reason, *unmet]))
     ElementTree.SubElement(case, "system-out").text = _clean("\n".join(map(_line, run.steps)))
     _add_cells(suite, run)
+    _add_left_out(suite, run)
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return document + b"\n"
@@ -67,6 +68,15 @@ def _add_cells(suite: ElementTree.Element, run: Run) -> None:
         for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
             if count:
                 suite.set(count, str(int(suite.attrib[count]) + 1))
+
+
+def _add_left_out(suite: ElementTree.Element, run: Run) -> None:
+    """Add a skipped test case for each event that a rehearsal has left out."""
+    for event, reason in run.left_out.items():
+        case = ElementTree.SubElement(suite, "testcase", classname="kubedrill.events", name=_clean(event))
+        ElementTree.SubElement(case, "skipped", message=_clean(f"left out: {reason}"))
+        for count in ("tests", "skipped"):
+            suite.set(count, str(int(suite.attrib[count]) + 1))
 
 
 def _properties(run: Run) -> Iterator[tuple[str, str]]:

@@ -31,7 +31,8 @@ def verdict(run: Run) -> str:
         return _failed(run.cells)
     if run.verdict == "inconclusive":
         return _undecided(run.cells)
-    return "; ".join(filter(None, [_passed(run.cells), _name_shallow_rows(run.cells)]))
+    left_out = f"left out: {', '.join(run.left_out)}" if run.left_out else ""
+    return "; ".join(filter(None, [_passed(run.cells), _name_shallow_rows(run.cells), left_out]))
 
 
 def _passed(cells: Sequence[Cell]) -> str:

@@ -28,7 +28,7 @@ OWN = "own-"
 # Keys that only the report of a rehearsal has.
 _TABLES = ("cells", "with_fixes")
 # Keys that are left out of a report if they are empty.
-_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason")
+_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -310,6 +310,7 @@ class Run:
         parts: what the nodes were made of. Empty if an older release made the cluster or the report.
         cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
         by_cells: whether the cells explain the verdict. A drill or a broken probe may decide instead.
+        left_out: by name, why a rehearsal could not play a default event. Such an event has no cells.
     """
 
     drill: str
@@ -340,6 +341,7 @@ class Run:
     failed_requests: str = ""
     lanes_in_reason: tuple[str, ...] = ()
     by_cells: bool = False
+    left_out: Mapping[str, str] = field(default_factory=dict)
 
 
 def save(run: Run, folder: Path) -> Path:

@@ -38,6 +38,7 @@ class Scenario:
         prefers: keys of `needs` that a new cluster gets, and that a cluster with the user's application may lack.
         controllers: whether the drill tests controllers. A rehearsal then leaves them on workers, and Kubernetes'
             timing as it is.
+        kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
     """
 
     name: str
@@ -50,6 +51,7 @@ class Scenario:
     shared: bool = False
     prefers: tuple[str, ...] = ()
     controllers: bool = False
+    kernel: tuple[str, ...] = ()
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
@@ -114,6 +116,7 @@ def scenario(
     shared: bool = False,
     prefers: Sequence[str] = (),
     controllers: bool = False,
+    kernel: Sequence[str] = (),
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Declare a drill.
@@ -127,15 +130,22 @@ def scenario(
         shared: whether the drill can run on a cluster that others use, too. It must leave their pods alone then.
         prefers: keys of `settings` that a new cluster gets, but that the drill can do without on the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.
+        kernel: what its faults need of the nodes' kernel. Without that, the drill does not start.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
+
+    Raises:
+        ValueError: `kernel` names an unknown need.
     """
+    from kubedrill.faults.needs import declared  # slow to import, and pytest always loads this module
+
+    of_kernel = declared(kernel)
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
         title, _, text = (body.__doc__ or "").strip().partition("\n")
         needs = {"controlPlanes": control_planes, "workers": workers, **settings}
         name = body.__name__.replace("_", "-")
         return Scenario(
-            name, title, text.strip(), body, needs, slow, tuple(builds), shared, tuple(prefers), controllers
+            name, title, text.strip(), body, needs, slow, tuple(builds), shared, tuple(prefers), controllers, of_kernel
         )
 
     return declare

@@ -13,7 +13,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
 from kubedrill.faults.journal import Journal
 from kubedrill.providers.base import Node
-from kubedrill.scenario import Scenario
+from kubedrill.scenario import Scenario, support
 from kubedrill.system import locks
 from kubedrill.system.locks import only_one
 from kubedrill.terminal import program_name
@@ -62,6 +62,7 @@ class Pool:
 
         Raises:
             MissingPrerequisite: the named cluster does not fit the drill, or is not healthy.
+            Unsupported: the kernel lacks a need of the drill. If the host shows that, no cluster is created.
             KubedrillError: no cluster can be created, or the checkpoint cannot be restored.
         """
         if self._place is None:
@@ -72,6 +73,10 @@ class Pool:
             found = self._attach(self._place, name)
             against = self._against(drill, found) if found else ["`invoke up` did not create it"]
             if found and not against:
+                lacks = support.lacks_of_cluster(found, drill.kernel)
+                if lacks and not self._name and name not in self._made:
+                    continue  # a new cluster may have other nodes
+                support.require(self._place, drill, found.spec, lacks)
                 program_name.about(name)
                 self.console.say(f"drill {drill.name} runs on the cluster {name}")
                 return found
@@ -85,10 +90,14 @@ class Pool:
                     ],
                 )
         name = self._new_name(self._place)
+        spec = drill.spec(name)
+        lacks = support.lacks_of_host(self._place, spec, drill.kernel, self.console)
+        support.require(self._place, drill, spec, lacks)
         self._made.append(name)
         program_name.about(name)
-        spec = drill.spec(name)
-        return up.up(self._place, spec, self.console, merge=self._merge, once_serving=self._once_serving)
+        new = up.up(self._place, spec, self.console, merge=self._merge, once_serving=self._once_serving)
+        support.require(self._place, drill, spec, support.lacks_of_cluster(new, drill.kernel))
+        return new
 
     def kept_open(self) -> AbstractContextManager[None]:
         """Make commands in the nodes of `cluster` cheaper for the time of a block."""

@@ -85,6 +85,7 @@ class DrillItem(pytest.Item):
             raise DrillInconclusive(str(known), "other") from error
 
     def _run(self) -> None:
+        from kubedrill.faults.errors import Unsupported
         from kubedrill.scenario import runner
         from kubedrill.scenario import settings as words
 
@@ -110,6 +111,10 @@ class DrillItem(pytest.Item):
         theirs = self.config.getoption("--drill-cluster") or any(one.inside for one in self._watching().services)
         try:
             cluster = pool.cluster((self.drill.lenient() if theirs else self.drill).within(settings))
+        except Unsupported as error:
+            if self.drill.name not in self.config.getoption("--drill"):
+                pytest.skip(f"cannot run on this host: {'; '.join(error.evidence)}")
+            raise DrillInconclusive(str(error)) from error
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
         try:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -19,6 +21,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.report import again
 from kubedrill.results import run as results
 from kubedrill.scenario import runner
+from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
@@ -77,6 +80,32 @@ def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
     api = row(run.cells, "default/api")
     assert "it needs default/postgres, whose requests failed, too" in api["node-failure"].notes
     assert (api["dependency"].state, row(run.cells, "default/web")["dependency"].state) == ("suffers", "ok")
+
+
+@pytest.fixture
+def without_closing(lab: Cluster) -> Iterator[Cluster]:
+    """A cluster whose `ss` closes no socket and does not fail, as on the kernel of Docker Desktop."""
+    script = '#!/bin/sh\ncase $1 in -K*|--kill) exit 0;; esac\nexec /bin/ss "$@"\n'
+    for node in lab.nodes:
+        node.run(["sh", "-c", "cat >/usr/local/bin/ss && chmod +x /usr/local/bin/ss"], stdin=script)
+    yield lab
+    for node in lab.nodes:
+        node.run(["rm", "/usr/local/bin/ss"])
+
+
+def test_a_kernel_that_cannot_close_sockets_costs_one_event(without_closing: Cluster, tmp_path: Path) -> None:
+    flags = (f"--filename={SAMPLES / 'two-services.yaml'}", f"--name={without_closing.spec.name}")
+    command = [sys.executable, "-m", "kubedrill", "rehearse", *flags, "--event=rollout", "--event=dependency"]
+    runs_before = set(runner.runs().glob("*-rehearse"))
+    refused = shell.run(command, check=False, timeout=120)
+    assert refused.status == 2
+    assert "dependency cannot be played on this host; nothing was installed" in refused.output
+    assert set(runner.runs().glob("*-rehearse")) == runs_before
+
+    run = rehearse(tmp_path, *flags)
+    assert "the kernel cannot close sockets" in run.left_out["dependency"]
+    assert list(row(run.cells, "default/web")) == ["rollout", "drain", "node-failure"]
+    demand(run, "passed")
 
 
 def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None:

@@ -11,6 +11,8 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import BuildFailed, KubedrillError, MissingPrerequisite
+from kubedrill.faults.errors import Unsupported
+from kubedrill.faults.needs import Lack
 from kubedrill.scenario import Scenario, pool, runner
 from kubedrill.terminal.console import Console
 
@@ -43,6 +45,8 @@ class Fakes:
         """A cluster, unless the title says that there is none."""
         if drill.title == "no cluster":
             raise MissingPrerequisite("the cluster 'mine' cannot be used", todo=["see `invoke status`"])
+        if drill.title == "unsupported":
+            raise Unsupported("not on this host", [Lack("delay", "no NFQUEUE")], todo=["use another"])
         self.clusters.append(drill.name)
         return "the cluster"
 

@@ -18,6 +18,7 @@ from kubedrill import report
 from kubedrill.api import Drain, KillNode, NodeSnapshot, Partition
 from kubedrill.errors import TimedOut
 from kubedrill.faults.changes import Script
+from kubedrill.faults.needs import TRIALS
 from kubedrill.host.cpu import CpuLog
 from kubedrill.rehearsal import steps
 from kubedrill.rehearsal.install import adjustments, applier, front_door, installation
@@ -89,6 +90,7 @@ class ScriptedCluster:
         failure: how the requests to a Service fail that is down.
         status_for_nodes: the status of each request that a node sends.
         log: what each container has printed.
+        lacks: by node, the needs of faults whose trials fail there.
     """
 
     namespace = "drill"
@@ -120,6 +122,7 @@ class ScriptedCluster:
         self.failure = "refused"
         self.status_for_nodes = "200"
         self.log = "starting\nno database\n"
+        self.lacks: dict[str, list[str]] = {}
         self.runner_parts: list[runner.Parts | None] = []
         self.controllers = ControllerDemands()
         self._numbers = itertools.count()
@@ -327,6 +330,8 @@ class ScriptedCluster:
         return has_pod and self._down != name and (not needed or self._serves(needed))
 
     def _run(self, node: str, command: Sequence[str], stdin: str = "", **_: object) -> shell.Result:
+        if command[-1] in [TRIALS[need] for need in self.lacks.get(node, ())]:
+            return shell.Result(1, "the kernel says no", "")
         if command[0] == "sh":
             self.shell_scripts.append((node, command[2]))
         if command[0] == "kubectl":

@@ -57,6 +57,13 @@ def doctor(
         asked, engine_info=place.engine.info, built=built, unreachable=official_packages.unreachable, nodes=nodes
     )
     findings += surroundings.findings(place.provider, place.engine, asked, place.missing)
+    if nodes is not None:
+        # Imported late: these need all of the rehearsal, which `setup` and `build` do not.
+        from kubedrill.cli.commands import playable
+        from kubedrill.scenario import support
+
+        advice = support.advise(place, asked)
+        findings += playable.findings(nodes.kernel_features(), examination.why_no_vms(), advice)
     return show_findings(console, findings, as_json)
 
 

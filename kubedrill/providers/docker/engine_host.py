@@ -28,7 +28,8 @@ _LOOK = f"""
 set -eu
 copy() {{ mkdir -p "{_COPIES}${{2%/*}}"; cat "$1" >"{_COPIES}$2"; }}
 for file in /proc/meminfo /proc/stat /proc/modules /proc/net/route /proc/net/fib_trie /proc/sys/kernel/cap_last_cap \\
-    /proc/sys/fs/inotify/max_user_* /etc/resolv.conf /sys/class/net/*/mtu /sys/fs/cgroup/cgroup.controllers; do
+    /proc/config.gz /proc/sys/fs/inotify/max_user_* /etc/resolv.conf /sys/class/net/*/mtu \\
+    /sys/fs/cgroup/cgroup.controllers; do
     [ ! -e "$file" ] || copy "$file" "$file"
 done
 for status in /proc/[0-9]*/status; do

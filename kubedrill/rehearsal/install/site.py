@@ -12,6 +12,7 @@ from itertools import chain
 from kubedrill.clusters import load, loaded_images
 from kubedrill.clusters.cluster import Cluster, lab
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.faults.errors import Unsupported
 from kubedrill.images import archives
 from kubedrill.providers.base import Node
 from kubedrill.rehearsal.install import adjustments, kube_proxy
@@ -71,6 +72,7 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
     """Yield the cluster of that name, or a new one that is deleted afterwards unless `keep`.
 
     Raises:
+        Unsupported: the kernel cannot play an event that the user has asked for.
         KubedrillError: an image is missing, or there is no usable cluster.
     """
     borrowed = bool(name)
@@ -95,7 +97,7 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
                 background.submit(_try_to_read, read, console, name)
                 for name in _find_in_docker(plan, console, images)
             ]
-            cluster = pool.cluster(needs)
+            cluster = _get_cluster(pool, needs, plan)
             connections.enter_context(pool.kept_open())
             with only_one(cluster.spec.name):
                 found = filter(None, (future.result() for future in as_completed(reading)))
@@ -108,6 +110,29 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
             console.say(f"the cluster stays; to use it: {command}")
+
+
+def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
+    wanted = plan.kernel_needs()
+    kernel = tuple(dict.fromkeys(chain.from_iterable(wanted.values())))
+    try:
+        return pool.cluster(replace(needs, kernel=kernel))
+    except Unsupported as error:
+        missing = {lack.need for lack in error.lacks}
+        refused = " and ".join(name for name in wanted if missing.intersection(wanted[name]))
+        raise Unsupported(
+            f"{refused} cannot be played on this host; nothing was installed",
+            error.lacks,
+            todo=[*error.todo, f"or remove {refused} from {_list_places(plan)}"],
+        ) from error
+
+
+def _list_places(plan: RehearsalPlan) -> str:
+    """Return where the user names events."""
+    keys = ["event"] if plan.settings.event else []
+    if any(limit.event for limit in plan.limits.given):
+        keys.append("within")
+    return " and ".join(f"--{key} (in a file: `{key}`)" for key in keys)
 
 
 def _adjust_early(control_plane: Node, *, moves_dns: bool) -> None:

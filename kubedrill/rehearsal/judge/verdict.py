@@ -43,6 +43,9 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     worst = min(outcomes, key=lambda outcome: WORST_FIRST.index(outcome.verdict))
     cells = tuple(cell for outcome in outcomes for cell in outcome.cells)
     reason = _count(cells) if worst.by_cells else worst.reason
+    left_out = dict(evidence.played.left_out)
+    for outcome in evidence.later_runs:
+        left_out.update(outcome.left_out)
     run = replace(
         notes.drop_failed_requests(run),
         verdict=worst.verdict,
@@ -53,6 +56,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         requirements=(*of_drill, *of_cells),
         cells=cells,
         by_cells=worst.by_cells,
+        left_out=left_out,
     )
     remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
     return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
@@ -60,7 +64,9 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
 
 def outcome_of(run: Run) -> RunOutcome:
     """Return what a judged run adds to the first run of its rehearsal."""
-    return RunOutcome(run.verdict, run.cause, notes.bare(run), run.cells, run.by_cells)
+    return RunOutcome(
+        run.verdict, run.cause, notes.bare(run), run.cells, run.by_cells, run.left_out
+    )
 
 
 def _judge_run(

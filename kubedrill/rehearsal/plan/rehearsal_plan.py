@@ -78,6 +78,22 @@ class RehearsalPlan:
         has_operator = bool(self.needs.objects) or self.manifests.defines_kinds
         return has_operator and self.manifests.has_custom_kinds
 
+    def is_asked_for(self, event: Event) -> bool:
+        """Return whether the user has named an event, in `--event` or in a limit."""
+        limited = {limit.event for limit in self.limits.given}
+        return event.kind.name in (*self.settings.event, *limited)
+
+    def kernel_needs(self) -> dict[str, tuple[str, ...]]:
+        """Return what each event and drill that must not be left out needs of the kernel."""
+        wanted = {}
+        for plan, drill in self.runs:
+            if drill:
+                wanted[drill.name] = drill.kernel
+                continue
+            for event in filter(plan.is_asked_for, plan.events):
+                wanted[event.kind.name] = event.kernel
+        return wanted
+
     def images(self) -> list[str]:
         """Return the images of all containers and clients, each once."""
         of_clients = [client.image for client in self.settings.clients]

@@ -28,6 +28,7 @@ from kubedrill.application.metadata import is_owned_by
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.drain import require_drainable
+from kubedrill.faults import needs
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.rehearsal.play import node_loss, readiness
@@ -47,10 +48,15 @@ Player = Callable[[Lab, Application], Iterator[EventPart]]
 
 @dataclass(frozen=True)
 class Event:
-    """An event, and the function that plays it."""
+    """An event, and the function that plays it.
+
+    Args:
+        kernel: what its faults need of the nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
+    """
 
     kind: EventKind
     play: Player
+    kernel: tuple[str, ...] = ()
 
     @property
     def needs_old_version(self) -> bool:
@@ -62,9 +68,14 @@ EVENTS: dict[str, Event] = {}
 
 
 def event(
-    name: str, *, nature: Nature, default_limit: float | None, disruption: Disruption
+    name: str,
+    *,
+    nature: Nature,
+    default_limit: float | None,
+    disruption: Disruption,
+    kernel: Sequence[str] = (),
 ) -> Callable[[Player], Player]:
-    """Declare an event. `EventKind` explains the arguments.
+    """Declare an event. `EventKind` and `Event` explain the arguments.
 
     Raises:
         ValueError: an argument is not valid, or the function has no docstring or no `yield`.
@@ -76,6 +87,7 @@ def event(
     if default_limit is not None and default_limit < 0:
         raise ValueError(f"the event {name} needs a default_limit of at least 0")
     kind = EventKind(name, nature, default_limit, disruption)
+    of_kernel = needs.declared(kernel)
 
     def register(play: Player) -> Player:
         if name in EVENTS:
@@ -84,7 +96,7 @@ def event(
             raise ValueError(f"the event {name} needs a docstring")
         if not inspect.isgeneratorfunction(play):
             raise ValueError(f"the event {name} needs to yield an EventPart before each fault")
-        EVENTS[name] = Event(kind, play)
+        EVENTS[name] = Event(kind, play, of_kernel)
         return play
 
     return register
@@ -174,7 +186,13 @@ def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
         yield from node_loss.lose(lab, app, f"{node} is dead", [node], [KillNode(node)])
 
 
-@event("zone-failure", nature=Nature.CRASH, default_limit=5, disruption=Disruption.ZONE_LOSS)
+@event(
+    "zone-failure",
+    nature=Nature.CRASH,
+    default_limit=5,
+    disruption=Disruption.ZONE_LOSS,
+    kernel=["nft_rt"],
+)
 def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Cut zones off in the same way, one at a time. Their pods go on running."""
     zones: dict[str, list[str]] = {}
@@ -190,7 +208,13 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
         yield from node_loss.lose(lab, app, f"{zone} is cut off", lost, faults)
 
 
-@event("dependency", nature=Nature.DEPENDENCY, default_limit=None, disruption=Disruption.OTHER)
+@event(
+    "dependency",
+    nature=Nature.DEPENDENCY,
+    default_limit=None,
+    disruption=Disruption.OTHER,
+    kernel=["close_sockets", "delay"],
+)
 def dependency(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Make one Service after another drop its clients, then slow; others show who needs it."""
     for service, others in _rows_of_other_pods(app).items():

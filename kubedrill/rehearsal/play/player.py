@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.application.metadata import key_of
+from kubedrill.faults import needs
+from kubedrill.faults.errors import Unsupported
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod
 from kubedrill.probes.access import Access
@@ -27,7 +29,7 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.installation import Installed
-from kubedrill.rehearsal.plan.rehearsal_plan import NAME
+from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import core_waits, pod_history, probe_log
 from kubedrill.rehearsal.play.application import Application
@@ -67,12 +69,13 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     """
     application = installed.application
     settings = installed.plan.settings
+    left_out: dict[str, str] = {}
     watching = pod_history.record_pods(lab, application.selector, application.history)
     with watching, core_waits.record_waits(lab) as waits:
         try:
             if drill is None:
                 _take_baseline(lab, installed)
-                events = _play_events(lab, application, installed.plan.events, settings)
+                events, left_out = _play_events(lab, application, installed.plan)
             else:
                 events = [_play_drill(lab, application, drill, settings)]
             sources = application.sources.values()
@@ -91,7 +94,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     conditions = replace(conditions, waits=tuple(waits.totals), unwatched=unwatched)
     if drill is None:  # a drill sets its own pace
         conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
-    return Played(tuple(events), conditions, pods), more_samples
+    return Played(tuple(events), conditions, pods, left_out), more_samples
 
 
 @contextlib.contextmanager
@@ -155,9 +158,13 @@ def _list_lasting_services(installed: Installed) -> list[Object]:
 
 
 def _play_events(
-    lab: Lab, application: Application, events: Sequence[Event], settings: Settings
-) -> list[PlayedEvent]:
+    lab: Lab, application: Application, plan: RehearsalPlan
+) -> tuple[list[PlayedEvent], dict[str, str]]:
+    """Return the events of the table, and why each of the others is left out."""
+    events = plan.events
+    settings = plan.settings
     played: list[PlayedEvent] = []
+    left_out: dict[str, str] = {}
     calm_since = lab.now() - _LEAD * lab.cluster.slow  # the baseline
     for number, event in enumerate(events, 1):
         is_planned = event.kind.nature is Nature.PLANNED
@@ -169,25 +176,32 @@ def _play_events(
             result, can_go_on = _play_parts(lab, application, event, calm_since)
         except Unplayable as error:
             lab.note(f"{event.kind.name} is left out: {error}")
-            if settings.event:  # the user has asked for it
+            if error.may_be_left_out and not plan.is_asked_for(event):
+                left_out[event.kind.name] = str(error)
+            else:
                 played.append(PlayedEvent(event.kind, None, str(error)))
+            calm_since = lab.now()
             continue
         calm_since = lab.now()
         if not can_go_on:
             not_played = [PlayedEvent(later.kind, None) for later in events[number:]]
-            return [*played, _add_check(result, problem_before), *not_played]
+            return [*played, _add_check(result, problem_before), *not_played], left_out
         if is_planned:
             application.await_slow_requests()  # the next event must not cut them off
         played.append(
             _add_check(result, problem_before or _verify_after(lab, settings, event.kind))
         )
-    return played
+    return played, left_out
 
 
 def _play_parts(
     lab: Lab, application: Application, event: Event, calm_since: float
 ) -> tuple[PlayedEvent, bool]:
-    """Return what happened in an event, and whether another one can follow."""
+    """Return what happened in an event, and whether another one can follow.
+
+    Raises:
+        Unplayable: the cluster is not fit for the event.
+    """
     parts: list[EventPart] = []
     failure = None
     try:
@@ -195,8 +209,13 @@ def _play_parts(
             if parts:
                 parts[-1].end = part.start
             else:
+                _require_kernel(lab, event)  # only now: an event without faults needs nothing
                 _lead_in(lab, part, calm_since)
             parts.append(part)
+    except Unsupported as error:
+        # The faults before this one may have done harm, which a pass would hide.
+        is_harmless = len(parts) == 1 and all(lack.is_certain for lack in error.lacks)
+        raise Unplayable(needs.describe(error.lacks), may_be_left_out=is_harmless) from error
     except Unmet as error:
         failure = error
     is_planned = event.kind.nature is Nature.PLANNED
@@ -216,6 +235,13 @@ def _play_parts(
         return replace(played, problem=str(failure)), False
     blocked = [part.blocked for part in parts if part.blocked]
     return replace(played, problem=blocked[0], setback=Setback.BLOCKED) if blocked else played, True
+
+
+def _require_kernel(lab: Lab, event: Event) -> None:
+    nodes = [*lab.control_planes(), *lab.workers()]
+    lacks = needs.lacks_of_nodes(nodes, event.kernel, one_kernel=lab.cluster.shares_kernel)
+    if lacks:
+        raise Unplayable(needs.describe(lacks))
 
 
 def _add_check(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent:

@@ -22,4 +22,12 @@ class Unsettled(Unmet):
 
 
 class Unplayable(Exception):
-    """The cluster is not fit for an event. Nothing was changed."""
+    """The cluster is not fit for an event. None of its faults is in place.
+
+    Args:
+        may_be_left_out: False if one of its faults has been played, or if the reason may pass.
+    """
+
+    def __init__(self, reason: str, *, may_be_left_out: bool = True) -> None:
+        super().__init__(reason)
+        self.may_be_left_out = may_be_left_out

@@ -134,6 +134,7 @@ class TestRefused:
         assert "netem on lab-worker-1" in why
         assert "nft_numgen on lab-worker-1" in why
         assert "qdisc kind is unknown" in why
+        assert why.endswith("-> use a host with another kernel, such as that of Debian or Ubuntu")
 
     def test_a_trial_that_does_not_end(self, world: World) -> None:
         def hang(node: FakeNode, call: Call) -> Result | None:

@@ -59,6 +59,14 @@ def test_a_feature_that_is_a_module_needs_the_module(tmp_path: Path) -> None:
     assert state_of("dummy", tmp_path).state == "absent"
 
 
+def test_without_the_configuration_a_list_of_modules_proves_no_absence_of_what_is_built_in(tmp_path: Path) -> None:
+    put(tmp_path / "modules/6.1", **{"modules.dep": ""})
+    assert state_of("nft_ct", tmp_path).state == "unknown"
+    put(tmp_path / "modules/6.1", **{"modules.builtin": ""})
+    assert state_of("nft_ct", tmp_path).state == "absent"
+    assert state_of("inet_diag_destroy", tmp_path).state == "unknown"
+
+
 def test_a_feature_by_what_is_loaded_built_in_or_active(tmp_path: Path) -> None:
     put(tmp_path / "proc", modules="vxlan 155648 0 - Live 0x0\n")
     put(tmp_path / "proc", **{"sys__net__bridge__bridge-nf-call-iptables": "1\n"})

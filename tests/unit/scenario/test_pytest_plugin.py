@@ -9,8 +9,10 @@ import drill_session
 import pytest
 from drill_session import HEADER, Fakes, drills, write
 
+from kubedrill.matrix import run as matrix
 from kubedrill.scenario import discovery, pytest_plugin
 from kubedrill.scenario.pytest_plugin import DrillItem
+from kubedrill.system.shell import Ending
 from kubedrill.terminal import program_name
 
 pytestmark = pytest.mark.signals
@@ -138,6 +140,26 @@ class TestCollection:
             fakes.ran.clear()
             pytester.runpytest("scenarios", *arguments)
             assert ("two", False) in fakes.ran
+
+
+class TestADrillThatTheHostCannotPlay:
+    FILE = drills(one="passed", two="unsupported", three="passed")
+
+    def test_all_skips_it(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+        write(pytester, scenarios__a=self.FILE)
+        result = pytester.runpytest("scenarios", "-rs")
+        result.assert_outcomes(passed=2, skipped=1)
+        assert (result.ret, fakes.names()) == (0, ["one", "three"])
+        assert "cannot run on this host: no NFQUEUE" in result.stdout.str()
+
+    def test_the_matrix_names_it_and_loses_no_other(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+        write(pytester, scenarios__a=self.FILE)
+        names, junit = ["one", "two", "three"], pytester.path / "junit.xml"
+        result = pytester.runpytest("scenarios", f"--junitxml={junit}", *(f"--drill={name}" for name in names))
+        assert result.ret == pytest_plugin.INCONCLUSIVE
+        found = matrix.read("job", names, junit, Ending(result.ret, interrupted=False))
+        assert [drill.outcome for drill in found] == ["passed", "inconclusive", "passed"]
+        assert found[1].reason == "not on this host no NFQUEUE -> use another"
 
 
 class TestVerdicts:

@@ -1,0 +1,57 @@
+"""Find out whether the kernel of a host or a cluster can play a drill, and what helps if not."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kubedrill.clusters import surroundings
+from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.config.node_kinds import VMS
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.faults import needs
+from kubedrill.faults.errors import Unsupported
+from kubedrill.faults.needs import Lack
+from kubedrill.host import facts, setup_vms
+from kubedrill.providers.base import KUBERNETES
+from kubedrill.providers.docker import engine_host
+from kubedrill.scenario import Scenario
+from kubedrill.terminal.console import Reporter
+
+_OTHER_DOCKER = "use Docker on a host with Debian or Ubuntu: export DOCKER_HOST=ssh://USER@HOST"
+_IN_VMS = f"or use VMs, which have their own kernel: invoke up --provider {VMS} --name vms, then add --name vms"
+
+
+def lacks_of_host(place: Platform, spec: ClusterSpec, wanted: Sequence[str], console: Reporter) -> list[Lack]:
+    """Return the needs that a new cluster is known to lack. Only containers get Docker's kernel."""
+    if not wanted or not spec.kind.shares_kernel:
+        return []
+    place.provider.check()
+    surroundings.require_usable_engine(place.engine, spec)
+    surroundings.require_image(place.engine, spec, console)
+    features = surroundings.computer(place.engine, spec).kernel_features()
+    return needs.lacks_of_kernel(features, wanted)
+
+
+def lacks_of_cluster(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
+    """Return the needs that the nodes of a running cluster lack."""
+    nodes = [node for node in cluster.nodes if node.role in KUBERNETES]
+    return needs.lacks_of_nodes(nodes, wanted, one_kernel=cluster.shares_kernel)
+
+
+def require(place: Platform, drill: Scenario, spec: ClusterSpec, lacks: Sequence[Lack]) -> None:
+    """Raise Unsupported if there are lacks."""
+    if lacks:
+        raise Unsupported(f"{drill.name} cannot run on this host", lacks, todo=advise(place, spec))
+
+
+def advise(place: Platform, spec: ClusterSpec) -> list[str]:
+    """Return the ways to nodes with another kernel that are open on this machine."""
+    if spec.kind.virtual:  # their kernel lacks nothing, so their box is old
+        return [f"create a new cluster: invoke up --provider {VMS} --name OTHER"]
+    if spec.kind.elsewhere:
+        return ["use a host cluster whose nodes run Debian or Ubuntu"]
+    # Whoever has Docker in a VM, as with Docker Desktop, may be in a VM or a container, too.
+    has_vms = facts.is_linux() and not engine_host.is_away(place.engine)
+    if has_vms and not setup_vms.unavailable():
+        return [_OTHER_DOCKER, _IN_VMS]
+    return [_OTHER_DOCKER]
