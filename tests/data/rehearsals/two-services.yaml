@@ -8,11 +8,11 @@ spec:
   template:
     metadata: {labels: {app: web}}
     spec:
+      # The control plane counts, so a drain cannot move both pods to one worker.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
           matchLabelKeys: [pod-template-hash]
           labelSelector: {matchLabels: {app: web}}
       containers:
@@ -45,11 +45,11 @@ spec:
   template:
     metadata: {labels: {app: api}}
     spec:
+      # The control plane counts, so a drain cannot move both pods to one worker.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
           matchLabelKeys: [pod-template-hash]
           labelSelector: {matchLabels: {app: api}}
       containers:
