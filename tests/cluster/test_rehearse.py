@@ -103,9 +103,9 @@ def test_a_kernel_that_cannot_close_sockets_costs_one_event(without_closing: Clu
     assert set(runner.runs().glob("*-rehearse")) == runs_before
 
     run = rehearse(tmp_path, *flags)
+    demand(run, "passed")
     assert "the kernel cannot close sockets" in run.left_out["dependency"]
     assert list(row(run.cells, "default/web")) == ["rollout", "drain", "node-failure"]
-    demand(run, "passed")
 
 
 def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None:
