@@ -12,7 +12,7 @@ from typing import Any
 # installed from the archive of the nodes' distribution.
 OFFICIAL, CONDA_FORGE, DEBIAN, COMPILED, DISTRIBUTION = "official", "conda-forge", "debian", "compiled", "distribution"
 
-# Names of parts. Except for BASE, RUNC and KUBERNETES, each is a directory in images/components.
+# Names of parts. Except for BASE and KUBERNETES, each is a directory in images/components.
 BASE, RUNC, KUBERNETES = "base", "runc", "kubernetes"
 CONTAINERD, CRI_TOOLS, CNI, PROXY = "containerd", "cri-tools", "cni-plugins", "entrance"
 ETCD, COREDNS, FLANNEL = "etcd", "coredns", "flannel"

@@ -37,8 +37,8 @@ _TABLE: Mapping[str, tuple[tuple[str, ...], ...]] = {
     parts.POLICIES: ((COMPILED,), (COMPILED,), (COMPILED,)),
     parts.OWN: ((COMPILED,), (COMPILED,), (COMPILED,)),
     parts.CONTAINERD: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
-    # Compiling runc would need a C compiler and libseccomp's headers for the nodes' architecture.
-    parts.RUNC: ((OFFICIAL,), (_CONDA, DISTRIBUTION), (_CONDA, DISTRIBUTION)),
+    # Compiling runc needs a C compiler and libseccomp's headers for the nodes' architecture.
+    parts.RUNC: ((OFFICIAL,), (_CONDA, DISTRIBUTION), (COMPILED, _CONDA, DISTRIBUTION)),
     parts.CRI_TOOLS: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
     parts.CNI: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
     parts.PROXY: ((COMPILED,), (COMPILED,), (COMPILED,)),
@@ -135,13 +135,11 @@ def _compiled(name: str, kubernetes: str) -> Part:
 
 
 def _official(name: str, kubernetes: str) -> Part:
-    """Return an official part, in the version that images/components or images/pinned.toml has."""
+    """Return an official part, in the version that images/components has."""
     if name in (parts.ETCD, parts.COREDNS):  # kubeadm chooses them: the builder adds their versions
         return Part(name, "", OFFICIAL)
     if name == parts.KUBERNETES:
         version = kubernetes
-    elif name == parts.RUNC:
-        version = pinned.of(OFFICIAL)[name].version
     else:
         version = components.load(name).version.removeprefix("v")
     inputs = f"{version} {essentials.HELPER}" if name == parts.VOLUMES else version

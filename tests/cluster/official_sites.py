@@ -153,7 +153,7 @@ def _write_etcd(root: Path, version: str, binaries: Mapping[str, Path]) -> None:
 
 
 def _write_runc(root: Path, collected: bytes) -> None:
-    folder = _release(root, "opencontainers/runc", f"v{pinned.of('official')['runc'].version}")
+    folder = _release(root, "opencontainers/runc", components.load("runc").version)
     with tarfile.open(fileobj=io.BytesIO(collected)) as tar:
         (member,) = [entry for entry in tar if entry.isfile() and entry.name.endswith("/runc")]
         member.name = f"runc.{facts.architecture()}"

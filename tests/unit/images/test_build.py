@@ -225,8 +225,14 @@ def test_both_fixed_versions_outlive_all_packages_of_debian(machine: Machine, wa
     assert (machine.ensure(wanted), machine.got) == (built, []), "found again without Go or a request"
 
 
+def test_without_a_c_compiler_modules_take_the_runc_of_conda_forge(machine: Machine) -> None:
+    machine.fails = {"compiled runc"}
+    machine.ensure("1.37", "modules")
+    assert "comes from modules with runc 1.4.1 (conda-forge) instead" in machine.said[-1]
+
+
 def test_modules_need_no_conda_forge_and_say_what_that_costs(machine: Machine) -> None:
-    machine.fails = {"conda-forge runc"}
+    machine.fails = {"compiled runc", "conda-forge runc"}
     machine.ensure("1.37", "modules")
     assert machine.said[-1] == "nodes have the runc of their distribution: pods with `hostUsers: false` may not start"
 
@@ -287,4 +293,4 @@ class TestTask:
 def test_a_node_image_alone_compiles_no_kubernetes(machine: Machine) -> None:
     assert node_image.ensure(machine.engine, SUITE, GO, print) == node_image.name(SUITE, GO)
     compiled = {one.removeprefix("compiled ") for one in machine.got if one.startswith("compiled ")}
-    assert compiled == {"containerd", "cri-tools", "cni-plugins", "entrance"}
+    assert compiled == {"containerd", "runc", "cri-tools", "cni-plugins", "entrance"}

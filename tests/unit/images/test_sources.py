@@ -53,6 +53,15 @@ def test_runc_knows_user_namespaces(source: str) -> None:
     assert versions.number(runc.version) >= (1, 2)
 
 
+@pytest.mark.parametrize("source", [sources.PACKAGES, sources.MODULES])
+def test_the_workflows_get_a_runc_that_works_on_linux_6_17(source: str) -> None:
+    """GitHub's runners have that kernel. It corrupts the memory of older versions."""
+    runc = parts.find(sources.usual(source, DEFAULT, SUITE), parts.RUNC)
+    assert runc is not None
+    version = versions.number(runc.version)
+    assert (1, 4, 4) <= version < (1, 5) or version >= (1, 5, 2)
+
+
 @pytest.mark.parametrize(
     ("kubernetes", "wanted"),
     [
