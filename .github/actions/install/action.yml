@@ -1,5 +1,5 @@
 name: install kubedrill
-description: Python, kubedrill in .venv, and the folders of its cache and state.
+description: Python, kubedrill in .venv, the directories of its cache and state, and the packages that a runner lacks.
 
 runs:
   using: composite
@@ -7,7 +7,25 @@ runs:
     - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
       with:
         python-version: "3.12"
-    - shell: bash
+    - name: Install packages
+      shell: bash
+      env:
+        # Without these, the source `modules` takes a runc that can crash on the runner's kernel.
+        FOR_RUNC: gcc libseccomp-dev pkg-config
+        # tests/host_packages.py says what each is for.
+        FOR_TESTS: debian-archive-keyring e2fsprogs fakeroot iproute2 iptables mmdebstrap procps qemu-system-x86 uidmap
+      run: |
+        apt=(sudo DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120 -o Acquire::Retries=3)
+        read -ra packages <<<"$FOR_RUNC $FOR_TESTS"
+        "${apt[@]}" update
+        "${apt[@]}" install --no-install-recommends --no-remove --no-upgrade "${packages[@]}"
+        # Without root, mmdebstrap works in a user namespace, which Ubuntu 24.04 restricts.
+        # A hosted runner is discarded after the job. Any other machine must keep its setting.
+        if [ "${RUNNER_ENVIRONMENT:-}" = github-hosted ]; then
+          sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
+        fi
+    - name: Install kubedrill
+      shell: bash
       run: |
         sudo install -d -o "$USER" /opt/kubedrill "$XDG_CACHE_HOME" "$XDG_STATE_HOME"
         python3 -m venv .venv
