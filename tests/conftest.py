@@ -59,7 +59,26 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = kept
 
 
-def pytest_runtest_setup(item: pytest.Item) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
+    """Decide whether a test begins. As a wrapper, this comes before pytest reads `skipif`."""
+    if item.get_closest_marker("root") and os.geteuid() != 0:
+        pytest.skip("needs root; to run it: sudo .venv/bin/python -m pytest -m root")
+    if os.environ.get("GITHUB_ACTIONS") == "true":
+        _fail_instead_of_skipping(item)
+    _skip_if_late(item)
+    return (yield)
+
+
+def _fail_instead_of_skipping(item: pytest.Item) -> None:
+    """Fail a test whose `skipif` holds: the workflows must give each test what it needs."""
+    for mark in item.iter_markers("skipif"):
+        if any(mark.args):
+            reason = mark.kwargs["reason"]
+            pytest.fail(f"{reason}; add what is missing to .github/actions/install", pytrace=False)
+
+
+def _skip_if_late(item: pytest.Item) -> None:
     """Begin no test that CI would cut off, and none after it in its file: those may need it."""
     if planning.SECONDS not in item.stash or planning.REQUIRED in item.stash:
         return

@@ -80,6 +80,24 @@ jobs:
           overwrite: true
           retention-days: 14
 
+  # The other jobs, and the nightly, skip these tests. They get a runner of their own, since root leaves files in the cache.
+  root:
+    name: tests that need root
+    needs: quick
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/install
+      - name: Test as root
+        run: |
+          .venv/bin/invoke setup build
+          sudo --preserve-env=GITHUB_ACTIONS,XDG_CACHE_HOME,XDG_STATE_HOME env "PATH=$PATH" .venv/bin/python -m pytest -m root
+
   plan:
     name: plan
     runs-on: ubuntu-24.04

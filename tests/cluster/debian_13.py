@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import platform
 import re
 import shutil
@@ -10,19 +9,13 @@ import tarfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+import host_packages
 import pytest
 
-from kubedrill.host import prerequisites
 from kubedrill.host.prerequisites import Prerequisite
 from kubedrill.system import paths, shell
-from kubedrill.system.wait import until
 
 RELEASE = "trixie"
-_KEYRING = "/usr/share/keyrings/debian-archive*"
-_TOOLS = (
-    Prerequisite("mmdebstrap", "fetches Debian 13", programs=("mmdebstrap",)),
-    Prerequisite("debian-archive-keyring", "verifies its packages", files=(_KEYRING,)),
-)
 # mmdebstrap does not read this machine's configuration of apt, which says how to reach the archive.
 _APT_SETTINGS = ("Acquire::Check-Valid-Until", "Acquire::http::Proxy")
 
@@ -33,23 +26,10 @@ def cache_directory() -> Path:
 
 
 def require_tools(*tools: Prerequisite) -> None:
-    """Install missing tools if this is root. Skip the test if this machine cannot run it."""
-    if platform.machine() != "x86_64" or not prerequisites.program_path("apt-get"):
-        pytest.skip("this test needs Debian or Ubuntu on x86-64")
-    missing = [tool.package for tool in (*_TOOLS, *tools) if not tool.installed()]
-    if not missing:
-        return
-    if os.geteuid() != 0:
-        pytest.skip(f"packages are missing: sudo apt-get install {' '.join(missing)}")
-    # Unlike `install`, `update` does not wait for a lock that another apt holds.
-    until(
-        lambda: shell.run(["apt-get", "update"], env={"LC_ALL": "C"}, check=False, timeout=600),
-        lambda result: ("Could not get lock" not in result.output, result.output),
-        within=600,
-        what="apt's lock is free",
-        every=5,
-    )
-    prerequisites.apt([*prerequisites.INSTALL, *missing])
+    """Require these packages, and those of `bootstrap`. Skip the test on another processor."""
+    if platform.machine() != "x86_64":
+        pytest.skip("this test needs x86-64")
+    host_packages.require(*host_packages.FOR_BOOTSTRAP, *tools)
 
 
 def bootstrap(variant: str, packages: Sequence[str], tar: Path, *options: str) -> None:

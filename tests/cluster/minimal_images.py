@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import io
 import tarfile
+from collections.abc import Sequence
 from pathlib import Path
+
+import host_packages
 
 from kubedrill.host import cache
 from kubedrill.images import digest, rootfs
@@ -40,15 +43,29 @@ def debian(codename: str, as_ubuntu: bool = False) -> Path:
     target = paths.cache() / "rootfs" / f"minimal-{address}.tar"
     if as_ubuntu:
         return cache.ensure(target, lambda new: _rename_to_ubuntu(debian(codename), new))
-    return cache.ensure(target, lambda new: _bootstrap(codename, new))
+    return cache.ensure(target, lambda new: _make_official(codename, new))
 
 
-def _bootstrap(codename: str, target: Path) -> None:
+def bootstrap(
+    target: Path,
+    packages: Sequence[str],
+    hooks: Sequence[str] = (),
+    codename: str = rootfs.DEBIAN_SUITE,
+) -> None:
+    """Write a tar with a small Debian and some packages.
+
+    It is Debian on Ubuntu, too, so that tests get the same packages on every host.
+    """
+    host_packages.require(*host_packages.FOR_BOOTSTRAP)
     suite = rootfs.of_mmdebstrap(ubuntu_answers=lambda: False)
     is_this_release = (suite.distribution, suite.codename) == ("debian", codename)
     if not is_this_release or "mirror+file:" in suite.sources:
         suite = rootfs.Suite("debian", codename, "", "")
-    rootfs.bootstrap(suite, target, ["apt"], [f"--customize-hook={_LIKE_THE_OFFICIAL}"])
+    rootfs.bootstrap(suite, target, packages, hooks)
+
+
+def _make_official(codename: str, target: Path) -> None:
+    bootstrap(target, ["apt"], [f"--customize-hook={_LIKE_THE_OFFICIAL}"], codename)
     # mmdebstrap removes a policy-rc.d at its end.
     with tarfile.open(target, "a") as tar:
         link = tarfile.TarInfo("./usr/sbin/policy-rc.d")

@@ -6,6 +6,7 @@ import shutil
 import sys
 from pathlib import Path
 
+import minimal_images
 import shop
 
 from kubedrill.host import cache, go_toolchain
@@ -14,12 +15,13 @@ from kubedrill.system import paths, shell
 
 FOLDER = paths.repository() / "tests" / "data" / "operators"
 _KOPF = ("1.43.0", "1.45.2")
+# The Python of the tests may be another one than Debian 12's.
+_FOR_THE_IMAGE = ("--python-version=3.11", "--only-binary=:all:")
 _PROGRAMS = ("Dockerfile", "mirror.py", "go/*")
 
 
 def build_images() -> Path:
     """Return an archive with all images. Build them if the cache lacks it."""
-    suite = rootfs.of_mmdebstrap()
     texts = [file.read_text() for pattern in _PROGRAMS for file in sorted(FOLDER.glob(pattern))]
 
     def build(target: Path) -> None:
@@ -28,11 +30,11 @@ def build_images() -> Path:
         environment = {**environment, "CGO_ENABLED": "0"}
         shell.run([*go, "build", "-trimpath", "-o", "../mirror"], cwd=context / "go", env=environment, timeout=1800)
         for version in _KOPF:
-            flags = ["--quiet", f"--target={context}/kopf-{version}"]
+            flags = ["--quiet", *_FOR_THE_IMAGE, f"--target={context}/kopf-{version}"]
             shell.run([sys.executable, "-m", "pip", "install", *flags, f"kopf=={version}"], timeout=600)
         files = target.parent / "files.tar"
-        rootfs.bootstrap(suite, files, ["python3"], [])
+        minimal_images.bootstrap(files, ["python3"])
         shop.build_stages(files, context, target)
 
-    key = digest.content_address(suite.codename, *texts)
+    key = digest.content_address(rootfs.DEBIAN_SUITE, *_FOR_THE_IMAGE, *texts)
     return cache.ensure(paths.cache() / "rootfs" / f"operators-{key}.tar", build)

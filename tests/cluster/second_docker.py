@@ -16,11 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import debian_13
-import pytest
+import host_packages
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
-from kubedrill.host.prerequisites import Prerequisite
 from kubedrill.images import digest
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
@@ -40,12 +39,6 @@ mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work cache cache/kubed
 dockerd --config-file daemon.json &
 wait
 """
-_TOOLS = (
-    Prerequisite("runc", "starts containers", programs=("runc",)),
-    Prerequisite("iptables", "publishes their ports", programs=("iptables",)),
-    Prerequisite("iproute2", "enables the loopback interface", programs=("ip",)),
-    Prerequisite("procps", "finds process 1 of the namespaces", programs=("pgrep",)),
-)
 _NAMESPACES = ("--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child")
 
 
@@ -79,10 +72,11 @@ class Docker:
 
 @contextlib.contextmanager
 def started() -> Iterator[Docker]:
-    """Start the second Docker. Remove it with all that it has at the end of the `with` block."""
-    if os.geteuid() != 0:
-        pytest.skip("only root can start a second Docker")
-    debian_13.require_tools(*_TOOLS)
+    """Start the second Docker. Remove it with all that it has at the end of the `with` block.
+
+    The test needs the mark `root`.
+    """
+    debian_13.require_tools(*host_packages.FOR_SECOND_DOCKER)
     binaries = _ensure_binaries()
     cgroup = f"kubedrill-test-{os.getpid()}"
     with contextlib.ExitStack() as undo:

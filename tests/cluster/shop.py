@@ -1,4 +1,4 @@
-"""Images of the shop in tests/data/shop: what public images have, from the distribution's packages.
+"""Images of the shop in tests/data/shop: what public images have, from Debian's packages.
 
 The container engine of a test can reach no public registry.
 """
@@ -10,6 +10,7 @@ import shutil
 import uuid
 from pathlib import Path
 
+import minimal_images
 from conda_programs import program
 
 from kubedrill.host import cache
@@ -33,17 +34,16 @@ echo postgres:x:999:999::/var/lib/postgresql:/bin/sh >>"$1/etc/passwd\""""
 
 def images() -> Path:
     """Return an archive with all images, as `docker save` writes it. Build the images if the cache lacks it."""
-    suite = rootfs.of_mmdebstrap()
-    key = digest.content_address(suite.codename, *_PACKAGES, _TRIM, _USER, digest.of_tree(FOLDER / "images"))
-    return cache.ensure(paths.cache() / "rootfs" / f"shop-{key}.tar", lambda target: _build(suite, target))
+    key = digest.content_address(rootfs.DEBIAN_SUITE, *_PACKAGES, _TRIM, _USER, digest.of_tree(FOLDER / "images"))
+    return cache.ensure(paths.cache() / "rootfs" / f"shop-{key}.tar", _build)
 
 
-def _build(suite: rootfs.Suite, target: Path) -> None:
+def _build(target: Path) -> None:
     context, files = target.parent / "context", target.parent / "files.tar"
     shutil.copytree(FOLDER / "images", context)
     shutil.move(program("traefik", target.parent), context)
     hooks = [f"--essential-hook={_USER}", f"--customize-hook={_TRIM}"]
-    rootfs.bootstrap(suite, files, _PACKAGES, hooks)
+    minimal_images.bootstrap(files, _PACKAGES, hooks)
     build_stages(files, context, target)
 
 

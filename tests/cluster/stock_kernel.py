@@ -13,20 +13,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import debian_13
+import host_packages
 from host.processors import AMD64
 
 from kubedrill.host import cache
-from kubedrill.host.prerequisites import Prerequisite
 from kubedrill.images import digest, rootfs
 from kubedrill.system import shell
 
 # The VM serves the files below WWW at URL.
 WWW, URL = "/test/www", "http://127.0.0.1"
-_TOOLS = (
-    Prerequisite(AMD64.package, "boots the kernel", programs=(AMD64.emulator,)),
-    Prerequisite("fakeroot", "keeps the owners of files", programs=("fakeroot",)),
-    Prerequisite("e2fsprogs", "writes the disk", programs=("mke2fs",)),
-)
 # The kernel of Debian's cloud images. It lacks most drivers, so it is a third of the size.
 _BOOT_PACKAGES = ("linux-image-cloud-amd64", "busybox-static")
 _BOOT_FILES = r"boot/vmlinuz-.*|usr/bin/busybox|usr/lib/modules/.*/(virtio\w*|overlay)\.ko\.xz"
@@ -96,7 +91,7 @@ def ensure() -> Machine:
 
     The content addresses cover the names of packages, not their versions in the archive.
     """
-    debian_13.require_tools(*_TOOLS)
+    debian_13.require_tools(*host_packages.FOR_STOCK_KERNEL)
     directory, release = debian_13.cache_directory(), debian_13.RELEASE
     boot = digest.content_address(release, *_BOOT_PACKAGES, _BOOT_FILES, *_MODULES)
     disk = digest.content_address(release, *_IMAGE_PACKAGES, rootfs.NO_MANUALS, _FORMAT)

@@ -13,7 +13,7 @@ from second_docker import Docker
 
 from kubedrill.images import oci, sources, store
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.root]
 NAME = "test-containerd-store"
 NODE = f"{NAME}-control-plane-1"
 IMAGE = "example.test/loaded:1"

@@ -10,13 +10,9 @@ import pytest
 from other_computer import OtherComputer
 
 from kubedrill.clusters.cluster import Platform
-from kubedrill.host import facts
 
-pytestmark = [
-    pytest.mark.engine,
-    pytest.mark.cluster,
-    pytest.mark.skipif(not facts.is_root(), reason="only root can make the network namespace of the other machine"),
-]
+# Only root can make the network namespace of the other machine.
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.root]
 NAME = "test-away"
 
 

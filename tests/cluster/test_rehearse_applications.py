@@ -8,6 +8,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+import minimal_images
 import pytest
 import shop
 from known_applications import FOLDER, FORMS, Form
@@ -31,18 +32,18 @@ PROGRAMS = ("Dockerfile", "server.go", "*/*.js", "*/*.py", "*/*.rb")
 
 def build_images() -> Path:
     """Return an archive with all images. Build them if the cache lacks it."""
-    suite = rootfs.of_mmdebstrap()
     texts = [file.read_text() for pattern in PROGRAMS for file in sorted(FOLDER.glob(pattern))]
 
     def build(target: Path) -> None:
         context = shutil.copytree(FOLDER, target.parent / "context")
         go, environment = go_toolchain.go_command()
         shell.run([*go, "build", "server.go"], cwd=context, env={**environment, "CGO_ENABLED": "0"})
-        key = digest.content_address(suite.codename, *PACKAGES)
+        key = digest.content_address(rootfs.DEBIAN_SUITE, *PACKAGES)
         base = paths.cache() / "rootfs" / f"languages-{key}.tar"
-        shop.build_stages(cache.ensure(base, lambda file: rootfs.bootstrap(suite, file, PACKAGES, [])), context, target)
+        files = cache.ensure(base, lambda file: minimal_images.bootstrap(file, PACKAGES))
+        shop.build_stages(files, context, target)
 
-    key = digest.content_address(suite.codename, *PACKAGES, *texts)
+    key = digest.content_address(rootfs.DEBIAN_SUITE, *PACKAGES, *texts)
     return cache.ensure(paths.cache() / "rootfs" / f"applications-{key}.tar", build)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import signal
 import sys
@@ -31,16 +32,15 @@ SECRET = "hunter2"
 PROGRAMS = ("bash", "cat", "find", "grep", "gzip", "mkdir", "rm", "sed", "sync", "tar", "truncate", "/usr/bin/true")
 # What containerd's snapshots can hold and a careless copy loses.
 ODD_FILES = """
-mkdir -p bin snapshot/replaced
-echo kubectl >bin/kubectl
-echo text >snapshot/file && ln snapshot/file snapshot/link && ln -s /etc/passwd snapshot/symlink
-chown 1234:4321 snapshot/file && chmod 4750 snapshot/file
+tar --extract --file /attributes.tar --xattrs --xattrs-include='*'
+mkdir bin && echo kubectl >bin/kubectl
+ln snapshot/file snapshot/link && ln -s /etc/passwd snapshot/symlink
 mknod snapshot/deleted c 0 0
 """
-ATTRIBUTES = {
-    "snapshot/replaced": ("trusted.overlay.opaque", b"y"),
-    "snapshot/file": ("security.capability", bytes.fromhex("01000002" + "00200000" + "00" * 12)),
-}
+# Nodes have no setfattr, so tar sets these.
+OPAQUE = {"SCHILY.xattr.trusted.overlay.opaque": "y"}
+CAPABILITY = {"SCHILY.xattr.security.capability": bytes.fromhex("0100000200200000" + "00" * 12).decode()}
+LIST_FILES = "tar --create --file /listing.tar --sort=name --xattrs --xattrs-include='*' */*"
 
 
 @pytest.fixture(scope="module")
@@ -69,6 +69,36 @@ def registry(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterat
         os.kill(daemon.pid, signal.SIGTERM)
 
 
+def in_store(engine: Engine, image: str, volume: str, script: str, given: bytes = b"", fetch: str = "") -> bytes:
+    """Run a script in a volume, and return a tar of `fetch`. Only root may enter Docker's own directory.
+
+    Args:
+        given: the content of /attributes.tar.
+    """
+    result, fetched = engine.run_once(
+        image,
+        ["bash", "-ec", f"cd /store\n{script}"],
+        host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
+        labels={BUILDER: "test"},
+        archives=[("/", tar_of({"attributes.tar": (given, 0o644)}))],
+        fetch=fetch,
+    )
+    assert result.status == 0, result.output
+    return fetched
+
+
+def files_with_attributes() -> bytes:
+    directory, file = tarfile.TarInfo("snapshot/replaced"), tarfile.TarInfo("snapshot/file")
+    directory.type, directory.mode, directory.pax_headers = tarfile.DIRTYPE, 0o755, OPAQUE
+    file.uid, file.gid, file.mode, file.pax_headers = 1234, 4321, 0o4750, CAPABILITY
+    file.size = len(b"text")
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as tar:
+        tar.addfile(directory)
+        tar.addfile(file, io.BytesIO(b"text"))
+    return packed.getvalue()
+
+
 @pytest.fixture(scope="module")
 def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Built]:
     """A build with a few programs of a real node, odd files in its store, and secrets where builds leave them."""
@@ -89,10 +119,7 @@ def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
     try:
         engine.import_configured(directory / "files.tar", made.node_image, [f"ENV https_proxy=me:{SECRET}@proxy"])
         engine.create_volume(made.store.volume, {})
-        root = engine.volume_folder(made.store.volume)
-        shell.run(["sh", "-ec", ODD_FILES], cwd=root)
-        for name, (key, value) in ATTRIBUTES.items():
-            os.setxattr(root / name, key, value)
+        in_store(engine, node, made.store.volume, ODD_FILES, files_with_attributes())
         yield made
     finally:
         engine.remove_volume(made.store.volume)
@@ -121,15 +148,17 @@ def load(engine: Engine, origin: str, say: Callable[[str], None] = print) -> Bui
     return loaded.built_of(loading.load(engine, location, versions.DEFAULT, say))
 
 
-def listing(engine: Engine, built: Built) -> dict[str, object]:
-    root = engine.volume_folder(built.store.volume)
-    found: dict[str, object] = {}
-    for path in root.glob("*/*"):
-        facts = path.lstat()
-        attributes = {key: os.getxattr(path, key) for key in os.listxattr(path, follow_symlinks=False)}
-        content = path.readlink() if path.is_symlink() else path.is_file() and path.read_bytes()
-        numbers = (facts.st_mode, facts.st_uid, facts.st_gid, facts.st_nlink, facts.st_rdev)
-        found[str(path.relative_to(root))] = (numbers, attributes, content)
+def listing(engine: Engine, built: Built) -> dict[str, tuple[object, dict[str, str], bytes]]:
+    """Return the kind and owner, the extended attributes and the content of each file in a store."""
+    fetched = in_store(engine, built.node_image, built.store.volume, LIST_FILES, fetch="/listing.tar")
+    with tarfile.open(fileobj=io.BytesIO(fetched)) as outer:
+        packed = outer.extractfile("listing.tar").read()
+    found = {}
+    with tarfile.open(fileobj=io.BytesIO(packed)) as tar:
+        for file in tar:
+            kind = (file.type, file.mode, file.uid, file.gid, file.linkname, file.devmajor, file.devminor)
+            attributes = {key: value for key, value in file.pax_headers.items() if "xattr" in key}
+            found[file.name] = (kind, attributes, tar.extractfile(file).read() if file.isfile() else b"")
     return found
 
 
@@ -143,8 +172,10 @@ def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Engine, tiny: Bui
     assert exact.endswith(shell.run(["sha256sum", str(tmp_path / "build.tar")]).stdout.split()[0])
     got = load(engine, exact)
     assert loaded.find(engine, versions.DEFAULT) == got
-    assert len(listing(engine, tiny)) == 6
-    assert listing(engine, got) == listing(engine, tiny)
+    original = listing(engine, tiny)
+    assert len(original) == 6
+    assert (original["snapshot/replaced"][1], original["snapshot/file"][1]) == (OPAQUE, CAPABILITY)
+    assert listing(engine, got) == original
     assert (loaded.builds()[0].directory / "kubectl").read_text() == "kubectl\n"
 
     inspected = shell.run(["docker", "inspect", got.node_image]).stdout
@@ -158,14 +189,13 @@ def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Engine, tiny: Bui
 
 
 def test_a_store_with_the_login_of_a_mirror_is_not_saved(engine: Engine, tiny: Built, tmp_path: Path) -> None:
-    hosts = engine.volume_folder(tiny.store.volume) / "certs.d"
-    hosts.mkdir()
+    hosts = f'server = "https://me:{SECRET}@mirror.example/v2"'
+    in_store(engine, tiny.node_image, tiny.store.volume, f"mkdir certs.d; echo '{hosts}' >certs.d/hosts.toml")
     try:
-        (hosts / "hosts.toml").write_text(f'server = "https://me:{SECRET}@mirror.example/v2"\n')
         with pytest.raises(KubedrillError, match="contains a login") as raised:
             save(engine, tiny, str(tmp_path / "build.tar"))
     finally:
-        shell.run(["rm", "-r", str(hosts)])
+        in_store(engine, tiny.node_image, tiny.store.volume, "rm -r certs.d")
     assert SECRET not in str(raised.value)
     assert [path.name for path in tmp_path.iterdir()] == ["cache"]
 
@@ -195,7 +225,7 @@ def test_an_interrupted_load_is_not_found_and_can_be_repeated(
         """Leave a container and half a store, as kill -9 does."""
         label = ["--label", f"{BUILDER}=load"]
         left.append(shell.run(["docker", "create", *label, "--volume", *host["binds"], image]).stdout.strip())
-        (engine.volume_folder(host["binds"][0].partition(":")[0]) / "half").touch()
+        in_store(Engine(), image, host["binds"][0].partition(":")[0], ">half")
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
@@ -204,7 +234,7 @@ def test_an_interrupted_load_is_not_found_and_can_be_repeated(
             load(engine, exact)
     assert loaded.find(engine, versions.DEFAULT) is None
     got = load(engine, exact)
-    assert not (engine.volume_folder(got.store.volume) / "half").exists()
+    in_store(engine, got.node_image, got.store.volume, "test ! -e half")
     assert left[0] not in [one["Id"] for one in engine.containers()]
     engine.remove_volume(got.store.volume)
     assert loaded.find(engine, versions.DEFAULT) is None

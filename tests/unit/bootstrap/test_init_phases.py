@@ -116,7 +116,8 @@ def test_roles_are_made_early_only_where_the_api_server_would_make_the_same(
     assert init_phases.makes_usual_roles(ClusterSpec(**settings)) is usual
 
 
-@pytest.mark.skipif(not CAN_MOUNT, reason="a mount of one's own takes root's rights")
+@pytest.mark.root
+@pytest.mark.skipif(not CAN_MOUNT, reason="this root may not mount")
 def test_held_manifests_are_not_where_the_kubelet_looks(tmp_path: Path) -> None:
     """With a kubeadm that writes two."""
     etc = tmp_path / "etc"

@@ -63,7 +63,7 @@ def test_a_repeated_layer_gets_a_directory_of_its_own(tmp_path: Path, kind: str)
 
 
 @needs_gnu_tar
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may mark files for overlayfs")
+@pytest.mark.root
 def test_deleted_files_are_marked(tmp_path: Path) -> None:
     marks = layer("etc/", "etc/.wh.old file", "a\\b/", "a\\b/.wh..wh..opq", "a\\b/new")
     _, top = unpack(archive_of(tmp_path, layer("a"), marks))

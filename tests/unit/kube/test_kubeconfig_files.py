@@ -135,7 +135,7 @@ def test_an_existing_file_becomes_private_and_its_folder_stays(config: Path) -> 
     assert config.read_text() == kubeconfig.merge(FOREIGN, "lab", ADMIN, SERVER)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may give a file away")
+@pytest.mark.root
 def test_the_owner_of_the_file_stays(config: Path) -> None:
     config.write_text(FOREIGN)
     os.chown(config, 1234, 2345)

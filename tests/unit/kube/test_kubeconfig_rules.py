@@ -187,7 +187,7 @@ def test_a_read_only_file_is_left_alone(config: Path, monkeypatch: pytest.Monkey
     assert (config.read_text(), mode(config)) == (text, 0o444)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may give a file away")
+@pytest.mark.root
 def test_a_file_of_somebody_else_is_left_alone(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     config.write_text(FOREIGN)
     config.chmod(0o666)
