@@ -7,10 +7,11 @@ it again.
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -120,11 +121,16 @@ class Stores:
     def builds(self) -> Sequence[Build]:
         """Return the image stores of all Kubernetes versions."""
         names = [str(volume["Name"]) for volume in self.engine.volumes(store.LABEL)]
-        sizes = self.engine.volume_sizes() if engine_host.is_away(self.engine) else {}
-        return [
-            Build("image store", name, sizes[name] if sizes else facts.mebibytes(self.engine.volume_folder(name)))
-            for name in names
-        ]
+        sizes = self._measure(names)
+        return [Build("image store", name, sizes[name]) for name in names]
+
+    def _measure(self, names: Sequence[str]) -> Mapping[str, int]:
+        """Return the MiB of volumes. Docker measures slowly, but only root may enter its directory."""
+        directories = {name: self.engine.volume_folder(name) for name in names}
+        are_visible = all(os.access(directory, os.R_OK) for directory in directories.values())
+        if engine_host.is_away(self.engine) or not are_visible:
+            return self.engine.volume_sizes()
+        return {name: facts.mebibytes(directory) for name, directory in directories.items()}
 
     def remove(self, build: Build) -> None:
         """Remove an image store."""

@@ -58,6 +58,9 @@ class FakeEngine:
     def volume_folder(self, _name: str) -> Path:
         return self.folder
 
+    def volume_sizes(self) -> dict[str, int]:
+        return dict.fromkeys(self.stores, 700)
+
     def containers(self) -> list[dict[str, Any]]:
         return self.running
 
@@ -233,6 +236,11 @@ class TestPrune:
         assert [build.name for build in gone] == engine.removed == [f"kubedrill-store-v1.36.5-{OLD}"]
         assert len(refused) == 1
         assert "volume is in use" in refused[0]
+
+    def test_docker_measures_a_store_that_the_user_cannot_see(self, engine: FakeEngine) -> None:
+        engine.stores = [f"kubedrill-store-v1.36.5-{OLD}"]
+        engine.folder /= "closed"
+        assert [build.mebibytes for build in Stores(real(engine)).builds()] == [700]
 
     def test_a_look_removes_nothing(self, engine: FakeEngine) -> None:
         engine.stores = [f"kubedrill-store-v1.36.5-{OLD}"]
