@@ -138,9 +138,8 @@ def _official(name: str, kubernetes: str) -> Part:
     """Return an official part, in the version that images/components has."""
     if name in (parts.ETCD, parts.COREDNS):  # kubeadm chooses them: the builder adds their versions
         return Part(name, "", OFFICIAL)
-    if name == parts.KUBERNETES:
-        version = kubernetes
-    else:
+    version = kubernetes
+    if name != parts.KUBERNETES:
         version = components.load(name).version.removeprefix("v")
     inputs = f"{version} {essentials.HELPER}" if name == parts.VOLUMES else version
     return Part(name, version, OFFICIAL, official_downloads.key(name, inputs))
