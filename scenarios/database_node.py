@@ -23,7 +23,12 @@ GRACE, TOLERATE = 20, 5
 _DATA = "/data/written"
 
 
-@scenario(workers=2, extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}, prefers=["extraArgs"])
+@scenario(
+    workers=2,
+    extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}},
+    prefers=["extraArgs"],
+    reuse=True,
+)
 def database_node(lab: Lab, *, volume: bool = True) -> None:
     """Kill the node of a database: its pod cannot move, because its volume cannot; with the node, all data is back.
 

@@ -29,7 +29,14 @@ TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
 REPLICAS = 3
 
 
-@scenario(workers=3, zones=3, extraArgs=TUNED, prefers=["extraArgs", "zones", "workers"], kernel=["nft_rt"])
+@scenario(
+    workers=3,
+    zones=3,
+    extraArgs=TUNED,
+    prefers=["extraArgs", "zones", "workers"],
+    kernel=["nft_rt"],
+    reuse=True,
+)
 def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     """Cut a zone off, then cut its power; an application that is spread over zones must survive both.
 

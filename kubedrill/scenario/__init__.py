@@ -39,6 +39,7 @@ class Scenario:
         controllers: whether the drill tests controllers. A rehearsal then leaves them on workers, and Kubernetes'
             timing as it is.
         kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
+        reuse: whether the drill may take a running cluster that the user has not named.
     """
 
     name: str
@@ -52,6 +53,7 @@ class Scenario:
     prefers: tuple[str, ...] = ()
     controllers: bool = False
     kernel: tuple[str, ...] = ()
+    reuse: bool = False
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
@@ -117,6 +119,7 @@ def scenario(
     prefers: Sequence[str] = (),
     controllers: bool = False,
     kernel: Sequence[str] = (),
+    reuse: bool = False,
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Declare a drill.
@@ -131,21 +134,36 @@ def scenario(
         prefers: keys of `settings` that a new cluster gets, but that the drill can do without on the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.
         kernel: what its faults need of the nodes' kernel. Without that, the drill does not start.
+        reuse: whether the drill may take a running cluster that the user has not named. It must
+            neither lose writes nor change the control plane's settings then.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
 
     Raises:
-        ValueError: `kernel` names an unknown need.
+        ValueError: `kernel` names an unknown need, or a drill of controllers has `reuse`.
     """
     from kubedrill.faults.needs import declared  # slow to import, and pytest always loads this module
 
     of_kernel = declared(kernel)
+    if reuse and controllers:
+        raise ValueError("a drill of controllers changes the API server's flags: leave out `reuse`")
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
         title, _, text = (body.__doc__ or "").strip().partition("\n")
         needs = {"controlPlanes": control_planes, "workers": workers, **settings}
         name = body.__name__.replace("_", "-")
         return Scenario(
-            name, title, text.strip(), body, needs, slow, tuple(builds), shared, tuple(prefers), controllers, of_kernel
+            name,
+            title,
+            text.strip(),
+            body,
+            needs,
+            slow=slow,
+            builds=tuple(builds),
+            shared=shared,
+            prefers=tuple(prefers),
+            controllers=controllers,
+            kernel=of_kernel,
+            reuse=reuse,
         )
 
     return declare

@@ -27,7 +27,7 @@ class Pool:
     """The clusters for the drills of one pytest run: existing ones that fit, and new ones.
 
     Args:
-        name: use only the cluster of this name; '' for any that fits.
+        name: use only the cluster of this name; '' for a new one, or any that fits a drill with `reuse`.
         fresh: create a new cluster for the first drill that needs it, even if an existing one fits.
         keep: do not remove the created clusters at the end.
         checkpoint: restore the named cluster to this checkpoint before each drill; '' for no restore.
@@ -69,7 +69,7 @@ class Pool:
             self._place = cluster.lab(self.console)
         if self._checkpoint:
             self._put_back(self._place)
-        for name in self._candidates(self._place):
+        for name in self._candidates(self._place, drill):
             found = self._attach(self._place, name)
             against = self._against(drill, found) if found else ["`invoke up` did not create it"]
             if found and not against:
@@ -89,6 +89,8 @@ class Pool:
                         "see all clusters: invoke status",
                     ],
                 )
+        if not (drill.reuse or self._fresh or self._made) and self._place.provider.clusters():
+            self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
         name = self._new_name(self._place)
         spec = drill.spec(name)
         lacks = support.lacks_of_host(self._place, spec, drill.kernel, self.console)
@@ -121,10 +123,10 @@ class Pool:
         names = (f"{_OURS}-{os.getpid()}-{number}" for number in itertools.count(1))
         return next(name for name in names if name not in taken)
 
-    def _candidates(self, place: Platform) -> list[str]:
+    def _candidates(self, place: Platform, drill: Scenario) -> list[str]:
         if self._name:
             return [self._name]
-        if self._fresh:
+        if self._fresh or not drill.reuse:
             return list(self._made)
         there = [name for name in place.provider.clusters() if name in self._made or not _of_another(name)]
         return sorted(there, key=lambda name: name not in self._made)

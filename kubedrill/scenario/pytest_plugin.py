@@ -103,6 +103,7 @@ class DrillItem(pytest.Item):
         against = self.drill.conflicts(settings)
         if against:
             raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(against)}")
+        self._require_name_for_services()
         try:
             runner.build(self.drill, pool.console)
         except KubedrillError as error:
@@ -125,6 +126,17 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:  # not from the drill itself: `runner.run` turns those into a verdict
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
         self._judge(run, folder)
+
+    def _require_name_for_services(self) -> None:
+        """Raise if the drill would get a new cluster unasked, which lacks the user's Services."""
+        option = self.config.getoption
+        if self.drill.reuse or option("--drill-cluster") or option("--drill-fresh"):
+            return
+        if any(service.inside for service in self._watching().services):
+            raise DrillInconclusive(
+                f"{self.drill.name} runs on a cluster of yours only if you name it, and a new "
+                "cluster would lack the Services of --service; add --name CLUSTER"
+            )
 
     def _watching(self) -> Watching:
         from kubedrill.scenario.watching import Watching

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -14,16 +15,19 @@ from kubedrill.config.spec import ClusterSpec, load, valid_name
 from kubedrill.errors import KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack
-from kubedrill.scenario import Scenario, pool
+from kubedrill.scenario import Scenario, discovery, pool, scenario
 from kubedrill.scenario.pool import Pool
+from kubedrill.system import paths
 from kubedrill.system.locks import only_one
 
 TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
 # Not names of this module: nothing may ever take them for drills to be run.
 DRILLS = SimpleNamespace(
-    small=Scenario("small", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2}),
-    large=Scenario("large", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2}),
-    special=Scenario("special", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, "extraArgs": TUNED}),
+    small=Scenario("small", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2}, reuse=True),
+    large=Scenario("large", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2}, reuse=True),
+    special=Scenario(
+        "special", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, "extraArgs": TUNED}, reuse=True
+    ),
 )
 
 
@@ -88,6 +92,31 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     for module in ("cluster", "up", "down", "status"):
         monkeypatch.setattr(pool, module, made)
     return made
+
+
+class TestUnasked:
+    def test_a_drill_that_declares_nothing_leaves_running_clusters_alone(
+        self, machine: Machine, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        machine.has("lab")
+        drill = scenario()(lambda _: None)
+        clusters = Pool()
+        clusters.cluster(DRILLS.small)
+        taken = [clusters.cluster(drill).spec.name for _ in range(2)]
+        assert taken == [f"drill-{os.getpid()}-1"] * 2
+        assert "gets a new cluster; to use one of yours: --name" in "".join(capsys.readouterr())
+        assert Pool(name="lab").cluster(drill).spec.name == "lab"
+
+    def test_a_drill_of_controllers_cannot_reuse_a_cluster(self) -> None:
+        with pytest.raises(ValueError, match="changes the API server's flags"):
+            scenario(controllers=True, reuse=True)
+
+    def test_the_manual_lists_the_drills_that_reuse_a_cluster(self) -> None:
+        reusing = {drill.name for drill in discovery.drills(discovery.own()) if drill.reuse}
+        manual = (paths.repository() / "docs" / "drill-reference.md").read_text()
+        listed = manual.partition("reuse a running cluster that fits:\n")[2].splitlines()[0]
+        assert set(re.findall("`(.*?)`", listed)) == reusing
+        assert reusing.isdisjoint({"etcd-restore", "etcd-disaster", "upgrade", "access"})
 
 
 class TestWhich:

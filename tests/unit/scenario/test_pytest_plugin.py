@@ -10,8 +10,10 @@ import pytest
 from drill_session import HEADER, Fakes, drills, write
 
 from kubedrill.matrix import run as matrix
+from kubedrill.probes import own_service
 from kubedrill.scenario import discovery, pytest_plugin
 from kubedrill.scenario.pytest_plugin import DrillItem
+from kubedrill.scenario.watching import Watching
 from kubedrill.system.shell import Ending
 from kubedrill.terminal import program_name
 
@@ -295,6 +297,16 @@ class TestBuilds:
 
 
 class TestPool:
+    @pytest.mark.parametrize("flags", [[], ["--drill-cluster=mine"], ["--drill-fresh"]])
+    def test_services_of_the_user_need_a_named_cluster(
+        self, pytester: pytest.Pytester, fakes: Fakes, flags: list[str]
+    ) -> None:
+        write(pytester, scenarios__a=drills(one="passed"))
+        watching = Watching((own_service.of_service("shop/web:80/", "", (), ""),))
+        result = pytester.runpytest("scenarios", f"--drill-watching={watching.dumps()}", *flags)
+        assert fakes.clusters == (["one"] if flags else [])
+        assert ("add --name CLUSTER" in result.stdout.str()) == (not flags)
+
     @pytest.mark.parametrize(
         ("arguments", "settings"),
         [
