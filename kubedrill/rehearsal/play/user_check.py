@@ -23,6 +23,18 @@ from kubedrill.system.wait import CheckResult
 
 # Seconds for each command of a reaction. All reactions take turns.
 _REACTION_SECONDS = 15
+# Beginnings of the variables that lead a client past its kubeconfig: to another cluster, user,
+# namespace or store of releases. In a pod, client libraries try that pod's cluster first.
+_REDIRECTING = (
+    "HELM_KUBE",
+    "HELM_NAMESPACE",
+    "HELM_DRIVER",
+    "HELMFILE_KUBE",
+    "KUBERNETES_MASTER",
+    "KUBERNETES_SERVICE_",
+    "POD_NAMESPACE",
+    "K8S_AUTH_",
+)
 
 
 class CheckProblem(NamedTuple):
@@ -76,16 +88,21 @@ def _run(
     directory: Path,
     timeout: float,
 ) -> CheckProblem:
-    """Return why a script failed, without a subject. Its kubectl reaches only this cluster."""
+    """Return why a script failed, without a subject. Its clients reach only this cluster."""
     with cache.workplace(paths.cache()) as workplace:
         kubeconfig = workplace / "kubeconfig"
         kubeconfig.write_text(lab.cluster.admin_conf())
         environment = {"KUBECONFIG": str(kubeconfig), "KUBEDRILL_NAME": lab.cluster.spec.name}
+        environment["KUBERC"] = "off"  # that file may give kubectl a --server or a --namespace
         environment |= variables
         if not shutil.which("kubectl"):
             own_kubectl = str(Path(kubectl.program()).parent)
             environment["PATH"] = os.pathsep.join([os.environ.get("PATH", ""), own_kubectl])
-        command = ["sh", "-c", script]
+        command = ["env"]
+        for name in os.environ:
+            if name.startswith(_REDIRECTING):
+                command += ["-u", name]
+        command += ["sh", "-c", script]
         try:
             result = shell.run(
                 command, env=environment, cwd=directory, check=False, timeout=timeout

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from kubedrill.application import rendering
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.errors import CommandFailed, KubedrillError
@@ -224,6 +225,16 @@ class TestEventsThatDoNotEnd:
 
 
 class TestVerify:
+    def test_no_variable_leads_it_to_another_cluster(
+        self, cluster: ScriptedCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        others = ("HELM_NAMESPACE", "HELM_DRIVER_SQL_CONNECTION_STRING", "KUBERNETES_SERVICE_HOST")
+        for name in (*rendering.OVERRIDES, *others, "KUBERC", "HELM_PLUGINS"):
+            monkeypatch.setenv(name, "of-production")
+        check = "env | grep =of-production >seen"
+        cluster.rehearse(*WEB, event=("rollout",), verify=check, directory=tmp_path)
+        assert (tmp_path / "seen").read_text() == "HELM_PLUGINS=of-production\n"
+
     def test_it_runs_around_each_event_with_this_clusters_kubeconfig(
         self, cluster: ScriptedCluster, tmp_path: Path
     ) -> None:
