@@ -36,6 +36,29 @@ set -e
 helm list --namespace shop --output json | grep -o '"revision":"[0-9]"\\|"chart":"[^"]*"' | xargs >>seen
 """
 
+# Objects of the user's beside the application. The second is a pod of the Deployment web-api.
+OTHERS = """\
+{apiVersion: v1, kind: Pod, metadata: {name: other}, spec: {containers: [{name: a, image: a}]}}
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  name: web-api-1
+  labels: {app: web, pod-template-hash: abc}
+  ownerReferences: [{apiVersion: apps/v1, kind: ReplicaSet, name: web-api-abc, uid: a}]
+spec: {containers: [{name: a, image: a}]}
+---
+{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: others}, provisioner: a.b/c}
+"""
+LIST_ADAPTED = """\
+set -e
+helm status shop
+about='jsonpath={.metadata.name} {.metadata.annotations.kubedrill\\.io/adapted} '
+kubectl create --dry-run=server --filename others.yaml --output "$about" >others
+marked='jsonpath={.items[?(@.metadata.annotations.kubedrill\\.io/adapted)].metadata.name}'
+kubectl get pods --output "$marked" >adapted
+"""
+
 
 def release(lab: Cluster, directory: Path, old: dict[str, str], new: dict[str, str], *flags: str) -> Run:
     write_chart(directory / "old", old)
@@ -89,6 +112,24 @@ def test_a_harmful_release_fails(
     run = release(lab, tmp_path, old, new)
     demand(run, "failed")
     assert words in sentences.headline(run)
+
+
+def test_only_the_applications_pods_are_adapted(lab: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    helms.use(helms.VERSIONS[-1], monkeypatch)
+    monkeypatch.setenv("HELM_KUBECONTEXT", "production")
+    monkeypatch.setenv("HELM_NAMESPACE", "live")
+    templates = {
+        "web": WEB + "          resources: {requests: {cpu: 64}}\n",
+        "job": job("seed"),
+        "hook": job("x", "pre-install").replace("name: 'x'", "generateName: migrate-"),
+    }
+    write_chart(tmp_path / "shop", templates)
+    (tmp_path / "others.yaml").write_text(OTHERS)
+    flags = ("--chart=shop", "--event=rollout", "--within=all 60s", f"--verify={LIST_ADAPTED}")
+    demand(rehearse(tmp_path / "out", *flags, f"--name={lab.spec.name}", cwd=tmp_path), "passed")
+    assert (tmp_path / "others").read_text().split() == ["other", "web-api-1", "others"]
+    adapted = {name.partition("-")[0] for name in (tmp_path / "adapted").read_text().split()}
+    assert adapted == {"web", "seed", "migrate"}
 
 
 def test_a_claim_can_grow(lab: Cluster, tmp_path: Path) -> None:

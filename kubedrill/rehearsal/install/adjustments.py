@@ -24,6 +24,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
 from kubedrill.kube.storage import CLASSES
+from kubedrill.kube.volumes import HOSTNAME
 from kubedrill.probes import manifest
 from kubedrill.probes.in_pod import Comfort
 from kubedrill.providers.base import File, Node, names
@@ -174,8 +175,12 @@ def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
         node.run(add)
         yield
         return
-    remove = [*command, *(f"{key}-" for key in labels)]
-    with journalled(lab, Script(node.name, shlex.join(add), shlex.join(remove))):
+    workers = f"{HOSTNAME} in ({','.join(names(lab.workers()))})"
+    remove = []
+    for key, value in labels.items():  # a value that the user has set since stays
+        selector = f"--selector={key}={value},{workers}"
+        remove.append(shlex.join(["kubectl", "label", "nodes", selector, "--", f"{key}-"]))
+    with journalled(lab, Script(node.name, shlex.join(add), "\n".join(remove))):
         yield
 
 
@@ -185,7 +190,7 @@ def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
     control_planes = [node.name for node in lab.control_planes()]
     pods = lab.read(lambda: lab.api.pods("kube-system", "k8s-app=kube-dns"))
     with contextlib.ExitStack() as undo:
-        if any(pod.node not in control_planes for pod in pods):
+        if any(pod.node not in control_planes for pod in pods) and not _is_dns_tied(lab):
             node = control_planes[0]
             if move_back:
                 undo.enter_context(journalled(lab, Script(node, _patch_dns(""), _patch_dns(None))))
@@ -193,6 +198,14 @@ def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
                 lab.node(node).run(["sh", "-c", _patch_dns("")])
             lab.say("CoreDNS moves to the control plane, so that events hit only your pods")
         yield
+
+
+def _is_dns_tied(lab: Lab) -> bool:
+    """Return whether CoreDNS has the node selector already, so that no undo may remove it."""
+    for deployment in lab.read(lambda: lab.api.items("/apis/apps/v1/deployments")):
+        if named(deployment) == "kube-system/coredns":
+            return CONTROL_PLANE in deployment["spec"]["template"]["spec"].get("nodeSelector", {})
+    return False
 
 
 def place_dns_early(control_plane: Node) -> None:
@@ -249,7 +262,8 @@ def shorten_conntrack(lab: Lab) -> AbstractContextManager[object]:
     minutes, and so fail in later events.
     """
     lower = f"cat {_SYN_SENT} >{_SAVED_SYN_SENT}; echo 3 >{_SYN_SENT}"
-    undo = f"! [ -s {_SAVED_SYN_SENT} ] || cat {_SAVED_SYN_SENT} >{_SYN_SENT}"
+    is_ours = f'[ -s {_SAVED_SYN_SENT} ] && [ "$(cat {_SYN_SENT})" = 3 ]'
+    undo = f"if {is_ours}; then cat {_SAVED_SYN_SENT} >{_SYN_SENT}; fi"
     node = lab.control_planes()[0].name
     return journalled(lab, Script(node, lower, f"{undo}; rm -f {_SAVED_SYN_SENT}"))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from kubedrill.application.objects import Located
 from kubedrill.application.pods import find_containers
@@ -17,6 +17,7 @@ from kubedrill.faults import api_server, perform
 from kubedrill.images import archives
 from kubedrill.kube import storage
 from kubedrill.kube.objects import Object
+from kubedrill.probes import manifest
 from kubedrill.providers.base import names
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.fitting import UNITS, Fit
@@ -31,6 +32,57 @@ _CONTAINERS = ("containers", "initContainers")
 _AFFINITY = "affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution"
 # The first Kubernetes with the policy's beta version, and the first that has it switched on.
 _BETA, _STABLE = (1, 34), (1, 36)
+_OWNERS = "object.metadata.?ownerReferences.orValue([])"
+_STEM = 'o.name.substring(0, o.name.lastIndexOf("-"))'
+_HAS_HASH = 'object.metadata.?labels[?"pod-template-hash"].hasValue()'
+# Lists in CEL, with KIND/NAME of each object that a pod may be, or belong to. A Deployment names
+# its ReplicaSets NAME-HASH, and a CronJob its Jobs NAME-MINUTE. `*` stands for the five characters
+# that the API adds to a generateName.
+_ORIGINS = (
+    '["Pod/" + object.metadata.?name.orValue("")]',
+    f'(size({_OWNERS}) == 0 ? ["Pod/" + object.metadata.?generateName.orValue("") + "*"] : [])',
+    f'{_OWNERS}.map(o, o.kind + "/" + o.name)',
+    f"{_OWNERS}.map(o, size(o.name) > 5, "
+    'o.kind + "/" + o.name.substring(0, size(o.name) - 5) + "*")',
+    f'{_OWNERS}.map(o, o.kind == "ReplicaSet" && o.name.contains("-") && {_HAS_HASH}, '
+    f'"Deployment/" + {_STEM})',
+    f'{_OWNERS}.map(o, o.kind == "Job" && o.name.matches("-[0-9]{{8}}$"), "CronJob/" + {_STEM})',
+)
+
+
+class Scope(NamedTuple):
+    """The objects that the policies may change.
+
+    Args:
+        written: the chart's objects. Their pods are the application's.
+        own_namespaces: those in which every pod is the application's, such as an operator's.
+    """
+
+    written: Sequence[Located]
+    own_namespaces: Collection[str]
+
+    def list_namespaces(self) -> list[str]:
+        """Return the namespaces of the chart, and that in which the policy is tried."""
+        spaces = {item["metadata"]["namespace"] for item in self.written}
+        return sorted({*spaces, manifest.NAMESPACE})
+
+    def select_classes(self) -> str:
+        """Return the condition that a StorageClass is the chart's, in CEL."""
+        classes = {item.name for item in self.written if item["kind"] == "StorageClass"}
+        return f"object.metadata.name in {json.dumps(sorted(classes))}"
+
+    def select_pods(self) -> str:
+        """Return the condition that a pod is the application's, or the one of the trial, in CEL."""
+        own = set(self.own_namespaces).intersection(self.list_namespaces())
+        keys = {f"{manifest.NAMESPACE}/Pod/{_NAME}"}
+        for item in self.written:
+            name = item.name
+            if item.has_generated_name:
+                name = f"{item.written['metadata']['generateName']}*"
+            keys.add(f"{item['metadata']['namespace']}/{item['kind']}/{name}")
+        is_ours = f'request.namespace + "/" + origin in {json.dumps(sorted(keys))}'
+        has_origin = f"({' + '.join(_ORIGINS)}).exists(origin, {is_ours})"
+        return f"request.namespace in {json.dumps(sorted(own))} || {has_origin}"
 
 
 def list_mutations(
@@ -114,12 +166,13 @@ def _if(condition: str, *patches: str) -> Object:
 
 
 def build_policies(
-    version: str, mutations: Mapping[str, Sequence[Object]], namespaces: Collection[str]
+    version: str, mutations: Mapping[str, Sequence[Object]], scope: Scope
 ) -> list[dict[str, Any]]:
     """Return a policy and its binding for each resource. Each marks what it has seen. Pure."""
     annotations = f'Object{{metadata: Object.metadata{{annotations: {{"{_MARK}": "true"}}}}}}'
     mark = {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": annotations}}
-    among = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": sorted(namespaces)}
+    namespaces = scope.list_namespaces()
+    among = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}
     policies = []
     for resource, changes in mutations.items():
         is_pod = resource == "pods"
@@ -132,7 +185,12 @@ def build_policies(
         match = {"resourceRules": [rule], "namespaceSelector": {"matchExpressions": [among]}}
         name = f"{_NAME}-{resource}"
         about = {"apiVersion": f"{_GROUP}/{version}", "metadata": {"name": name}}
-        spec = {"matchConstraints": match, "reinvocationPolicy": "Never"}
+        is_ours = scope.select_pods() if is_pod else scope.select_classes()
+        spec = {
+            "matchConstraints": match,
+            "matchConditions": [{"name": "of-the-application", "expression": is_ours}],
+            "reinvocationPolicy": "Never",
+        }
         policies.append({**about, "kind": _KIND, "spec": {**spec, "mutations": [*changes, mark]}})
         policies.append({**about, "kind": f"{_KIND}Binding", "spec": {"policyName": name}})
     return policies
@@ -143,7 +201,7 @@ def adapting(
     lab: Lab,
     site: Site,
     mutations: Mapping[str, Sequence[Object]],
-    namespaces: Collection[str],
+    scope: Scope,
     *,
     stays: bool,
 ) -> Iterator[None]:
@@ -157,7 +215,7 @@ def adapting(
         # The policy of pods comes last, and `_await_effect` tries it.
         ordered = {key: mutations[key] for key in mutations if key != "pods"}
         ordered["pods"] = mutations.get("pods", ())
-        policies = build_policies(version, ordered, {*namespaces, "default"})
+        policies = build_policies(version, ordered, scope)
         if stays:
             lab.kubectl_retrying("apply", "--filename=-", stdin=adjustments.as_yaml(policies))
         else:
@@ -183,7 +241,8 @@ def _switch_on(lab: Lab, version: str, undo: contextlib.ExitStack | None) -> Non
 
 def _await_effect(lab: Lab) -> None:
     """The API server learns of a policy a moment after it has stored it."""
-    arguments = ("run", _NAME, "--image=none", "--namespace=default", "--dry-run=server")
+    namespace = f"--namespace={manifest.NAMESPACE}"
+    arguments = ("run", _NAME, "--image=none", namespace, "--dry-run=server")
     lab.expect_quietly(
         lambda: lab.kubectl(*arguments, "--output=json").stdout,
         lambda pod: (_MARK in pod, "it has no effect yet"),

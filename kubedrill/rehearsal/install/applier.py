@@ -90,9 +90,11 @@ class Applier:
         self._prepare_cluster(fitted)
         mutations = admission.list_mutations(written, fitted, self._site.images)
         if written and mutations:
-            spaces = {item["metadata"]["namespace"] for item in written}
+            # In a user's cluster, `everything` lacks the namespaces that were there before.
+            spaces = {item.name for item in everything if item["kind"] == "Namespace"}
+            scope = admission.Scope(written, spaces)
             self._undo.enter_context(
-                admission.adapting(self._lab, self._site, mutations, spaces, stays=self._stays)
+                admission.adapting(self._lab, self._site, mutations, scope, stays=self._stays)
             )
         if helm and with_chart and not self._stays:
             self._undo.callback(helm.uninstall)

@@ -39,7 +39,7 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
             if stays:
                 node.run(["sh", "-ec", add])
             else:
-                remove = _set_requests({"cpu": None})
+                remove = _remove_request()
                 undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
         yield
 
@@ -83,6 +83,14 @@ def _set_requests(requests: Object) -> str:
         f"{_KUBECTL} patch daemonset kube-proxy --patch '{patch}'\n"
         f"{_KUBECTL} delete pods --selector k8s-app=kube-proxy --wait=false"
     )
+
+
+def _remove_request() -> str:
+    """Return a script that removes the CPU request, unless the user has changed it since."""
+    request = '{.spec.template.spec.containers[?(@.name=="kube-proxy")].resources.requests.cpu}'
+    get = f"{_KUBECTL} get daemonset kube-proxy --ignore-not-found --output 'jsonpath={request}'"
+    remove = _set_requests({"cpu": None})
+    return f'cpu=$({get})\n[ "$cpu" = {_MILLICORES}m ] || exit 0\n{remove}'
 
 
 def reconnect(lab: Lab, nodes: Sequence[str]) -> None:

@@ -261,7 +261,9 @@ def test_adaptations_are_told_and_undone_in_a_users_cluster(cluster: ScriptedClu
     assert run.notes[0] == "adapted: all workers get the label pool=web"
     assert "PriorityClass gold" in cluster.removed
     command = "kubectl label nodes -- worker-1 worker-2 worker-3"
-    assert (f"{command} pool=web", f"{command} pool-") in cluster.scripts
+    ours = "pool=web,kubernetes.io/hostname in (worker-1,worker-2,worker-3)"
+    undo = f"kubectl label nodes '--selector={ours}' -- pool-"
+    assert (f"{command} pool=web", undo) in cluster.scripts
     rehearse(cluster, *web)
     assert "label nodes -- worker-1 worker-2 worker-3 pool=web" in cluster.did
 
