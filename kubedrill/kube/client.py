@@ -211,6 +211,22 @@ class Kube:
             raise ApiUnavailable(f"{path} is not a list", evidence=[said[-300:].decode(errors="replace")]) from error
         return items
 
+    def list_resources(self) -> dict[str, str]:
+        """Return the path and the kind of each resource whose objects the API stores."""
+        groups = json.loads(self._get("/apis"))["groups"]
+        versions = [f"/apis/{group['preferredVersion']['groupVersion']}" for group in groups]
+        kinds = {}
+        for version in ("/api/v1", *versions):
+            answer = self._request("GET", version)
+            if answer.status == 503:  # an extension's own server is down; etcd has nothing of it
+                continue
+            if answer.status != 200:
+                raise _refused(version, answer)
+            for resource in json.loads(answer.data)["resources"]:
+                if {"list", "delete"} <= set(resource["verbs"] or ()):
+                    kinds[f"{version}/{resource['name']}"] = resource["kind"]
+        return kinds
+
     def changes(self, path: str, selector: str, version: str, seconds: int) -> Iterator[dict[str, Any]]:
         """Yield the events of a watch for some seconds, each as it comes.
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, TimedOut
 from kubedrill.host.cpu import TOO_BUSY, CpuLog
+from kubedrill.kube import client
 from kubedrill.results.run import LaneFigures, Requirement
 from kubedrill.scenario.monitor import MAX_OVERHEAD, Monitor
 from kubedrill.scenario.requirement_rules import TIMED
@@ -14,6 +16,28 @@ from kubedrill.scenario.run_verdict import Excuse, busy
 # A busy CPU does not excuse a delay beyond four times its limit: it was measured to slow the same drills down by two
 # to four times (see `saturated` in host/cpu.py). If the hypervisor takes the CPU away, any delay is possible.
 STRETCHED = 4
+# How kubectl, etcdctl, curl and the API say that their own time limit has passed.
+_TIMED_OUT = re.compile(r"timed out|i/o timeout|handshake timeout|deadline exceeded|time allotted|Timeout: ")
+
+
+def ran_out_of_time(error: BaseException | None) -> bool:
+    """Return whether an error is only a missed time limit. A busy host explains no other."""
+    if isinstance(error, TimedOut):
+        return not _is_lasting(error.__cause__)
+    if isinstance(error, CommandFailed):
+        return error.status is None or bool(_TIMED_OUT.search(error.output))
+    if isinstance(error, client.ApiUnavailable):
+        return bool(_TIMED_OUT.search(str(error)))
+    if isinstance(error, KubedrillError):
+        return isinstance(error, NoAnswer) or ran_out_of_time(error.__cause__)
+    return False
+
+
+def _is_lasting(error: BaseException | None) -> bool:
+    """Return whether the last error of a wait is one that more time would not have ended."""
+    if isinstance(error, CommandFailed):
+        return not (ran_out_of_time(error) or client.unanswered(error.output))
+    return isinstance(error, client.ApiForbidden)
 
 
 def may_apply(requirement: Requirement, slow_nodes: Excuse | None, had_no_pod: Callable[[], bool]) -> bool:

@@ -34,6 +34,7 @@ from kubedrill.scenario.lab_services import Services
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator, describe_target
 from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
+from kubedrill.scenario.rollbacks import Rollbacks
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive, Unmet, busy
 from kubedrill.scenario.trial import SHORTEST
 from kubedrill.system import live_line, wait_words
@@ -81,6 +82,7 @@ class Lab:
         self.computers: Computers = cluster
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
+        self.rollbacks = Rollbacks(self)
         self.controllers = ControllerDemands()
         self.requirements: list[Requirement] = []
         self.spans: list[FaultSpan] = []
@@ -271,6 +273,7 @@ class Lab:
         try:
             with contextlib.ExitStack() as undoing, contextlib.ExitStack() as stack:
                 for fault in faults:
+                    self.rollbacks.prepare(fault)
                     start = self.now()
                     with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
                         entry = stack.enter_context(inject(fault, self.computers, self._journal))
@@ -292,7 +295,7 @@ class Lab:
 
         If this process is killed, `invoke heal` runs the same undo from `whole`.
         """
-        with going_back(whole, self._journal, back):
+        with going_back(whole, self._journal, back), self.rollbacks.watching(whole):
             yield
 
     def _ended(self, began: Sequence[tuple[Fault, Entry, float]], role: str) -> None:
@@ -397,7 +400,8 @@ class Lab:
             self._narrator.detail(missed, "fail", summary=f"gave up {wait}")
             reason = "; ".join([error.what, *error.evidence, *error.todo])
             excuse = self.too_slow() or self._stolen_cpu(began)
-            raise (Inconclusive(reason, excuse) if early or excuse else Unmet(reason)) from error
+            given = excuse if excuses.ran_out_of_time(error) else None
+            raise (Inconclusive(reason, given) if early or excuse else Unmet(reason)) from error
         self._narrator.step(what, "wait", predicted, self.now() - self._reference)
         return state
 

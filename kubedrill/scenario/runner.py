@@ -25,7 +25,15 @@ from kubedrill.results import live, notes
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run, Sample
-from kubedrill.scenario import Scenario, discovery, engine_cores, kept_secrets, probe_pod, result_screen
+from kubedrill.scenario import (
+    Scenario,
+    discovery,
+    engine_cores,
+    excuses,
+    kept_secrets,
+    probe_pod,
+    result_screen,
+)
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import Monitor
@@ -189,10 +197,14 @@ def _run(
             console.say("interrupted: undoing faults, and removing the drill's objects")
         monitor.stop()
         _healed(lab, journal, console)
+        for loss in lab.rollbacks.describe():
+            console.say(loss)
         caretaker.clear(lab)
         raise
     monitor.stop()
     left = [*_healed(lab, journal, console), *caretaker.unhealthy(lab)]
+    for loss in lab.rollbacks.describe():
+        lab.note(loss)
     # If the API was down when the drill ended, it is back now.
     monitor.complete()
     sampled = bool(monitor.names()) or not ending.untrustworthy
@@ -299,9 +311,9 @@ def _call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
             raise error.during from error
         return Ending.of(Inconclusive(f"the heal failed: {error}"), late=error.late)
     except KubedrillError as error:
-        # The cause is unknown. If the host had taken the cores away, that may explain it. If not, somebody has to find
-        # out.
-        excuse = busy(lab.monitor.cores.taken([(0.0, lab.now())]))
+        excuse = None
+        if excuses.ran_out_of_time(error):
+            excuse = busy(lab.monitor.cores.taken([(0.0, lab.now())]))
         return Ending.of(Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
 

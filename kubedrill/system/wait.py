@@ -60,7 +60,8 @@ def until(
         clock: the source of time.
 
     Raises:
-        TimedOut: the check did not pass in time. The evidence is the last reason.
+        TimedOut: the check did not pass in time. The evidence is the last reason. If the last
+            read raised a transient error, that error is the cause.
         Hopeless: `because` found a reason that does not go away by waiting.
     """
     import tenacity  # late: `status` never waits
@@ -68,6 +69,7 @@ def until(
     started = searched = clock.monotonic()
     hopeless: float | None = None
     last = "nothing was read yet"
+    last_error: Exception | None = None
 
     def search() -> None:
         """End the wait if its reason is Hopeless, and has been for a while."""
@@ -82,12 +84,14 @@ def until(
             raise reason
 
     def attempt() -> tuple[bool, T | None]:
-        nonlocal last
+        nonlocal last, last_error
         try:
             state = read()
         except transient as error:
             ok, why, state_or_none = False, _in_words(error), None
+            last_error = error
         else:
+            last_error = None
             ok, why = check(state)
             state_or_none = state
         if not ok and why != last and seen is not None:
@@ -114,14 +118,14 @@ def until(
     )
     try:
         _, state = retrying(attempt)
-    except tenacity.RetryError as error:
+    except tenacity.RetryError:
         took = clock.monotonic() - started
         waited, reason = f"{what}: not within {within:g} s (waited {took:.1f} s)", because()
         if reason is None:
-            raise TimedOut(waited, evidence=[f"last seen: {last}"]) from error
+            raise TimedOut(waited, evidence=[f"last seen: {last}"]) from last_error
         raise TimedOut(
             f"{waited}: {reason.what}", evidence=[f"last seen: {last}", *reason.evidence], todo=reason.todo
-        ) from error
+        ) from last_error
     return state  # type: ignore[return-value]  # a state that passed the check is never the None of a failed read
 
 

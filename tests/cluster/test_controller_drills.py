@@ -11,6 +11,7 @@ from workload import kubectl
 
 from kubedrill.api import HELLO_IMAGE, Objects, to_yaml
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.faults.journal import Journal
 from kubedrill.kube import rbac
 from kubedrill.results import controllers, sentences
 from kubedrill.results.controllers import ControllerRow, ReactionTime
@@ -53,6 +54,20 @@ def beside_a_careless_controller(name: str) -> Callable[[Lab], None]:
     return body
 
 
+def restore_beside_a_user(lab: Lab) -> None:
+    """Play the negative control of etcd-restore, and write a Secret after its snapshot."""
+    hold = lab.hold
+
+    def write_and_hold(seconds: float) -> None:
+        entries, _ = Journal.of(lab.cluster.spec.name).read()
+        if any("snapshot" in entry.fault for entry in entries):
+            lab.kubectl("create", "secret", "generic", "key", "--from-literal=a=b", check=False)
+        hold(seconds)
+
+    lab.hold = write_and_hold  # type: ignore[method-assign]
+    function("etcd-restore")(lab, bump=False)
+
+
 def tie_coredns(lab: Cluster, operator: str) -> None:
     """Tie CoreDNS to the control plane, or to the workers."""
     term = {"matchExpressions": [{"key": "node-role.kubernetes.io/control-plane", "operator": operator}]}
@@ -70,6 +85,8 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
     assert not any("no reaction of" in note for note in run.notes), "this cluster has no operator"
     if name == "silent-connections":  # client-go pings after 30 s of silence, and gives up 15 s later
         assert 15 < rows["kube-system/coredns"].after < 110
+    if name == "etcd-restore":
+        assert not [note for note in run.notes if "snapshot" in note], "nobody else wrote"
     if name == "api-outage":
         assert rows["kube-system/kube-controller-manager"].restarts
         assert not rows["kube-system/coredns"].restarts
@@ -91,9 +108,9 @@ def test_control_plane_lost_passes_only_with_coredns_on_workers(lab: Cluster, co
 
 def test_etcd_restore_fails_without_a_higher_revision(lab: Cluster, console: Console) -> None:
     """This comes last: it leaves stale caches in the cluster."""
-    drill = control("etcd-restore", lambda lab: function("etcd-restore")(lab, bump=False))
-    run, _ = runner.run(drill, lab, console)
+    run, _ = runner.run(control("etcd-restore", restore_beside_a_user), lab, console)
     demand(run, "failed")
+    assert "created after the snapshot, and now gone: Secret default/key" in run.notes
     assert list_rows(run)["kube-system/coredns"].deaf[0].is_stale
     assert "--bump-revision" in sentences.headline(run)
     # DNS itself agrees with the audit log.

@@ -183,11 +183,6 @@ class TestVerdicts:
         assert not world.stopped
         assert Journal.of("lab").is_empty()
 
-    def test_one_that_broke_off_while_the_host_had_the_cores(self, world: World) -> None:
-        world.taken = "the host had them"
-        done, _ = world.run(broken_off)
-        assert done.reason == done.ended == "the drill broke off: Docker is gone (the host had them)"
-
     @pytest.mark.parametrize("body", [good, unseen, unmet])
     def test_a_broken_probe_wins(self, world: World, body: Callable[[Lab], None]) -> None:
         world.doubts = ["the probe of watch broke: KeyError"]

@@ -1,0 +1,182 @@
+"""Record which objects of the user's a cluster has, and compare two such records.
+
+A record holds only digests of the objects, so no Secret's content can reach a report.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from kubedrill.kube import namespaces
+from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.objects import Object
+from kubedrill.kube.volumes import Volume
+
+CLAIM = "PersistentVolumeClaim"
+Change = Literal["created", "changed", "deleted"]
+
+_NOISE = ("Event", "Lease")
+_OWN = (namespaces.DRILLS, namespaces.PROBES)
+# Beginnings of the field managers of Kubernetes and of its add-ons. What only they write follows
+# from other objects, and they write it again.
+_OF_THE_CLUSTER = (
+    "kubeadm",
+    "kubelet",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "clusterrole-aggregation-controller",
+    "api-priority-and-fairness",
+    "flanneld",
+    "local-path-provisioner",
+)
+# A list may be long, and the usual timeout is for a single object.
+_PATIENCE = 10
+
+
+class Identity(NamedTuple):
+    """The name of an object. `group` tells kinds of the same name apart."""
+
+    kind: str
+    namespace: str
+    name: str
+    group: str = ""
+
+    def __str__(self) -> str:
+        name = f"{self.namespace}/{self.name}" if self.namespace else self.name
+        return f"{self.kind} {name}"
+
+
+class Fingerprint(NamedTuple):
+    """An object at one moment.
+
+    Args:
+        content: a digest of all but its status.
+        by_users: a digest of the fields that others than the cluster wrote, and when.
+        by_cluster: the same for the cluster.
+        is_users: whether anybody but the cluster has written it.
+    """
+
+    uid: str
+    content: str
+    by_users: str
+    by_cluster: str
+    is_users: bool
+
+
+@dataclass(frozen=True)
+class Inventory:
+    """The objects of a cluster at one moment, without those that are being deleted.
+
+    Args:
+        volumes: the PersistentVolumes, by the uid of their claim.
+        unread: the kinds that could not be listed.
+    """
+
+    objects: Mapping[Identity, Fingerprint]
+    volumes: Mapping[str, Volume]
+    unread: frozenset[str] = frozenset()
+
+
+def take(api: Kube) -> Inventory:
+    """Return what a cluster has now, outside the namespaces of drills.
+
+    Raises:
+        ApiUnavailable: the API does not respond.
+    """
+    objects = {}
+    volumes = {}
+    unread = set()
+    for path, kind in api.list_resources().items():
+        if kind in _NOISE:
+            continue
+        try:
+            items = api.items(path, patience=_PATIENCE)
+        except ApiUnavailable:
+            api.readyz()  # if the API works, only this kind is broken, as by its webhook
+            unread.add(kind)
+            continue
+        group = path.split("/")[2] if path.startswith("/apis/") else ""
+        for item in items:
+            metadata = item["metadata"]
+            identity = Identity(kind, metadata.get("namespace", ""), metadata["name"], group)
+            if kind == "PersistentVolume" and "claimRef" in item["spec"]:
+                volumes[item["spec"]["claimRef"].get("uid", "")] = Volume(item)
+            if not _is_own(identity) and not metadata.get("deletionTimestamp"):
+                objects[identity] = _take_fingerprint(identity, item)
+    return Inventory(objects, volumes, frozenset(unread))
+
+
+def _is_own(identity: Identity) -> bool:
+    namespace = identity.name if identity.kind == "Namespace" else identity.namespace
+    return namespace in _OWN
+
+
+def _take_fingerprint(identity: Identity, item: Object) -> Fingerprint:
+    metadata = item["metadata"]
+    by_users: list[Object] = []
+    by_cluster: list[Object] = []
+    for entry in metadata.get("managedFields") or ():
+        if entry.get("subresource") != "status":
+            is_clusters = entry.get("manager", "").startswith(_OF_THE_CLUSTER)
+            (by_cluster if is_clusters else by_users).append(entry)
+    content = {key: value for key, value in item.items() if key not in ("metadata", "status")}
+    content["metadata"] = [metadata.get("labels"), metadata.get("annotations")]
+    # An object without any field has no manager.
+    is_users = bool(by_users) or not (by_cluster or _is_clusters_account(identity))
+    if identity.kind == "Node":  # drills cordon and taint nodes
+        content = {"labels": metadata.get("labels")}
+    if identity.kind == CLAIM:  # that of a StatefulSet has the user's data, too
+        is_users = True
+    digests = _digest(content), _digest(by_users), _digest(by_cluster)
+    return Fingerprint(metadata["uid"], *digests, is_users)
+
+
+def _is_clusters_account(identity: Identity) -> bool:
+    is_automatic = identity.name == "default" or identity.namespace == namespaces.SYSTEM
+    return identity.kind == "ServiceAccount" and is_automatic
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
+
+
+def list_lost(saved: Inventory, last: Inventory, now: Inventory | None) -> dict[Identity, Change]:
+    """Return the user's changes that a restore has undone. Pure.
+
+    Args:
+        saved: taken just before the snapshot.
+        last: taken just before the restore.
+        now: taken after the restore, if that was possible. A change that it has is not lost.
+    """
+    unread = saved.unread | last.unread
+    lost = {}
+    for identity in sorted({*saved.objects, *last.objects}):
+        wanted = last.objects.get(identity)
+        change = _compare(saved.objects.get(identity), wanted)
+        if change is None or identity.kind in unread:
+            continue
+        if not now or identity.kind in now.unread or _differ(now.objects.get(identity), wanted):
+            lost[identity] = change
+    return lost
+
+
+def _compare(old: Fingerprint | None, new: Fingerprint | None) -> Change | None:
+    if old is None:
+        return "created" if new and new.is_users else None
+    if new is None:
+        return "deleted" if old.is_users else None
+    if old.uid != new.uid:
+        return "changed" if old.is_users or new.is_users else None
+    is_by_cluster = old.by_users == new.by_users and old.by_cluster != new.by_cluster
+    return None if old.content == new.content or is_by_cluster else "changed"
+
+
+def _differ(first: Fingerprint | None, second: Fingerprint | None) -> bool:
+    if first is None or second is None:
+        return first is not second
+    return (first.uid, first.content) != (second.uid, second.content)
