@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import NamedTuple, Protocol, TypeVar
 
 from kubedrill.clusters import node_files
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.etcd import EtcdSnapshot, LoseQuorum
 from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, PutBack
 from kubedrill.kube import inventory, storage
+from kubedrill.kube.client import Kube
 from kubedrill.kube.inventory import CLAIM, Change, Identity, Inventory
 from kubedrill.kube.volumes import is_below
+from kubedrill.providers.base import Node
 from kubedrill.system import live_line
 
-if TYPE_CHECKING:
-    from kubedrill.scenario.lab import Lab
-
+T = TypeVar("T")
 _SNAPSHOT, _CHECKPOINT = "snapshot", "checkpoint"
 # A note names so many objects. The report has all.
 _NAMED_AT_MOST = 10
@@ -28,6 +28,24 @@ _OUTCOMES: Mapping[Change, str] = {
     "changed": "back in their old state",
     "deleted": "back again",
 }
+
+
+class _RestoringLab(Protocol):
+    """What `Rollbacks` needs of `Lab`."""
+
+    api: Kube
+    shared: bool
+    facts: dict[str, str]
+
+    def control_planes(self) -> list[Node]: ...
+
+    def workers(self) -> list[Node]: ...
+
+    def read(self, read: Callable[[], T], *, within: float = ...) -> T: ...
+
+    def fact(self, name: str, value: object) -> None: ...
+
+    def say(self, text: str) -> None: ...
 
 
 class _Rollback(NamedTuple):
@@ -41,7 +59,7 @@ class _Rollback(NamedTuple):
 class Rollbacks:
     """The restores of one run. `Lab` reports each fault here, so no drill has to."""
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: _RestoringLab) -> None:
         self._lab = lab
         self._at_snapshot: Inventory | None = None
         self._rollbacks: list[_Rollback] = []
@@ -113,7 +131,7 @@ class Rollbacks:
             directories = self._list_directories()
         except KubedrillError as error:
             return [f"volumes may no longer match their claims, and were not read: {error.what}"]
-        notes = []
+        notes: list[str] = []
         for claim in claims:
             notes += _describe_claim(claim, saved, last, directories)
         return notes

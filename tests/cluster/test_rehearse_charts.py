@@ -38,6 +38,7 @@ helm list --namespace shop --output json | grep -o '"revision":"[0-9]"\\|"chart"
 
 # Objects of the user's beside the application. The second is a pod of the Deployment web-api.
 OTHERS = """\
+---
 {apiVersion: v1, kind: Pod, metadata: {name: other}, spec: {containers: [{name: a, image: a}]}}
 ---
 apiVersion: v1
