@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from kubedrill.bootstrap import external_etcd, kubeadm_config, losses
+from kubedrill.bootstrap import external_etcd, kubeadm_config, losses, reset_nodes
 from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane
 from kubedrill.kube.etcd import forget_member
@@ -26,6 +26,8 @@ def start_external_etcd(up: BringUpContext, nodes: Mapping[str, Node], leader: N
     if up.joined(leader):
         for key in missing:
             with up.step(f"{nodes[key].name}: etcd member added"):
+                if nodes[key].name in up.reset:
+                    reset_nodes.mark_unfinished(nodes[key])
                 members.replace(key, wait)
         return
     if missing:
@@ -45,7 +47,11 @@ def readmit(up: BringUpContext, first: FirstControlPlane, leader: Node) -> None:
         for key, name in missing.items():
             if key.startswith("control-plane") and up.spec.etcd == "stacked":
                 forget_member(leader, up.addresses.node(key))
-            losses.forget_node(leader, name)
+            if name in up.reset:
+                reset_nodes.report_not_ready(leader, name)
+                losses.delete_pods(leader, name)
+            else:
+                losses.forget_node(leader, name)
     with up.step("token and certificate key renewed"):
         leader.run(["kubeadm", "token", "create", up.keys.token, "--ttl", kubeadm_config.TOKEN_TTL])
         if up.spec.control_planes > 1:

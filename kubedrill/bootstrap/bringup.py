@@ -10,7 +10,15 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
-from kubedrill.bootstrap import bare_nodes, before_joins, init_phases, kubeadm_config, losses, node_specs
+from kubedrill.bootstrap import (
+    bare_nodes,
+    before_joins,
+    deleted_nodes,
+    init_phases,
+    kubeadm_config,
+    losses,
+    node_specs,
+)
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane, Start, prefer_init_error
 from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
@@ -18,6 +26,7 @@ from kubedrill.bootstrap.host_name import HostName
 from kubedrill.bootstrap.joins import Joins
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
 from kubedrill.config.spec import ClusterSpec
+from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks, client, network
 from kubedrill.kube.client import Kube
 from kubedrill.kube.missing_pods import MissingPods
@@ -64,6 +73,8 @@ class BringUp:
         api_host: if this is 127.0.0.1, the API's port is published on this machine. Otherwise it is the address of a
             node.
         once_serving: gets the first control plane of a new cluster as soon as its API serves. It runs beside the joins.
+        reset: nodes that exist, and must join again after a `kubeadm reset`.
+        suspect: returns a reason, known from elsewhere, why the cluster does not become ready.
     """
 
     spec: ClusterSpec
@@ -76,6 +87,8 @@ class BringUp:
     api_host: str = "127.0.0.1"
     proxy: str = ""
     once_serving: Callable[[Node], None] = lambda _: None
+    reset: dict[str, Node] = field(default_factory=dict)
+    suspect: Callable[[], KubedrillError | None] = lambda: None
 
     def __post_init__(self) -> None:
         self._keys = kubeadm_config.new_secrets()
@@ -113,6 +126,9 @@ class BringUp:
 
     def _run(self, pool: ThreadPoolExecutor, publish: Callable[[str], str]) -> None:
         """Run steps 2 to 10 of the table in docs/how-it-works.md."""
+        self._up.reset = list(self.reset)
+        for name in self.reset:
+            self.console.say(f"{name} was reset by `kubeadm reset`: joining it again")
         first, *others = self._planes_in_order()
         workers = [key for key in self.spec.node_keys() if key.startswith("worker")]
         run = _Run(pool, first, others, workers)
@@ -217,6 +233,10 @@ class BringUp:
         """Publish the kubeconfig, and wait until all nodes have joined and are Ready."""
         admin_conf = run.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
         api = Kube(publish(admin_conf), timeout=self._up.limit(5))
+        if self.existing:
+            nodes = [made.result() for made in run.nodes.values()]
+            joined = [node for node in nodes if self._up.joined(node)]
+            deleted_nodes.register_again(self.spec, joined, api, self.console, self._up.slow())
         host_name, joining = naming.result(), [*run.plane_joins, *run.worker_joins]
         if init_phases.dns_later(self.spec):
             joining.append(run.pool.submit(self._dns, api, run.leader, run.worker_joins, host_name))
@@ -321,7 +341,7 @@ class BringUp:
         role = node_specs.role_of(key)
         service = "haproxy" if key == BALANCER else "containerd"
         start = ["systemctl", "start", service]
-        node = self.existing.get(name)
+        node = self.existing.get(name) or self.reset.get(name)
         ran = node is not None and node.state() == "running"
         with self._up.step(f"{name}: {'already running' if ran else 'started'}"):
             if node is None:
@@ -352,7 +372,7 @@ class BringUp:
                 every=0.1,
                 what=f"{service} on {name}",
             )
-            if name not in self.existing:
+            if name not in self.existing and name not in self.reset:
                 self._equip(node, key)
         return node
 
@@ -428,5 +448,5 @@ class BringUp:
                 every=0.1,
                 what="a cluster that is ready",
                 transient=(client.ApiUnavailable,),
-                because=missing.why,
+                because=lambda: self.suspect() or missing.why(),
             )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
@@ -34,6 +34,7 @@ class BringUpContext:
 
     Args:
         real: facts about the nodes for kubeadm's configuration, without their slowness; `machine` adds it.
+        reset: names of the nodes that exist, and join again after a `kubeadm reset`.
     """
 
     spec: ClusterSpec
@@ -44,6 +45,7 @@ class BringUpContext:
     existing: Mapping[str, Node]
     keys: kubeadm_config.Secrets
     failed: threading.Event = field(default_factory=threading.Event)
+    reset: Collection[str] = ()
 
     def run_kubeadm(
         self,

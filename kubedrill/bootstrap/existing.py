@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
-from kubedrill.bootstrap import kubeadm_config, losses
+from kubedrill.bootstrap import kubeadm_config, losses, reset_nodes
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, NotFound
@@ -25,6 +25,7 @@ def find_existing(
 
     If an interrupted run left nodes that never became a cluster, they are removed. If a cluster has lost nodes, it is
     prepared for new ones: the disks of the lost nodes are set aside.
+    Nodes that were reset are kept, and are not in the result.
 
     Args:
         guard: called with nodes before they are removed with their disks. It raises to keep them.
@@ -43,6 +44,7 @@ def find_existing(
     known = record.read(there.metadata, spec.name)
     nodes, gone = _existing(provider.nodes(spec.name))
     ready = joined(nodes)
+    reset = find_reset(nodes, ready)
     # A new node could match neither version. A load balancer that is only half built is no part of the settings yet.
     may: dict[Task, bool] = {
         "upgrade": len(ready) == known.spec.computers(),
@@ -61,9 +63,10 @@ def find_existing(
                 f"or remove it first: invoke down --name {spec.name}",
             ],
         )
-    unfinished = [node for node in nodes if node.name not in ready]
-    if losses.was_cluster(provider, spec, nodes, ready):
-        losses.require_majority(provider, spec, ready)
+    unfinished = [node for node in nodes if node.name not in ready and node.name not in reset]
+    reset_nodes.require_no_etcd(spec.name, reset.values())
+    if reset or losses.was_cluster(provider, spec, nodes, ready):
+        losses.require_majority(provider, spec, ready, reset)
         losses.mark_cluster(ready)
     # A control plane that joined halfway may hold half of etcd's votes. While there is nothing to lose, a new start is
     # safer.
@@ -122,5 +125,15 @@ def _ways(asked: ClusterSpec, there: ClusterSpec) -> list[str]:
 
 
 def joined(nodes: Sequence[Node]) -> dict[str, Node]:
-    """Return the nodes that are part of their cluster, by host name. A node whose join was interrupted is not."""
-    return {node.name: node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)}
+    """Return the nodes that are part of their cluster, by host name.
+
+    A node whose join was interrupted is not, nor is a node that was reset since.
+    """
+    once = [node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)]
+    return {node.name: node for node in once if not reset_nodes.was_reset(node)}
+
+
+def find_reset(nodes: Sequence[Node], sound: Collection[str]) -> dict[str, Node]:
+    """Return the nodes that were reset, by host name. Those named in `sound` are not asked."""
+    others = [node for node in nodes if node.name not in sound]
+    return {node.name: node for node in others if reset_nodes.was_reset(node)}

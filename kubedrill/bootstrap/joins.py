@@ -6,7 +6,7 @@ import contextlib
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from kubedrill.bootstrap import join_phases, kubeadm_config, node_specs
+from kubedrill.bootstrap import deleted_nodes, join_phases, kubeadm_config, node_specs, reset_nodes
 from kubedrill.bootstrap.context import API, KUBEADM, BringUpContext
 from kubedrill.errors import TimedOut
 from kubedrill.kube import etcd, network
@@ -67,6 +67,11 @@ class Joins:
         if self._up.joined(node):
             return
         self._describe(node, key, discovery)
+        if node.name in self._up.reset:
+            # If something of the user's is in the way, such as data of etcd, the node stays.
+            with self._up.step(f"{node.name}: kubeadm join: nothing is in the way"):
+                self._up.run_kubeadm(node, join_phases.part("preflight"), part="-preflight")
+            reset_nodes.mark_unfinished(node)
         with self._up.step(f"{node.name}: kubeadm join: checks, certificates, kubelet"):
             self._up.run_kubeadm(node, join_phases.AT_ONCE, part="-begin")
 
@@ -94,6 +99,8 @@ class Joins:
                 File(f"{kubeadm_config.PATCHES}/{name}", text)
                 for name, text in kubeadm_config.patches_of(self._up.spec, node.address, self._up.slow()).items()
             ]
+        if node.name in self._up.reset and self._up.spec.network == "flannel":
+            node.run(["sh", "-c", deleted_nodes.FORGET_SUBNET])
         node.write(files)
         self._up.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)
 

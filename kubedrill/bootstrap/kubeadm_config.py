@@ -393,13 +393,19 @@ def _registration(spec: ClusterSpec, key: str, addresses: Addresses, machine: No
         "ignorePreflightErrors": list(IGNORED_CHECKS),
         "kubeletExtraArgs": flags(kubelet),
     }
-    usual = [CONTROL_PLANE_TAINT] if key.startswith("control-plane") and spec.workers else []
-    taints = [_taint(text) for text in unique_taints([*usual, *settings.taints]) if not text.endswith("-")]
+    taints = [_taint(text) for text in list_taints(spec, key)]
     # Without the key `taints`, kubeadm adds its own taint to a control plane. An empty list means no taint, so that a
     # cluster without workers can run pods.
     if taints or key.startswith("control-plane"):
         registration["taints"] = taints
     return registration
+
+
+def list_taints(spec: ClusterSpec, key: str) -> list[str]:
+    """Return the taints with which a node joins, as `kubectl taint` takes them."""
+    usual = [CONTROL_PLANE_TAINT] if key.startswith("control-plane") and spec.workers else []
+    taints = unique_taints([*usual, *spec.settings(key).taints])
+    return [text for text in taints if not text.endswith("-")]
 
 
 def _taint(text: str) -> dict[str, str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.config.spec import ClusterSpec
@@ -56,8 +56,10 @@ def checkpoints(provider: Provider, name: str) -> list[str]:
     return [one.name for one in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
 
 
-def require_majority(provider: Provider, spec: ClusterSpec, joined: Mapping[str, Node]) -> None:
-    """Raise if a cluster cannot replace the nodes that it lost.
+def require_majority(
+    provider: Provider, spec: ClusterSpec, joined: Mapping[str, Node], reset: Collection[str] = ()
+) -> None:
+    """Raise if a cluster cannot replace the nodes that it lost, and join those that were reset.
 
     Raises:
         KubedrillError: no majority of etcd's members is left, or no control plane, which has the keys of all CAs.
@@ -69,13 +71,18 @@ def require_majority(provider: Provider, spec: ClusterSpec, joined: Mapping[str,
     if planes_left and len(left) > len(members) // 2:
         return
     # If `add-node` was interrupted, one of them may never have become a member. Only etcd knows.
-    if planes_left and len(left) > (len(members) - 1) // 2 and _answers([joined[name] for name in left]):
+    # And `kubeadm reset` removes a node's member, if it can.
+    fewest = max(1, len(members) - 1 - len(set(missing) & set(reset)))
+    if planes_left and len(left) > fewest // 2 and _answers([joined[name] for name in left]):
         return
     why = "etcd has lost its quorum" if planes_left else "no control plane is left"
     gone = sorted({*missing, *planes_missing})
+    resets = [f"{name} was reset by `kubeadm reset`" for name in gone if name in reset]
+    if resets and not planes_left:
+        resets += _describe_reset(spec)
     raise KubedrillError(
         f"{spec.name} has lost {', '.join(gone)}, and {why}; nothing was changed",
-        evidence=remains(provider, spec.name),
+        evidence=[*resets, *remains(provider, spec.name)],
         todo=[
             *_restores(provider, spec.name),
             *(
@@ -86,6 +93,15 @@ def require_majority(provider: Provider, spec: ClusterSpec, joined: Mapping[str,
             f"give up the rest, and create the cluster again: invoke down --name {spec.name}",
         ],
     )
+
+
+def _describe_reset(spec: ClusterSpec) -> list[str]:
+    """Say what a cluster loses with the reset of its last control plane."""
+    keys = "a reset deletes the keys of the cluster's CAs, so no other node would trust a new API"
+    if spec.etcd != "stacked":
+        return [keys, "the API's objects are still in the external etcd"]
+    data = "it also deletes etcd's data: `kubeadm init` would begin a cluster without your objects"
+    return [keys, data, "files in volumes are still on the nodes, until you remove the cluster"]
 
 
 def require_nothing_lost(provider: Provider, name: str) -> None:
@@ -131,8 +147,17 @@ def forget_node(leader: Node, name: str) -> None:
     """
     if not leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60).stdout:
         return
+    delete_pods(leader, name)
+
+
+def delete_pods(
+    leader: Node,
+    name: str,
+    namespaces: Sequence[str] = ("kube-system", FLANNEL_NAMESPACE),
+) -> None:
+    """Delete the pods of a node in some namespaces, without waiting for its kubelet."""
     delete = ["kubectl", "delete", "pods", f"--field-selector=spec.nodeName={name}", "--force", "--wait=false"]
-    for namespace in ("kube-system", FLANNEL_NAMESPACE):
+    for namespace in namespaces:
         leader.run([*delete, "--ignore-not-found", "--namespace", namespace], timeout=60)
 
 

@@ -1,16 +1,32 @@
-"""Find and remove the fault journals of clusters.
+"""Find and remove the fault journals of clusters, and name the faults that killed drills left.
 
 This module is separate from faults/journal.py, because reading journals needs slow imports.
 """
 
 from __future__ import annotations
 
+import json
 import shutil
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.config.spec import valid_name
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.system import paths
+from kubedrill.system.locks import Owner
+from kubedrill.terminal.terminal_text import printable
+
+UNREADABLE = "an unreadable entry of the journal"
+
+
+@dataclass(frozen=True)
+class LeftFault:
+    """Fault that a drill did not undo. `entry` names it for `heal --drop`."""
+
+    entry: str
+    fault: str
 
 
 def journal_folder(cluster: str) -> Path:
@@ -39,6 +55,56 @@ def require_no_lab(cluster: str) -> None:
     """Raise if a learner repairs this cluster: whoever else changes it would give the cause away."""
     if has_lab(cluster):
         raise KubedrillError(f"a lab is open in {cluster}", todo=[f"end it: invoke course --undo --name {cluster}"])
+
+
+def list_entry_files(folder: Path) -> list[Path]:
+    """Return the files of a journal's entries, the oldest first. Hidden files are unfinished."""
+    return sorted(path for path in folder.glob("*.json") if not path.name.startswith("."))
+
+
+def find_left(cluster: str) -> tuple[LeftFault, ...]:
+    """Return the faults whose drill no longer runs. Those of an open lab are its secret."""
+    left = []
+    for path in list_entry_files(journal_folder(cluster)):
+        try:
+            entry = json.loads(path.read_text())
+            fault, owner = str(entry["fault"]), entry["owner"]
+            if not Owner(int(owner["pid"]), int(owner["started"]), str(owner["boot"])).is_alive():
+                left.append(LeftFault(path.stem, printable(fault)))
+        except FileNotFoundError:
+            continue  # its owner has just undone the fault
+        except (OSError, ValueError, LookupError, TypeError):
+            left.append(LeftFault(path.stem, UNREADABLE))
+    return () if has_lab(cluster) else tuple(left)
+
+
+def describe_left(cluster: str, left: tuple[LeftFault, ...]) -> list[str]:
+    """Return a line for each fault that is left, and one with the command that undoes them."""
+    lines = [f"a drill has left a fault in {cluster}: {fault.fault}" for fault in left]
+    return [*lines, f"undo it: invoke heal --name {cluster}"] if left else []
+
+
+def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
+    """Name the faults that a drill has left. Return the error in case they keep a cluster down."""
+    left = find_left(cluster)
+    for line in describe_left(cluster, left):
+        say(line)
+    if not left:
+        return None
+    return Hopeless(
+        f"{cluster} is not healthy, and still has faults of a drill",
+        evidence=[fault.fault for fault in left],
+        todo=[f"undo them: invoke heal --name {cluster}"],
+    )
+
+
+def suspect(left: Hopeless | None, after: float) -> Callable[[], Hopeless | None]:
+    """Return the `because` of a wait, which gives `left` once some seconds have passed.
+
+    Many faults, such as an audit log, do not keep a cluster from starting.
+    """
+    end = time.monotonic() + after
+    return lambda: left if time.monotonic() >= end else None
 
 
 def clusters() -> list[str]:

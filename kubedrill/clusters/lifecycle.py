@@ -17,8 +17,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kubedrill.clusters import certificates, outage
-from kubedrill.errors import KubedrillError, NotFound, TimedOut
+from kubedrill.bootstrap import deleted_nodes
+from kubedrill.clusters import certificates, fault_journals, outage
+from kubedrill.errors import Hopeless, KubedrillError, NotFound, TimedOut
 from kubedrill.kube import checks, client, etcd
 from kubedrill.kube.client import ClusterSnapshot, Kube, PodSnapshot
 from kubedrill.kube.missing_pods import MissingPods
@@ -142,10 +143,20 @@ def resume(cluster: Cluster, console: Steps) -> bool:
     return _tier_by_tier(cluster, UPWARDS, ("paused",), lambda node: node.resume(), "resumed", console)
 
 
-def start_and_wait(cluster: Cluster, console: Steps, *, within: float = _WHOLE) -> bool:
+def start_and_wait(
+    cluster: Cluster,
+    console: Steps,
+    *,
+    within: float = _WHOLE,
+    left: Hopeless | None = None,
+) -> bool:
     """Start or resume all nodes, renew expired certificates, and wait until the cluster is healthy.
 
-    Nodes on which a learner still installs Kubernetes are only started.
+    Nodes on which a learner still installs Kubernetes are only started. Nodes whose Node object was
+    deleted register again, unless a lab is open.
+
+    Args:
+        left: the error for faults that a drill has left; raised unless the cluster is healthy soon.
 
     Returns:
         Whether any node had to be started or resumed.
@@ -162,13 +173,31 @@ def start_and_wait(cluster: Cluster, console: Steps, *, within: float = _WHOLE) 
     cluster.require_finished(ignore=["upgrade", "add-node"])
     did = certificates.renew(cluster, console) or did
     planes = of_role(cluster.nodes, "control-plane")
+    if left and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
+        raise left
+    if not fault_journals.has_lab(cluster.spec.name):
+        outage.require_no_reset(cluster)
     if not did and not outage.answers(cluster):
         did = True
         # The nodes may have started with this computer, a moment ago.
         if late := [node for node in planes if not outage.is_starting(node, cluster.slow)]:
             with console.step("the API does not respond: restarted the kubelets of its control planes"):
                 _all_at_once(late, _restart_kubelet)
-    wait_until_whole(cluster, console, _in(before, "stopped"), began, resumed=_in(before, "paused"), within=within)
+
+    def register(api: Kube) -> None:
+        if not fault_journals.has_lab(cluster.spec.name):
+            deleted_nodes.register_again(cluster.spec, cluster.nodes, api, console, cluster.slow)
+
+    wait_until_whole(
+        cluster,
+        console,
+        _in(before, "stopped"),
+        began,
+        resumed=_in(before, "paused"),
+        within=within,
+        once_responding=register,
+        suspect=fault_journals.suspect(left, cluster.limit(outage.STARTING)),
+    )
     return did
 
 
@@ -203,6 +232,8 @@ def wait_until_whole(
     *,
     resumed: Sequence[str] = (),
     within: float = _WHOLE,
+    once_responding: Callable[[Kube], None] = lambda _: None,
+    suspect: Callable[[], Hopeless | None] = lambda: None,
 ) -> None:
     """Wait until the API answers, all nodes are Ready, and flannel and CoreDNS work.
 
@@ -220,6 +251,7 @@ def wait_until_whole(
     Args:
         since: time of the start or resume by this computer's clock, in seconds since 1970.
         within: seconds to wait at most, or several times as long on slow nodes.
+        suspect: returns a reason, known from elsewhere, why the cluster is not healthy.
 
     Raises:
         Hopeless: the cluster has a fault that does not go away by waiting.
@@ -245,8 +277,9 @@ def wait_until_whole(
             what="the API",
             seen=live_line.now,
             transient=(client.ApiUnavailable,),
-            because=lambda: outage.why(cluster),
+            because=lambda: suspect() or outage.why(cluster),
         )
+    once_responding(api)
     with console.step(checks.goal(flannel=flannel)):
         until(
             lambda: look(api),
@@ -256,7 +289,7 @@ def wait_until_whole(
             what="a healthy cluster",
             seen=live_line.now,
             transient=(client.ApiUnavailable,),
-            because=missing.why,
+            because=lambda: suspect() or missing.why(),
         )
 
 

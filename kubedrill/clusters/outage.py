@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
-from kubedrill.bootstrap import crash_loops
+from kubedrill.bootstrap import crash_loops, reset_nodes
 from kubedrill.clusters import certificates
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube import etcd
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node
+from kubedrill.providers.metadata import has_file
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -48,6 +49,21 @@ def require_api(cluster: Cluster) -> None:
     """
     if not answers(cluster) and (reason := why(cluster)):
         raise reason
+
+
+def has_api_manifest(cluster: Cluster) -> bool:
+    """Return whether any control plane has the static pod of an API server."""
+    planes = [node for node in cluster.nodes if node.role == "control-plane"]
+    return any(has_file(node, "/etc/kubernetes/manifests/kube-apiserver.yaml") for node in planes)
+
+
+def require_no_reset(cluster: Cluster) -> None:
+    """Raise Hopeless if `kubeadm reset` ran on a node. Such a node does not join by itself."""
+    if reset := [node.name for node in cluster.nodes if reset_nodes.was_reset(node)]:
+        raise Hopeless(
+            f"`kubeadm reset` ran on {', '.join(reset)}",
+            todo=[f"repair the cluster: invoke up --name {cluster.spec.name}"],
+        )
 
 
 def why(cluster: Cluster) -> Hopeless | None:
@@ -121,6 +137,12 @@ def _ways(name: str, states: Mapping[str, str], count: int) -> list[str]:
         return [f"start the others: invoke start --name {name}"]
     node = next(node for node, state in states.items() if state not in (_RUNS, _STARTS))
     return [
-        f"see why: invoke exec --name {name} {node} 'tail /var/log/pods/kube-system_etcd-*/etcd/*.log'",
+        suggest_etcd_log(name, node),
         f"or restore a checkpoint: invoke restore NAME --name {name}",
     ]
+
+
+def suggest_etcd_log(cluster: str, node: str) -> str:
+    """Return the advice for a member of etcd that does not run."""
+    log = "/var/log/pods/kube-system_etcd-*/etcd/*.log"
+    return f"see why: invoke exec --name {cluster} {node} 'tail {log}'"

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
 
 from kubedrill.bootstrap.kubeadm_config import node_name
-from kubedrill.clusters import fault_journals, outage
+from kubedrill.clusters import fault_journals, node_checks, outage
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.fault_journals import LeftFault
 from kubedrill.clusters.lost_volumes import LostClaim, lost_claims
+from kubedrill.clusters.node_checks import NodeProblems
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.kube import checks, client, metallb
+from kubedrill.kube import checks, client, etcd, metallb
 from kubedrill.kube.client import Kube, NodeSnapshot
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.metadata import half_restored
@@ -47,6 +50,9 @@ class ClusterStatus:
     `hollow` is the number of hollow nodes in the spec, and `hollow_ready` the number of hollow nodes that are Ready.
     `waits` says what the user has yet to install before pods can run; '' if nothing is missing.
     `lost_claims` are the PersistentVolumeClaims whose data is gone. They do not make the cluster itself unhealthy.
+    Nor do `left_faults`, which drills have not undone. `reset` names the nodes on which
+    `kubeadm reset` ran, and `without_etcd` the running nodes whose member of etcd does not run.
+    All three are empty while a lab is open.
     """
 
     name: str
@@ -59,6 +65,9 @@ class ClusterStatus:
     hollow_ready: int = 0
     waits: str = ""
     lost_claims: tuple[LostClaim, ...] = ()
+    left_faults: tuple[LeftFault, ...] = ()
+    reset: tuple[str, ...] = ()
+    without_etcd: tuple[str, ...] = ()
 
     @property
     def of_hollow(self) -> str:
@@ -80,6 +89,10 @@ class ClusterStatus:
         for node in self.nodes:
             if node.state != "running":
                 troubles.append(f"{node.name} is {node.state}")
+            elif node.name in self.reset:
+                troubles.append(f"{node.name} was reset")
+            elif node.name in self.without_etcd:
+                troubles.append(f"etcd does not run on {node.name}")
             elif node.kubernetes.startswith("NotReady"):
                 troubles.append(f"{node.name} is NotReady")
             elif node.kubernetes == "unknown":
@@ -107,10 +120,43 @@ def cluster_status(cluster: Cluster, also: Callable[[Kube], object] = lambda _: 
     Args:
         also: reads more from the API, if that responds.
     """
+    states = {node.name: _state(node) for node in cluster.nodes}
+    asked = _list_nodes_to_ask(cluster, states)
+    members = etcd.etcd_nodes(cluster.nodes)
+
+    def ask(node: Node) -> str:
+        return node_checks.ask(node, is_member=node in members, timeout=cluster.limit(_SECONDS))
+
+    with ThreadPoolExecutor(max_workers=16) as pool:
+        answers = pool.map(ask, asked)
+        seen = _ask_api(cluster, states, also)
+        problems = NodeProblems.of(asked, list(answers))
+    return replace(
+        seen,
+        healthy=seen.healthy and problems == NodeProblems(),
+        left_faults=fault_journals.find_left(cluster.spec.name),
+        reset=problems.reset,
+        without_etcd=problems.without_etcd,
+    )
+
+
+def _list_nodes_to_ask(cluster: Cluster, states: Mapping[str, str]) -> list[Node]:
+    """Return the running nodes of Kubernetes and etcd; none if a learner works on the cluster."""
+    if cluster.installing or fault_journals.has_lab(cluster.spec.name):
+        return []
+    nodes = [node for node in cluster.nodes if node.role != "load-balancer"]
+    return [node for node in nodes if states[node.name] == "running"]
+
+
+def _ask_api(
+    cluster: Cluster,
+    states: Mapping[str, str],
+    also: Callable[[Kube], object],
+) -> ClusterStatus:
+    """Return the state of a cluster as far as its provider and its API know it."""
     known: dict[str, NodeSnapshot] = {}
     hollow_ready = 0
     lost: tuple[LostClaim, ...] = ()
-    states = {node.name: _state(node) for node in cluster.nodes}
     try:
         off = half_restored(cluster.spec.name, cluster.restoring) if cluster.restoring else _off(cluster, states)
         if off:

@@ -13,16 +13,16 @@ from dataclasses import replace
 from kubedrill.application.files import Manifest
 from kubedrill.bootstrap import bare_nodes, losses, node_specs
 from kubedrill.bootstrap.bringup import BringUp
-from kubedrill.bootstrap.existing import find_existing
+from kubedrill.bootstrap.existing import find_existing, find_reset
 from kubedrill.bootstrap.node_specs import NodeImages
-from kubedrill.clusters import logs, publishing, surroundings, unproven_builds
+from kubedrill.clusters import fault_journals, logs, publishing, surroundings, unproven_builds
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
 from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.config import versions
 from kubedrill.config.node_kinds import CONTAINERS, PODS, VMS
 from kubedrill.config.node_settings import skew_problems
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
+from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cpu, facts, proxy
 from kubedrill.images import build
 from kubedrill.images.bundle import Bundle
@@ -34,6 +34,9 @@ from kubedrill.providers.record import Endpoint, Task
 from kubedrill.system import paths, system_errors
 from kubedrill.system.locks import in_turn, only_one
 from kubedrill.terminal.console import Reporter
+
+# Seconds after which a wait blames the faults that a drill has left.
+_SUSPECTED = 60
 
 
 def up(
@@ -72,6 +75,9 @@ def up(
     with only_one(spec.name):
         if bare:
             _require_new(place.provider, spec)
+        left = None
+        if fault_journals.find_left(spec.name) and spec.name in place.provider.clusters():
+            left = fault_journals.announce_left(spec.name, console.say)
         return finish(
             place,
             spec,
@@ -83,6 +89,7 @@ def up(
             delete_data=delete_data,
             manifests=manifests,
             once_serving=once_serving,
+            left=left,
         )
 
 
@@ -109,15 +116,21 @@ def finish(
     delete_data: bool = False,
     manifests: Sequence[Manifest] = (),
     once_serving: Callable[[Node], None] | None = None,
+    left: Hopeless | None = None,
 ) -> Cluster:
-    """Do the work of `up`. The caller must hold the cluster's lock (`only_one`)."""
+    """Do the work of `up`. The caller must hold the cluster's lock (`only_one`).
+
+    Args:
+        left: the error for faults that a drill has left, in case the cluster does not become ready.
+    """
     if merge:
         publishing.require_writable(spec.name)
     surroundings.require_usable_engine(place.engine, spec)
     guard = functools.partial(_require_no_data, place.provider, spec, console, delete_data)
     fresh, existing = find_existing(place.provider, spec, console, guard)
     asked = spec = _as_recorded(place, spec) if existing else _checked(place, spec, console)
-    images = _node_images(place, spec, console, source, existing)
+    reset = find_reset(place.provider.nodes(spec.name), existing) if existing else {}
+    images = _node_images(place, spec, console, source, {**existing, **reset})
     watch = cpu.Stopwatch()
     unwritten: list[KubedrillError] = []
     theirs = UserManifests(manifests, console)
@@ -126,8 +139,10 @@ def finish(
             spec = spec.with_version(next(iter(images.stores)))
             _make_network(place, spec, images, {"install": "by hand"} if bare else {})  # step 1 of the manual's table
         cluster = attach(place.provider, spec.name)
-        then_restore = _wake(place, cluster, existing, console) if existing else None
+        then_restore = _wake(place, cluster, existing, reset, console, left) if existing else None
         steps = bring_up(place, cluster, images, console, existing)
+        steps.reset = reset
+        steps.suspect = fault_journals.suspect(left, cluster.limit(_SUSPECTED))
         if spec.control_planes == 1:  # further ones join without their taint
             steps.once_serving = once_serving or theirs.apply_early
         if bare:
@@ -224,19 +239,30 @@ def _node_images(
     return images
 
 
-def _wake(place: Platform, cluster: Cluster, existing: dict[str, Node], console: Reporter) -> Callable[[Cluster], None]:
+def _wake(
+    place: Platform,
+    cluster: Cluster,
+    existing: dict[str, Node],
+    reset: dict[str, Node],
+    console: Reporter,
+    left: Hopeless | None,
+) -> Callable[[Cluster], None]:
     """Get the API of an existing cluster to respond. Return what restores volumes once missing nodes are replaced."""
     from kubedrill.clusters import lifecycle, lost_volumes, outage
 
-    running = len(cluster.running()) == len(existing)
+    kept = {**existing, **reset}
+    running = len(cluster.running()) == len(kept)
     if len(existing) == cluster.spec.computers() and not (running and outage.answers(cluster)):
         # The cluster was stopped, or needs repair. At first its API still reports the nodes as they were before, so
         # wait for new reports.
-        lifecycle.start_and_wait(cluster, console)
-    elif running:
+        lifecycle.start_and_wait(cluster, console, left=left)
+    elif left and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
+        raise left
+    elif running and all(node.role == "worker" for node in reset.values()):
+        # A reset takes a member out of etcd. `find_existing` has asked etcd for its quorum then.
         outage.require_api(cluster)
-    before = lost_volumes.before_replacement(cluster, existing)
-    return lambda repaired: lost_volumes.after_replacement(place.engine, repaired, existing, before, console)
+    before = lost_volumes.before_replacement(cluster, kept)
+    return lambda repaired: lost_volumes.after_replacement(place.engine, repaired, kept, before, console)
 
 
 def _record(place: Platform, spec: ClusterSpec, cluster: Cluster, taken: cpu.Taken) -> None:

@@ -7,6 +7,9 @@ from collections.abc import Sequence
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.needs import Lack
 
+# `heal` knows the entries, and prints this advice for each of them.
+DROP = "if an undo can never succeed, give it up: invoke heal --drop ENTRY"
+
 
 class FaultRefused(KubedrillError):
     """A fault cannot be injected here and now; nothing was changed."""
@@ -24,6 +27,15 @@ class Unsupported(FaultRefused):
 class BrokenJournal(KubedrillError):
     """A file of the journal cannot be read, so its undo is unknown."""
 
+    def __init__(
+        self,
+        what: str,
+        *,
+        evidence: Sequence[str] = (),
+        todo: Sequence[str] = (DROP, "or remove the cluster: invoke down"),
+    ) -> None:
+        super().__init__(what, evidence=evidence, todo=todo)
+
 
 class HealFailed(KubedrillError):
     """The undo of a fault failed; the fault stays in the journal.
@@ -37,7 +49,6 @@ class HealFailed(KubedrillError):
         self, what: str, *, evidence: Sequence[str], during: BaseException | None = None, late: bool = False
     ) -> None:
         also = [] if during is None else [f"before the undo, the drill ended with {type(during).__name__}: {during}"]
-        super().__init__(
-            what, evidence=[*evidence, *also], todo=["run: invoke heal", "or remove the cluster: invoke down"]
-        )
+        todo = ["run: invoke heal", DROP, "or remove the cluster: invoke down"]
+        super().__init__(what, evidence=[*evidence, *also], todo=todo)
         self.during, self.late = during, late

@@ -154,7 +154,6 @@ def heal(
         raise BrokenJournal(
             "some files of the journal cannot be read, so their faults cannot be undone",
             evidence=[*broken, *healed],
-            todo=["remove the cluster: invoke down", "or repair the cluster yourself, then delete these files"],
         )
     return healed
 

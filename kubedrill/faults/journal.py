@@ -135,6 +135,21 @@ class Journal:
         if self.folder.exists():
             _sync(self.folder)
 
+    def ids(self) -> list[str]:
+        """Return the ids of all entries, readable or not, the oldest first."""
+        return [path.stem for path in self._files()]
+
+    def drop(self, entry_id: str) -> None:
+        """Remove an entry, readable or not, without undoing its fault.
+
+        Raises:
+            OSError: the file cannot be removed.
+        """
+        for path in self._files():
+            if path.stem == entry_id:
+                path.unlink()
+                _sync(self.folder)
+
     def read(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
         """Return all entries, the oldest first, and a sentence for each file that cannot be read."""
         entries, broken = [], []
@@ -168,7 +183,7 @@ class Journal:
         return entries, broken
 
     def _files(self) -> Sequence[Path]:
-        return sorted(path for path in self.folder.glob(f"*{_SUFFIX}") if not path.name.startswith("."))
+        return fault_journals.list_entry_files(self.folder)
 
 
 def _number(path: Path) -> int:

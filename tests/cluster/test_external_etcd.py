@@ -66,6 +66,19 @@ def test_a_lost_computer_is_replaced(lab: Cluster, place: Platform, console: Con
     assert kubectl(now, "get", "namespaces", "-o", "name").stdout == before
 
 
+def test_a_member_that_was_reset_joins_again(
+    lab: Cluster,
+    place: Platform,
+    console: Console,
+) -> None:
+    node = lab.node("etcd-2")
+    node.run(["sh", "-c", "systemctl stop kubelet && crictl stop $(crictl ps --quiet)"])
+    assert status.cluster_status(lab).without_etcd == (node.name,)
+    node.run(["kubeadm", "reset", "--force"], timeout=600)
+    assert status.cluster_status(lab).reset == (node.name,)
+    assert len(etcd.healthy(up.up(place, lab.spec, console))) == 3
+
+
 def test_control_planes_come_and_go_without_a_member(lab: Cluster, place: Platform, console: Console) -> None:
     left = scaling.remove(place.provider, lab, "control-plane-3", console)
     assert len(etcd.healthy(left)) == 3

@@ -136,6 +136,47 @@ def test_up_replaces_the_first_control_plane_and_loses_nothing(lab: Cluster, pla
     assert f"kubedrill-{lab.spec.name}.lost-control-plane-1-1" in kept, "its old disk"
 
 
+def test_up_joins_a_control_plane_that_was_reset(
+    lab: Cluster,
+    place: Platform,
+    console: Console,
+) -> None:
+    first = lab.node("control-plane-1")
+    first.run(["kubeadm", "reset", "--force"], timeout=600)
+    assert status.cluster_status(lab).reset == (first.name,)
+    again = up.up(place, lab.spec, console)
+    assert status.cluster_status(again).healthy
+    listed = again.node("control-plane-2").run(["sh", "-c", LIST]).stdout
+    assert len(listed.splitlines()) == 3
+    assert started(listed, first.name)
+
+
+def test_up_registers_a_control_plane_that_was_deleted(
+    lab: Cluster,
+    place: Platform,
+    console: Console,
+) -> None:
+    name = lab.node("control-plane-3").name
+    api = Kube(lab.admin_conf(), timeout=30)
+    [before] = [node for node in api.nodes() if node.name == name]
+    kubectl(lab, "delete", "node", name)
+    assert status.cluster_status(up.up(place, lab.spec, console)).healthy
+    [after] = [node for node in api.nodes() if node.name == name]
+    assert after.labels == before.labels
+    assert any("control-plane" in taint for taint in after.taints)
+
+
+def test_status_notices_a_dead_member_of_etcd(lab: Cluster) -> None:
+    node = lab.node("control-plane-3")
+    node.run(["sh", "-c", "systemctl stop kubelet && pkill -STOP -x etcd"])
+    try:
+        found = status.cluster_status(lab)
+    finally:
+        node.run(["sh", "-c", "pkill -CONT -x etcd; systemctl start kubelet"])
+    assert (found.healthy, found.without_etcd) == (False, (node.name,))
+    assert status.cluster_status(lab).without_etcd == ()
+
+
 def _daemons(lab: Cluster, node: str) -> set[str]:
     """The UIDs of the pods that DaemonSets have on a node."""
     pods = Kube(lab.admin_conf(), timeout=10).pods()

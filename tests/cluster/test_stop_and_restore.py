@@ -181,6 +181,22 @@ def test_the_drill_fails_where_the_kubelet_is_not_started_at_boot(lab: Cluster, 
     assert status.cluster_status(lab).healthy, "healed"
 
 
+@pytest.mark.parametrize("how", ["reset", "delete"])
+def test_up_brings_a_worker_back(lab: Cluster, place: Platform, console: Console, how: str) -> None:
+    worker, plane = lab.node("worker-1"), lab.node("control-plane-1")
+    worker.run(["touch", "/root/mine"])
+    if how == "reset":
+        worker.run(["kubeadm", "reset", "--force"], timeout=600)
+    else:
+        plane.run(["kubectl", "delete", "node", worker.name])
+    assert not status.cluster_status(lab).healthy
+    assert status.cluster_status(up.up(place, lab.spec, console)).healthy
+    worker.run(["sh", "-c", "test -e /root/mine && systemctl is-active kubelet"])
+    get = ["kubectl", "get", "node", worker.name, "--output=jsonpath={.spec.podCIDR}"]
+    prefix = plane.run(get).stdout.removesuffix("0/24")
+    assert f"FLANNEL_SUBNET={prefix}1/24" in worker.run(["cat", "/run/flannel/subnet.env"]).stdout
+
+
 def test_after_down_nothing_of_a_checkpoint_is_left(place: Platform, console: Console, lab: Cluster) -> None:
     assert place.engine.images(f"{CLUSTER}={lab.spec.name}"), "what the nodes that were put back are made of"
     left = left_by_a_killed_run(place, lab)

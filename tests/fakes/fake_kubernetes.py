@@ -55,6 +55,7 @@ class FakeKubernetes:
     plugin: bool = True
     corefile: str = ".:53 {\n    forward . /etc/resolv.conf\n}\n"
     registered: set[str] = field(default_factory=set)
+    unmarked: set[str] = field(default_factory=set)
     members: set[str] = field(default_factory=set)
     applied: list[str] = field(default_factory=list)
     classes: list[str] = field(default_factory=list)
@@ -115,6 +116,17 @@ class FakeKubernetes:
                 return Result(0, said, "")
             case ("kubectl", "delete", "pods", *_):
                 return OK
+            case ("kubectl", "patch" | "taint" | "annotate", *_):
+                return OK
+            case ("kubectl", "get", "node", name, "--ignore-not-found", *_):
+                return Result(0, f"node/{name}\n" if name in self.registered else "", "")
+            case ("kubectl", "label", "--overwrite", "node", name, *_):
+                self.unmarked.discard(name)
+                return OK
+            case ("sh", "-c", line) if line.endswith("\nsystemctl start kubelet"):
+                self.registered.add(node.name)
+                self.unmarked.add(node.name)
+                return OK
             case ("kubeadm", "token", "create", *_) | ("kubectl", "get", "storageclass" | "deployments", *_):
                 return OK
             case ("sh", "-c", line) if "restart --no-block kubedrill-apply-" in line:
@@ -134,6 +146,8 @@ class FakeKubernetes:
     def joined(self, node: FakeNode) -> None:
         """A node is part of the cluster from now on."""
         self.registered.add(node.name)
+        self.unmarked.discard(node.name)
+        self.put(node, "/etc/kubernetes/kubelet.conf", "")
         if node.role == "control-plane":
             self.members.add(node.name)
             self.put(node, "/etc/kubernetes/admin.conf", ADMIN)
@@ -151,9 +165,10 @@ class FakeKubernetes:
     def snapshot(self, provider: FakeProvider) -> ClusterSnapshot:
         """What the API would tell: every node that has joined and runs is Ready."""
         running = {name for name in provider.names() if provider.node(name).state() == "running"}
+        planes = {name for name in self.registered - self.unmarked if "control-plane" in name}
         why = "" if self.plugin else "container runtime network not ready: cni plugin not initialized"
         nodes = tuple(
-            NodeSnapshot(name, name in running and self.plugin, why, False, False, (), "", "v1.37.2")
+            NodeSnapshot(name, name in running and self.plugin, why, name in planes, False, (), "", "v1.37.2")
             for name in sorted(self.registered)
         )
         flannel = WorkloadSnapshot("kube-flannel-ds", len(nodes), len(nodes)) if self.flannel.is_set() else None

@@ -19,11 +19,13 @@ crictl
 crictl exec
 crictl inspect --output= --template=
 crictl inspecti --quiet
+crictl inspectp --output= --template=
 crictl pods --name= --namespace= --quiet --state=
 crictl ps --all --label= --name= --output= --quiet --state=
 crictl pull
 crictl rmi
 crictl stop --timeout=
+crictl stopp
 ctr --namespace=
 ctr images export --local --platform=
 ctr images delete --sync
@@ -64,14 +66,14 @@ kubectl drain --delete-emptydir-data --dry-run= --force --ignore-daemonsets --po
 kubectl exec -i
 kubectl get --all-namespaces --field-selector= --ignore-not-found --output= --raw= --selector= -A -l= -o= -f=
 kubectl label --all --overwrite
-kubectl patch --patch= --type=
+kubectl patch --patch= --subresource= --type=
 kubectl replace -f=
 kubectl rollout restart
 kubectl rollout status --timeout=
 kubectl run --dry-run= --image=
 kubectl scale --replicas=
 kubectl set env
-kubectl taint
+kubectl taint --overwrite
 kubectl uncordon
 kubectl version --output=
 kubectl wait --for= --selector= --timeout=

@@ -65,7 +65,7 @@ class World:
 def whole_as_of(moment: float) -> Seen:
     """A cluster of which everything was heard, started and renewed at one moment."""
     names = [f"lab-{role}{number}" for role, number, _ in NODES if role != "load-balancer"]
-    nodes = tuple(NodeSnapshot(name, True, "", False, False, (), "", "v1") for name in names)
+    nodes = tuple(NodeSnapshot(name, True, "", "control-plane" in name, False, (), "", "v1") for name in names)
     pods = tuple(
         PodSnapshot("kube-system", f"p-{name}", name, "", "Running", True, 0, False, {}, started=moment)
         for name in names

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from kubedrill import report as reports
-from kubedrill.cli.commands import operations
+from kubedrill.cli.commands import dropping, operations
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
 from kubedrill.config import spec
@@ -61,7 +61,7 @@ def _heal(console: Console, name: str) -> None:
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
     if known := foreign.recall(name):
-        with locks.only_one(name):
+        with locks.only_one(name), dropping.naming_entries(name):
             there = foreign.attach(*known)
             computers = RemoteComputers.of(there, {})
             for line in injection.heal(computers, SelfHealing(notes, computers)) or [f"nothing to undo in {name}"]:
@@ -76,7 +76,7 @@ def _heal(console: Console, name: str) -> None:
         caretaker.tell_of_probes(healthy, console)
         return
     place.provider.check()
-    with locks.only_one(name):
+    with locks.only_one(name), dropping.naming_entries(name):
         if name not in place.provider.clusters():
             fault_journals.forget(name)
             console.say(f"{name} no longer exists: nothing to undo")

@@ -44,7 +44,8 @@ def start(console: Console, name: str) -> None:
     """Start a stopped cluster, and wait until it is healthy."""
     with alone(console, name) as (place, there):
         surroundings.require_usable_engine(place.engine, there.spec)
-        did = lifecycle.start_and_wait(there, console)
+        left = fault_journals.announce_left(name, console.say)
+        did = lifecycle.start_and_wait(there, console, left=left)
         addon_manager.renew(there, console.say)
     console.say(f"{name} {'is up again' if did else 'is already running'}: {_access(there)}")
 

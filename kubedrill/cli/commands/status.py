@@ -6,7 +6,7 @@ import json
 import os
 from dataclasses import asdict
 
-from kubedrill.clusters import cluster, fault_journals
+from kubedrill.clusters import cluster, fault_journals, outage
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.status import ANSWERS, ClusterStatus, cluster_status, without_address
 from kubedrill.errors import KubedrillError
@@ -53,8 +53,9 @@ def _print(console: Console, one: ClusterStatus, waiting: list[str]) -> None:
             console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")
     if fault_journals.has_lab(one.name):
         console.line(f"a lab is open here, for you to repair: invoke course --check --name {one.name}")
-    elif one.api != ANSWERS and "invoke " not in one.api + one.kubernetes:
-        console.line(f"if it is not starting just now, repair it: invoke up --name {one.name}")
+    else:
+        for line in _list_next_steps(one):
+            console.line(line)
     for claim in one.lost_claims:
         console.line("\n".join(claim.lines()))
     if one.waits:
@@ -64,3 +65,24 @@ def _print(console: Console, one: ClusterStatus, waiting: list[str]) -> None:
     if waiting:
         console.line(f"without an address: {', '.join(waiting)}")
         console.line(f"to give them one: invoke up --load-balancer --name {one.name}")
+
+
+def _list_next_steps(found: ClusterStatus) -> list[str]:
+    """Return what is wrong beyond the table of nodes, and the commands that help."""
+    lines = [f"`kubeadm reset` ran on {name}" for name in found.reset]
+    unknown = []
+    if found.api == ANSWERS:
+        running = [node for node in found.nodes if node.state == "running"]
+        unknown = [node.name for node in running if node.kubernetes == "unknown"]
+    lines += [f"{name} has no Node object" for name in unknown if name not in found.reset]
+    for name in found.without_etcd:
+        lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(found.name, name)}")
+    if found.left_faults:
+        return [*lines, *fault_journals.describe_left(found.name, found.left_faults)]
+    if "invoke " in found.kubernetes:  # an interrupted command must go on first
+        return lines
+    if found.reset or unknown:
+        lines.append(f"repair the cluster: invoke up --name {found.name}")
+    elif found.api != ANSWERS and "invoke " not in found.api:
+        lines.append(f"if it is not starting just now, repair it: invoke up --name {found.name}")
+    return lines

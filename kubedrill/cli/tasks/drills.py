@@ -375,18 +375,28 @@ def report(
     cluster=Cluster.OWN_CHOICE,
     effect=ByFlag(
         "undo the faults that are left in any cluster",
+        drop="remove an entry from a journal of faults, without undoing its fault",
         name="undo the faults that are left in {cluster}",
     ),
     klass=MayNameCluster,
     command_may_follow=True,
-    help={"name": "which cluster (default: all)"},
+    help={
+        "name": "which cluster (default: all)",
+        "drop": "give up an undo that cannot succeed; a failed heal names the entry",
+    },
+    values={"drop": "ENTRY"},
 )
-def heal(_: Context, name: str = "") -> None:
+def heal(_: Context, name: str = "", drop: str | None = None) -> None:
     """Undo the faults that interrupted drills left.
 
     Examples:
         invoke heal
     """
+    if drop is not None:
+        from kubedrill.cli.commands import dropping
+
+        dropping.drop(console(), name, drop)
+        return
     from kubedrill.cli.commands import drills
 
     drills.heal(console(), name)

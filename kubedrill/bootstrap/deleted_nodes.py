@@ -1,0 +1,98 @@
+"""Register nodes again after `kubectl delete node`. A kubelet registers only when it starts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from kubedrill.bootstrap import kubeadm_config, losses, reset_nodes
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.kube.client import ApiUnavailable, Kube, NodeSnapshot
+from kubedrill.kube.network import FLANNEL_NAMESPACE
+from kubedrill.providers import speed
+from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.metadata import has_file
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Steps
+
+# A new Node object gets another subnet for pods. Without these files, no pod starts until flannel
+# has written them for that subnet.
+FORGET_SUBNET = "rm -f /run/flannel/subnet.env /etc/cni/net.d/10-flannel.conflist"
+# The kubelet starts these pods again, with new addresses. Pods in the node's network run on.
+_STOP_PODS = """for pod in $(crictl pods --quiet --state ready); do
+    network=$(crictl inspectp --output go-template \\
+        --template '{{.status.linux.namespaces.options.network}}' $pod)
+    [ "$network" != POD ] || crictl stopp $pod
+done"""
+_CONTROL_PLANE_LABELS = (
+    "node-role.kubernetes.io/control-plane=",
+    "node.kubernetes.io/exclude-from-external-load-balancers=",
+)
+# Older versions of `kubeadm upgrade` read the runtime's socket from the Node object.
+_SOCKET = f"kubeadm.alpha.kubernetes.io/cri-socket={kubeadm_config.CRI_SOCKET}"
+_SOCKET_IN_FILE_SINCE = "1.34"
+# Seconds. A limit, not an expectation.
+_SECONDS = 300
+
+
+def register_again(
+    spec: ClusterSpec,
+    nodes: Sequence[Node],
+    api: Kube,
+    console: Steps,
+    slow: float,
+) -> None:
+    """Let the kubelets of running nodes register, if the API says that it does not know them.
+
+    Raises:
+        TimedOut: the API does not respond, or a kubelet does not register.
+    """
+    within = speed.limit(_SECONDS, slow)
+    registered = _await_nodes(api, [], within)
+    known = {node.name for node in registered}
+    unknown = [node for node in nodes if node.role in KUBERNETES and node.name not in known]
+    deleted = [node for node in unknown if has_file(node, reset_nodes.KUBELET_KUBECONFIG)]
+    # A control plane that registered at its boot lacks what kubeadm gave its first Node object.
+    plain = {node.name for node in registered if not node.control_plane}
+    planes = [node for node in nodes if node.role == "control-plane"]
+    unmarked = [node for node in planes if node.name in plain or node in deleted]
+    if not deleted and not unmarked:
+        return
+    leader = next(node for node in planes if has_file(node, "/etc/kubernetes/admin.conf"))
+
+    def kubectl(*words: str) -> None:
+        leader.run(["kubectl", *words], timeout=within)
+
+    for node in deleted:
+        with console.step(f"{node.name} had no Node object: restarted its kubelet and its pods"):
+            _restart(spec, leader, node, within)
+            _await_nodes(api, [node.name], within)
+            if versions.number(spec.version()) < versions.number(_SOCKET_IN_FILE_SINCE):
+                kubectl("annotate", "--overwrite", "node", node.name, _SOCKET)
+    for node in unmarked:
+        with console.step(f"{node.name}: marked as a control plane again"):
+            _mark(spec, node.name, kubectl)
+
+
+def _restart(spec: ClusterSpec, leader: Node, node: Node, within: float) -> None:
+    script = ["systemctl stop kubelet", _STOP_PODS]
+    if spec.network == "flannel":
+        losses.delete_pods(leader, node.name, [FLANNEL_NAMESPACE])
+        script += ["pkill -x flanneld", FORGET_SUBNET]
+    node.run(["sh", "-c", "\n".join([*script, "systemctl start kubelet"])], timeout=within)
+
+
+def _mark(spec: ClusterSpec, name: str, kubectl: Callable[..., None]) -> None:
+    """Give a control plane its taints, and then its labels, which say that this is done."""
+    if taints := kubeadm_config.list_taints(spec, name.removeprefix(f"{spec.name}-")):
+        kubectl("taint", "--overwrite", "node", name, *taints)
+    kubectl("label", "--overwrite", "node", name, *_CONTROL_PLANE_LABELS)
+
+
+def _await_nodes(api: Kube, wanted: Sequence[str], within: float) -> Sequence[NodeSnapshot]:
+    def check(nodes: Sequence[NodeSnapshot]) -> CheckResult:
+        missing = set(wanted) - {node.name for node in nodes}
+        return not missing, f"not registered: {', '.join(sorted(missing))}"
+
+    what = "the API's list of nodes"
+    return until(api.nodes, check, within=within, what=what, transient=(ApiUnavailable,))

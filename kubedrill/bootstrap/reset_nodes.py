@@ -1,0 +1,73 @@
+"""Find the nodes on which `kubeadm reset` ran, and prepare them to join again.
+
+Such a node joins as it is, so it keeps its disk, and its Node object keeps labels and taints.
+Nothing here resets a node or deletes data of etcd.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+
+from kubedrill.errors import KubedrillError
+from kubedrill.providers.base import Node
+from kubedrill.providers.metadata import JOINED, has_file
+
+KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
+# `kubeadm reset` removes all of these. A node that still has one of them is only damaged.
+KUBEADM_FILES = (
+    "/var/lib/kubelet/config.yaml",
+    KUBELET_KUBECONFIG,
+    "/etc/kubernetes/pki/ca.crt",
+    "/etc/kubernetes/pki/etcd/ca.crt",
+    "/etc/kubernetes/manifests/kube-apiserver.yaml",
+    "/etc/kubernetes/manifests/etcd.yaml",
+)
+_SECONDS = 120
+
+
+def was_reset(node: Node) -> bool:
+    """Return whether a node had joined, and has none of kubeadm's files now. It need not run.
+
+    Raises:
+        NoAnswer: the node is running but does not respond.
+    """
+    if node.role == "load-balancer" or any(has_file(node, path) for path in KUBEADM_FILES):
+        return False
+    return has_file(node, JOINED)
+
+
+def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
+    """Raise if etcd still runs on a node that looks reset. A join would replace that member."""
+    for node in nodes:
+        if node.role == "worker" or node.state() != "running":
+            continue
+        found = node.run(["sh", "-c", "pgrep -x etcd || true"], show=False, timeout=_SECONDS)
+        if found.stdout.strip():
+            raise KubedrillError(
+                f"{node.name} looks reset, but its etcd still runs; nothing was changed",
+                todo=[
+                    "if you moved /etc/kubernetes and /var/lib/kubelet away, move them back",
+                    f"or finish `kubeadm reset` on that node, then run: invoke up --name {cluster}",
+                ],
+            )
+
+
+def report_not_ready(leader: Node, name: str) -> None:
+    """Tell the API that a node's kubelet is gone, if the node has a Node object.
+
+    The node controller notices that only after its grace period. Until then, kubeadm refuses to
+    join a node of that name, and the cluster looks healthy.
+    """
+    get = ["kubectl", "get", "node", name, "--ignore-not-found", "--output=name"]
+    if not leader.run(get, show=False, timeout=_SECONDS).stdout:
+        return
+    ready = {"type": "Ready", "status": "Unknown", "reason": "Reset", "message": "kubeadm reset"}
+    patch = json.dumps({"status": {"conditions": [ready]}})
+    command = ["kubectl", "patch", "node", name, "--subresource=status", "--patch", patch]
+    leader.run(command, timeout=_SECONDS)
+
+
+def mark_unfinished(node: Node) -> None:
+    """Let a node count as not joined. If its join is interrupted, `up` then creates it again."""
+    node.run(["sh", "-c", f"rm -f {JOINED}"], show=False, timeout=_SECONDS)

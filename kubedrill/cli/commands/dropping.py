@@ -1,0 +1,100 @@
+"""`heal --drop`: give up an undo that can never succeed."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from collections.abc import Iterator
+
+from kubedrill.clusters import fault_journals
+from kubedrill.errors import InvalidSpec, NotFound
+from kubedrill.faults.errors import DROP, BrokenJournal, HealFailed
+from kubedrill.faults.journal import Entry, Journal
+from kubedrill.system import locks
+from kubedrill.terminal.console import Console
+from kubedrill.terminal.terminal_text import printable
+
+
+def drop(console: Console, name: str, entry_id: str) -> None:
+    """Remove one entry from a journal, and say what may remain. The cluster is not touched.
+
+    Args:
+        name: '' for the cluster whose journal has the entry.
+
+    Raises:
+        NotFound: no journal has that entry.
+        Busy: a drill is running on the cluster.
+    """
+    name = _find_cluster(name, entry_id)
+    journal = Journal.of(name)
+    with locks.only_one(name):
+        entries, _ = journal.claim()
+        entry = next((entry for entry in entries if entry.id == entry_id), None)
+        journal.drop(entry_id)
+        for line in _describe_dropped(name, entry_id, entry):
+            console.line(printable(line))
+        if journal.is_empty():
+            fault_journals.lab_file(name).unlink(missing_ok=True)
+        else:
+            console.line(f"the journal has more entries; undo them: invoke heal --name {name}")
+
+
+@contextlib.contextmanager
+def naming_entries(name: str) -> Iterator[None]:
+    """If the block fails to heal a cluster, advise the command that drops each entry."""
+    try:
+        yield
+    except (HealFailed, BrokenJournal) as error:
+        todo = []
+        for advice in error.todo:
+            todo += _list_commands(name) if advice == DROP else [advice]
+        error.todo = tuple(todo)
+        raise
+
+
+def _list_commands(name: str) -> list[str]:
+    journal = Journal.of(name)
+    faults = {entry.id: f"'{printable(entry.fault)}'" for entry in journal.read()[0]}
+    if fault_journals.has_lab(name):
+        faults = dict.fromkeys(faults, "the lab's fault")
+    commands = []
+    for entry_id in journal.ids():
+        fault = faults.get(entry_id, fault_journals.UNREADABLE)
+        command = f"invoke heal --drop {shlex.quote(entry_id)} --name {name}"
+        commands.append(f"if {fault} can never be undone, give it up: {command}")
+    return commands
+
+
+def _find_cluster(name: str, entry_id: str) -> str:
+    names = [name] if name else fault_journals.clusters()
+    try:
+        holders = [cluster for cluster in names if entry_id in Journal.of(cluster).ids()]
+    except ValueError as error:
+        raise InvalidSpec(str(error)) from None
+    if len(holders) > 1:
+        raise InvalidSpec(
+            f"several journals have an entry '{printable(entry_id)}'; nothing was dropped",
+            todo=[f"add one of: {', '.join(f'--name {cluster}' for cluster in holders)}"],
+        )
+    if not holders:
+        commands = [command for cluster in names for command in _list_commands(cluster)]
+        raise NotFound(
+            f"there is no entry '{printable(entry_id)}'; nothing was dropped",
+            evidence=[] if commands else [f"nothing to undo in {name or 'any cluster'}"],
+            todo=commands,
+        )
+    return holders[0]
+
+
+def _describe_dropped(name: str, entry_id: str, entry: Entry | None) -> list[str]:
+    if entry is None:
+        return [
+            f"dropped {entry_id} of {name}: {fault_journals.UNREADABLE}",
+            f"its fault is unknown, and may remain; check the cluster: invoke status --name {name}",
+        ]
+    steps = [str(step) for step in (entry.whole, *entry.undo) if step is not None]
+    return [
+        f"dropped {entry_id} of {name}: {entry.fault}",
+        "this fault may remain, in whole or in part. Its undo was:",
+        *(f"    {line}" for step in steps for line in step.splitlines()),
+    ]
