@@ -18,10 +18,12 @@ from kubedrill.bootstrap import init_phases, kubeadm_config, slow_nodes
 from kubedrill.bootstrap.init_phases import HELD, MANIFESTS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import TimedOut
+from kubedrill.kube import static_manifest
 from kubedrill.kube.network import POOL, Addresses, to_yaml
+from kubedrill.kube.static_manifest import Manifest
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.nodes import as_written, until_api_serves
+from kubedrill.providers.nodes import until_api_serves
 from kubedrill.system.wait import until
 
 # For each part of a ClusterConfiguration: its component, and the flags that change. The values are those that kubeadm
@@ -70,21 +72,15 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
 
     Only flags that depend on the number of control planes change. `kubeadm init phase` would write a new manifest:
     changes by users would be lost, and etcd's `--initial-cluster`, which a member needs as it is.
-
-    Args:
-        manifest: in the form that kubeadm writes.
     """
     component, defaults = _FLAGS[part]
     given = (_component(yaml.safe_load(configuration), part) or {}).get("extraArgs") or []
     wanted = [(one["name"], one["value"]) for one in given if one["name"] in defaults]
     wanted += [(name, value) for name, value in defaults.items() if value and name not in dict(wanted)]
-    new = [f"    - --{name}={value}" for name, value in wanted]
-    old = [line for line in manifest.splitlines() if line.startswith(tuple(f"    - --{name}=" for name in defaults))]
-    if sorted(new) == sorted(old):
+    old = Manifest(component, manifest)
+    if sorted(wanted) == sorted(flag for flag in old.flags if flag[0] in defaults):
         return manifest
-    lines = [line for line in manifest.splitlines() if line not in old]
-    at = lines.index(f"    - {component}") + 1
-    return "\n".join([*lines[:at], *new, *lines[at:], ""])
+    return old.with_flags([f"--{name}={value}" for name, value in wanted], without=defaults).text
 
 
 def apply(node: Node, configuration: str, slow: float) -> None:
@@ -99,8 +95,8 @@ def apply(node: Node, configuration: str, slow: float) -> None:
     node.run(["sh", "-c", _FINISH])
     within, changed = speed.limit(_RUNS, slow), dict[str, str]()
     for part, (component, _) in _FLAGS.items():
-        found = node.run(["cat", f"{MANIFESTS}/{component}.yaml"], check=False, show=False)
-        if found.status == 0 and (text := with_flags(found.stdout, part, configuration)) != found.stdout:
+        found = static_manifest.find(node, component)
+        if found and (text := with_flags(found.text, part, configuration)) != found.text:
             changed[component] = text
     if etcd := changed.pop("etcd", ""):
         _restart_etcd(node, etcd, within, speed.limit(_SERVES, slow))
@@ -156,10 +152,9 @@ def slowness_of(node: Node) -> float:
 
 def _until_it_runs(node: Node, component: str, within: float) -> None:
     """Wait until the process of a static pod has exactly the flags of its manifest."""
-    script = as_written(component, f"{MANIFESTS}/{component}.yaml")
     until(
-        lambda: node.run(["sh", "-c", script], check=False, show=False),
-        lambda said: (said.status == 0, said.output.strip()),
+        lambda: static_manifest.runs_as_written(node, component),
+        lambda verdict: verdict,
         within=within,
         every=0.5,
         what=f"{component} of {node.name} with the flags of its manifest",

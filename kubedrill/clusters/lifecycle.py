@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 from kubedrill.bootstrap import deleted_nodes
 from kubedrill.clusters import certificates, fault_journals, outage
 from kubedrill.errors import Hopeless, KubedrillError, NotFound, TimedOut
-from kubedrill.kube import checks, client, etcd
+from kubedrill.kube import checks, client, etcd, static_manifest
 from kubedrill.kube.client import ClusterSnapshot, Kube, PodSnapshot
 from kubedrill.kube.missing_pods import MissingPods
 from kubedrill.kube.network import FLANNEL_NAMESPACE
@@ -381,8 +381,9 @@ def _etcd_serves(node: Node, within: float) -> None:
 
     The metrics port tells: kubeadm's etcd opens it last.
     """
-    asked = ["curl", "--silent", "--output", "/dev/null", "--max-time", "1", "http://127.0.0.1:2381/metrics"]
-    with contextlib.suppress(TimedOut):
+    with contextlib.suppress(TimedOut, static_manifest.SettingsClash):
+        url = static_manifest.read(node, "etcd").health_url.replace("/readyz", "/metrics")
+        asked = ["curl", "--silent", "--output", "/dev/null", "--max-time", "1", url]
         until(
             lambda: node.run(asked, check=False, show=False).status,
             lambda status: (status == 0, f"curl ends with status {status}"),

@@ -141,6 +141,7 @@ def upgrade(
     steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
     steps.need_ready()
     upgrade_parts.require_etcd_serves(cluster, wanted)
+    upgrade_parts.require_etcd_in_place(cluster)
     built, bundle = build.upgrade_bundle(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
     if versions.number(bundle.version) <= versions.number(there) and not cluster.upgrading:
         console.say(f"{name} already has Kubernetes {there}, and there is no newer {wanted}")

@@ -9,6 +9,8 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import parts, versions
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.build import Built
+from kubedrill.kube import static_manifest
+from kubedrill.kube.etcd import DataDirectory
 from kubedrill.providers.nodes import of_role
 
 
@@ -27,6 +29,28 @@ def require_etcd_serves(cluster: Cluster, wanted: str) -> None:
             evidence=["an upgrade keeps this cluster's etcd, and that kubeadm sets flags which it does not know"],
             todo=[f"create a new cluster: invoke up --kubernetes {wanted} --name NAME"],
         )
+
+
+def require_etcd_in_place(cluster: Cluster) -> None:
+    """Raise if a member of etcd has its data elsewhere than kubeadm's configuration says.
+
+    kubeadm writes etcd's manifest from that configuration, so the member would start with old data, or with none.
+    """
+    planes = of_role(cluster.nodes, "control-plane")
+    configuration = yaml.safe_load(planes[0].run(endpoint.READ, timeout=60, show=False).stdout)
+    configured = ((configuration.get("etcd") or {}).get("local") or {}).get("dataDir", "").rstrip("/")
+    for node in planes if configured else []:
+        manifest = static_manifest.find(node, "etcd")
+        directory = DataDirectory.of(manifest).on_node if manifest else configured
+        if directory != configured:
+            raise KubedrillError(
+                f"etcd on {node.name} has its data in {directory}, and kubeadm would start it with {configured}; "
+                "nothing was changed",
+                todo=[
+                    f"move the data back to {configured}, or set etcd.local.dataDir for all control planes: "
+                    "kubectl --namespace kube-system edit configmap kubeadm-config"
+                ],
+            )
 
 
 def require_official(cluster: Cluster, built: Built, command: str) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from kubedrill.kube import static_manifest
+from kubedrill.kube.etcd import DataDirectory
 from kubedrill.providers.base import Node
 
 # Prints the MiB that a node's cgroup is charged for, without file cache that the kernel can drop.
@@ -15,7 +17,6 @@ MEMORY = (
 )
 # Prints the MiB on a node's own disk (/var), without file systems that are mounted below /var.
 DISK = ("sh", "-c", "du -xsm /var | cut -f1")
-_ETCD_DATA = "/var/lib/etcd/member/snap/db"
 # Seconds. A limit, not an expectation.
 _WITHIN = 60
 
@@ -38,5 +39,9 @@ def program(node: Node, name: str) -> float | None:
 
 def etcd_data(node: Node) -> float | None:
     """Return the size of etcd's database on a control plane, in MiB; None if there is no database."""
-    told = node.run(["du", "-sm", _ETCD_DATA], check=False, timeout=_WITHIN).stdout.split()
+    try:
+        data = DataDirectory.of(static_manifest.read(node, "etcd"))
+    except static_manifest.SettingsClash:
+        return None
+    told = node.run(["du", "-sm", f"{data.on_node}/member/snap/db"], check=False, timeout=_WITHIN).stdout.split()
     return float(told[0]) if told else None

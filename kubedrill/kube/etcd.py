@@ -4,24 +4,30 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Literal
 
 from kubedrill.errors import NotFound
+from kubedrill.kube import static_manifest
 from kubedrill.kube.network import etcd_peer
+from kubedrill.kube.static_manifest import Manifest, SettingsClash
+from kubedrill.providers import text_files
 from kubedrill.providers.base import Computers, Node
-from kubedrill.system.wait import until
+from kubedrill.system.wait import CheckResult, until
 
 # Seconds within which an etcd that has just started must have a leader again.
 _QUORUM = 60
 
 # Runs etcdctl in the etcd container of a node, with the certificates that kubeadm created.
 ETCDCTL = (
-    "crictl exec $(crictl ps --quiet --name etcd) etcdctl --cacert /etc/kubernetes/pki/etcd/ca.crt "
+    "crictl exec $(crictl ps --quiet --label io.kubernetes.container.name=etcd) etcdctl "
+    "--cacert /etc/kubernetes/pki/etcd/ca.crt "
     "--cert /etc/kubernetes/pki/etcd/peer.crt --key /etc/kubernetes/pki/etcd/peer.key"
 )
 # Runs etcdutl of the node, or of the etcd container if the node has none. Nodes from official packages have their own,
-# because the official etcd image lacks it. Both see the same /var/lib/etcd.
+# because the official etcd image lacks it. `DataDirectory.for_etcdutl` gives a path to either.
 ETCDUTL = "$(command -v etcdutl || echo crictl exec $(crictl ps --quiet --name '^etcd$') etcdutl)"
 
 # Prints the log lines that show how far the new etcd member of a control plane has come. `*` stands for the pod's UID.
@@ -41,15 +47,56 @@ UNFOLLOW = ("sh", "-c", f"systemctl stop {_FOLLOWS} 2>/dev/null || true")
 # Waits in the background until etcd ends on a node, and stops the API server then. Without etcd, the API server answers
 # nothing for a minute, and the kubelet waits for its answer before it starts the next etcd.
 FOLLOW = ("sh", "-c", f"{UNFOLLOW[2]}; systemd-run --quiet --collect --unit={_FOLLOWS} sh -c '{_SCRIPT}'")
-_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
 _FORCED = "--force-new-cluster"
 # Succeeds if a member serves and was not started to form a new cluster.
 _SERVES = (
-    f"if grep -q -- {_FORCED} {_MANIFEST} || pgrep -ax etcd | grep -q -- {_FORCED}; "
+    f"if pgrep -ax etcd | grep -q -- {_FORCED}; "
     f"then echo 'started with {_FORCED}'; exit 1; fi; {ETCDCTL} endpoint health --command-timeout=3s"
+)
+# Asks a peer with the certificate of this node, as another member of etcd does. The peer's port supports HTTP/2 only
+# for gRPC.
+_PKI = "/etc/kubernetes/pki/etcd"
+ASK_PEER = (
+    *("curl", "--silent", "--show-error", "--fail", "--http1.1", "--max-time", "5"),
+    *("--cacert", f"{_PKI}/ca.crt", "--cert", f"{_PKI}/peer.crt", "--key", f"{_PKI}/peer.key"),
 )
 # Seconds for the kubelet to restart etcd; a limit, not an expectation.
 _RESTARTED = 120
+
+
+@dataclass(frozen=True)
+class DataDirectory:
+    """Directory with the data of a member of etcd, as its node and as its container see it."""
+
+    on_node: str
+    in_container: str
+
+    @classmethod
+    def of(cls, manifest: Manifest) -> DataDirectory:
+        """Return the directory that a manifest names.
+
+        Raises:
+            SettingsClash: the member's data is not in one directory of the node.
+        """
+        in_container = manifest.flag("data-dir").rstrip("/")
+        if not in_container.startswith("/") or "$(" in in_container:
+            raise SettingsClash(f"{manifest} has no --data-dir with an absolute path")
+        manifest.require_flag("wal-dir", "", "kubedrill needs all data of a member in --data-dir")
+        on_node = manifest.find_on_node(in_container)
+        if manifest.find_on_node(f"{in_container}/member") != f"{on_node}/member":
+            raise SettingsClash(f"{manifest} has a volume of its own at {in_container}/member")
+        return cls(on_node, in_container)
+
+    def quote(self, name: str) -> str:
+        """Return the path of a file in this directory, for the node's shell."""
+        return shlex.quote(f"{self.on_node}/{name}")
+
+    def for_etcdutl(self, name: str) -> str:
+        """Return the same for ETCDUTL, which may run on the node or in the container."""
+        on_node, in_container = self.quote(name), shlex.quote(f"{self.in_container}/{name}")
+        if on_node == in_container:
+            return on_node
+        return f'"$(command -v etcdutl >/dev/null && echo {on_node} || echo {in_container})"'
 
 
 def votes(log: str) -> bool:
@@ -116,13 +163,15 @@ def wait_until_serving(node: Node, within: float) -> None:
     Raises:
         TimedOut: the member does not serve, or was started to form a new cluster.
     """
-    until(
-        lambda: node.run(["sh", "-c", _SERVES], check=False, show=False, timeout=60),
-        lambda said: (said.status == 0, said.output.strip()[-300:]),
-        within=within,
-        every=1,
-        what=f"etcd on {node.name}",
-    )
+
+    def serves() -> CheckResult:
+        manifest = static_manifest.find(node, "etcd")
+        if manifest and manifest.flag(_FORCED.lstrip("-"), "false") != "false":
+            return False, f"started with {_FORCED}"
+        result = node.run(["sh", "-c", _SERVES], check=False, show=False, timeout=60)
+        return result.status == 0, result.output.strip()[-300:]
+
+    until(serves, lambda verdict: verdict, within=within, every=1, what=f"etcd on {node.name}")
 
 
 def form_new_cluster(node: Node, patience: float = 1.0) -> None:
@@ -143,14 +192,18 @@ def form_new_cluster(node: Node, patience: float = 1.0) -> None:
         TimedOut: etcd does not serve afterwards.
     """
     limit = round(_RESTARTED * patience)
-    script = f"""file={_MANIFEST} new=/etc/kubernetes/kubedrill-etcd.yaml
-change() {{
-    cp -p $file $new && sed -i "$1" $new && mv $new $file || exit 1
+    normal = static_manifest.read(node, "etcd").with_flags([], without=[_FORCED.lstrip("-")])
+    copies = "/etc/kubernetes/kubedrill-etcd"
+    text_files.write(node, f"{copies}.normal", normal.text)
+    text_files.write(node, f"{copies}.forced", normal.with_flags([_FORCED]).text)
+    script = f"""change() {{
+    cmp -s {copies}.$1 {normal.path} && rm {copies}.$1 && return
+    mv {copies}.$1 {normal.path} || exit 1
     for i in $(crictl ps --quiet --name '^etcd$'); do crictl stop --timeout 2 $i; done
 }}
-grep -q -- {_FORCED} $file || change 's/^\\( *- \\)--initial-cluster=.*/&\\n\\1{_FORCED}/'
+change forced
 timeout {limit} sh -c 'until {ETCDCTL} endpoint health --command-timeout=3s; do sleep 1; done' 2>&1 | tail -n 3
-change '/{_FORCED}/d'
+change normal
 # The API server ended again and again, or hangs: the kubelet that runs now might wait for minutes with the next start.
 {END_API_SERVER}
 systemctl restart kubelet"""

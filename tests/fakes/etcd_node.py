@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.faults.model import Command
+import kubeadm_manifests
+
+from kubedrill.errors import CommandFailed
+from kubedrill.faults.model import Command, Together
+from kubedrill.faults.steps import NotYet, Step
+from kubedrill.providers import text_files
 from kubedrill.system import shell
 
 ONE, TWO, THREE = (f"lab-control-plane-{number}" for number in (1, 2, 3))
@@ -36,20 +42,14 @@ at=${*##*https://}
 cat "ROOT/peers-${at%%:*}"
 """
 # As kubeadm writes it: `init` and `upgrade` name the member alone.
-ALONE = """\
-spec:
-  containers:
-  - command:
-    - etcd
-    - --initial-advertise-peer-urls=https://172.28.0.13:2380
-    - --initial-cluster=lab-control-plane-3=https://172.28.0.13:2380
-    - --listen-metrics-urls=http://127.0.0.1:2381
-"""
-JOINS = ALONE.replace(
-    "    - --initial-cluster=lab-control-plane-3=https://172.28.0.13:2380\n",
-    "    - --initial-cluster=lab-control-plane-1=https://172.28.0.11:2380,77=https://172.28.0.12:2380,"
+ALONE = kubeadm_manifests.ETCD.format(name=THREE, address="172.28.0.13")
+JOINS = ALONE.replace("    - --initial-cluster=lab-control-plane-3=https://172.28.0.13:2380\n", "").replace(
+    "    - etcd\n",
+    "    - etcd\n    - --initial-cluster=lab-control-plane-1=https://172.28.0.11:2380,77=https://172.28.0.12:2380,"
     "lab-control-plane-3=https://172.28.0.13:2380\n    - --initial-cluster-state=existing\n",
 )
+# The directories of a node, and their places in the test's directory.
+_PLACES = {"/etc/kubernetes/": "kubernetes/", "/var/lib/etcd": "etcd", "/var/backups": "backups"}
 
 
 def peers(*, replaced: bool = True) -> str:
@@ -74,7 +74,8 @@ class Node:
     """A control plane: a folder, and what of its etcd there is."""
 
     def __init__(self, root: Path) -> None:
-        self.root, self.name = root, ONE
+        self.root, self.name, self.address = root, THREE, "172.28.0.13"
+        self.notes: list[str] = []
         for folder in ("bin", "kubernetes/manifests", "etcd/member"):
             (root / folder).mkdir(parents=True)
         self.put("kubernetes/manifests/etcd.yaml", ALONE)
@@ -98,16 +99,50 @@ class Node:
         return (self.root / file).read_text() if (self.root / file).exists() else "-"
 
     def do(self, *actions: object) -> list[int]:
+        """Run actions, and return their exit statuses. What steps have to tell is added to `notes`."""
         statuses = []
         for action in actions:
-            assert isinstance(action, Command)
-            statuses.append(self.run(action.argv, check=False).status)
+            if isinstance(action, Together):
+                statuses += self.do(*action.actions)
+            elif isinstance(action, Step):
+                statuses.append(self._do_step(action))
+            else:
+                assert isinstance(action, Command)
+                statuses.append(self.run(action.argv, stdin=action.stdin, check=False).status)
         return statuses
 
-    def run(self, argv: Sequence[str], *, check: bool = True, show: bool = True, timeout: float = 60) -> shell.Result:
+    def _do_step(self, step: Step) -> int:
+        try:
+            self.notes += filter(None, [step.perform(self)])
+        except (NotYet, CommandFailed):
+            return 1
+        return 0
+
+    def node(self, _name: str) -> Node:
+        """A cluster of this node alone, for plans."""
+        return self
+
+    def run(
+        self,
+        argv: Sequence[str],
+        *,
+        stdin: str | None = None,
+        check: bool = True,
+        show: bool = True,
+        timeout: float | None = 60,
+    ) -> shell.Result:
         """Run a command as a node would, in this folder."""
-        there = [
-            word.replace("/etc/kubernetes/", f"{self.root}/kubernetes/").replace("/var/lib/etcd", f"{self.root}/etcd")
-            for word in argv
-        ]
-        return shell.run(there, env={"PATH": f"{self.root}/bin:/usr/bin:/bin"}, check=check, timeout=timeout)
+        there = list(argv)
+        for path, place in _PLACES.items():
+            there = [word.replace(path, f"{self.root}/{place}") for word in there]
+        env = {"PATH": f"{self.root}/bin:/usr/bin:/bin"}
+        result = shell.run(there, stdin=stdin, env=env, check=check, timeout=timeout)
+        if text_files.READ not in argv:
+            return result
+        lines = []
+        for encoded, _, content in (line.partition(" ") for line in result.stdout.splitlines()):
+            name = base64.b64decode(encoded).decode()
+            for path, place in _PLACES.items():
+                name = name.replace(f"{self.root}/{place}", path)
+            lines.append(f"{base64.b64encode(name.encode()).decode()} {content}\n")
+        return shell.Result(result.status, "".join(lines), result.stderr)

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import base64
 import io
+import re
 import tarfile
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING
 
+import kubeadm_manifests
 import programs
+import yaml
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
+from kubedrill.providers import text_files
 from kubedrill.providers.base import File, NodeSpec, Role, State
 from kubedrill.system import shell
 from kubedrill.system.shell import Result, pasteable
@@ -128,7 +133,7 @@ class FakeNode:
         self.calls.append(call)
         self.provider.note("run", self.name, call.line)
         try:
-            result = self.provider.script(self, call)
+            result = self._read_files(call) or self.provider.script(self, call)
         except CommandFailed as error:  # from a script that runs something on this machine
             raise CommandFailed(self._pasteable(argv), error.status, error.output, self.name) from error
         finally:
@@ -140,6 +145,30 @@ class FakeNode:
         if check and result.status != 0:
             raise CommandFailed(self._pasteable(argv), result.status, result.output, self.name)
         return result
+
+    def _files(self) -> dict[str, bytes]:
+        """A control plane without manifests has those of kubeadm."""
+        files = {path: stored.content for path, stored in self.disk.items()}
+        if self.role in ("control-plane", "etcd") and not any("/manifests/" in path for path in files):
+            files |= kubeadm_manifests.of(self.name, self.address)
+        return files
+
+    def command_line(self, call: Call) -> Result | None:
+        """Answer the command that reads a component's command line: it runs as its manifest says."""
+        found = re.fullmatch(r"sh -c pid=.*\?([a-z-]+)\( .*/cmdline", call.line)
+        if not found:
+            return None
+        pod = yaml.safe_load(self._files()[f"/etc/kubernetes/manifests/{found[1]}.yaml"])
+        return Result(0, "".join(f"{word}\0" for word in pod["spec"]["containers"][0]["command"]), "")
+
+    def _read_files(self, call: Call) -> Result | None:
+        """Answer the command that reads files."""
+        if call.argv[:3] != ("sh", "-c", text_files.READ):
+            return None
+        files = self._files()
+        wanted = [path for path in files if {path, str(PurePosixPath(path).parent)} & set(call.argv[4:])]
+        pairs = (b" ".join(map(base64.b64encode, (path.encode(), files[path]))) for path in wanted)
+        return Result(0, b"\n".join(pairs).decode(), "")
 
     def write(self, files: Sequence[File]) -> None:
         """Write files, on a stopped node too."""

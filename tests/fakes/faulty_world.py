@@ -40,10 +40,12 @@ class World:
         self.provider.events.clear()
 
     def answer(self, node: FakeNode, call: Call) -> Result | None:
-        said = self.before(node, call) or stored_data.answer([], node, call)
+        said = self.before(node, call) or stored_data.answer([], node, call) or node.command_line(call)
         if said is not None:
             return said
         match call.argv:
+            case ("kubectl", _, "get", "configmap", *_, "json"):
+                return Result(0, "{}", "")
             case ("iptables", "-w", "-I", *rule):
                 self.broken.add((node.name, " ".join(rule)))
             case ("sh", "-c", line) if line.startswith("while iptables"):

@@ -181,7 +181,7 @@ def answer(node: FakeNode, call: Call) -> Result:
     if list(call.argv) == init_phases.START_CONTROLLERS:
         for path in [path for path in node.disk if path.startswith(init_phases.HELD)]:
             node.disk[path.replace(init_phases.HELD, MANIFESTS)] = node.disk.pop(path)
-    return Result(0, node.text(call.argv[1]) if call.argv[0] == "cat" else "", "")
+    return node.command_line(call) or Result(0, "", "")
 
 
 def happened(node: FakeNode, *words: str) -> list[str]:
@@ -200,7 +200,7 @@ def test_etcd_is_started_anew_only_where_its_flags_change(slow: float, written: 
 def test_controllers_come_back_once_the_kubelet_has_forgotten_them_and_nobody_leads() -> None:
     node, let_go = plane(answer), init_phases.START_CONTROLLERS[-1]
     control_plane_flags.apply(node, configuration(2, 1.0), 1.0)
-    steps = ["rm -f", "get pods", "delete lease", let_go, "pgrep -o -f '^kube-scheduler '"]
+    steps = ["rm -f", "get pods", "delete lease", let_go, "?kube-scheduler( |$)"]
     assert happened(node, *steps)[-len(steps) :] == steps
     for name in CONTROLLERS:
         assert "retry-period" not in node.text(f"{MANIFESTS}/{name}.yaml")
@@ -239,7 +239,7 @@ def test_one_that_does_not_take_its_flags_is_named(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(control_plane_flags, "_RUNS", 0.01)
 
     def stuck(node: FakeNode, call: Call) -> Result:
-        return Result(1, "", "") if "^kube-scheduler " in call.line else answer(node, call)
+        return Result(1, "", "") if "?kube-scheduler(" in call.line else answer(node, call)
 
     with pytest.raises(TimedOut, match="kube-scheduler of lab-control-plane-1"):
         control_plane_flags.apply(plane(stuck), configuration(2, 1.0), 1.0)
@@ -259,6 +259,7 @@ def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_o
         if "upload-config" in call.line and call.argv[-1] == endpoint.CONFIG:
             kept = yaml.safe_dump(list(yaml.safe_load_all(node.text(endpoint.CONFIG)))[1])
         ours = ("manifests" in call.line and "kube-apiserver" not in call.line) or "--raw" in call.line
+        ours |= "/cmdline" in call.line
         return answer(node, call) if ours or call.argv[4:5] in [("pods",), ("lease",)] else world.answer(node, call)
 
     world.kubernetes.answers = answer_world

@@ -67,7 +67,7 @@ class TestNewCluster:
 
     def test_a_flag_that_was_left_goes(self, node: Node, left: base.Node) -> None:
         """After a power cut between the two changes of the manifest."""
-        forced = ALONE.replace("    - --listen", "    - --force-new-cluster\n    - --listen")
+        forced = ALONE.replace("    - --name", "    - --force-new-cluster\n    - --name")
         node.put("kubernetes/manifests/etcd.yaml", forced)
         with pytest.raises(TimedOut, match="started with --force-new-cluster"):
             etcd.wait_until_serving(left, 0.1)

@@ -1,0 +1,266 @@
+"""Read and change the manifest of a static pod. The node's file decides paths, ports and flags.
+
+People edit these files, and tools rewrite them. So nothing here assumes the form that kubeadm
+writes, or its values.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import PurePosixPath
+from typing import Any
+
+import yaml
+
+from kubedrill.errors import KubedrillError
+from kubedrill.kube import yaml_text
+from kubedrill.providers import text_files
+from kubedrill.providers.text_files import Runs
+from kubedrill.system.wait import CheckResult
+
+MANIFESTS = "/etc/kubernetes/manifests"
+FRESH = "run the drill on a new cluster: use --fresh instead of --name"
+# The port that each component has without --secure-port, and the path that tells its health.
+_HEALTH = {
+    "kube-apiserver": ("6443", "readyz"),
+    "kube-controller-manager": ("10257", "healthz"),
+    "kube-scheduler": ("10259", "healthz"),
+}
+_EVERY_ADDRESS = ("0.0.0.0", "::")
+_SECONDS = 120
+
+
+class SettingsClash(KubedrillError):
+    """Setting of the user's with which kubedrill cannot go on. Nothing was changed for it."""
+
+    def __init__(self, what: str, *, evidence: Sequence[str] = (), todo: Sequence[str] = (FRESH,)) -> None:
+        super().__init__(what, evidence=evidence, todo=todo)
+
+
+@dataclass(frozen=True)
+class Manifest:
+    """Manifest of a static pod. A change returns a new manifest, which keeps the text's form.
+
+    Args:
+        component: the name of the file without .yaml, and of the program that the pod runs.
+        node: where the manifest was read, for messages.
+    """
+
+    component: str
+    text: str
+    node: str = "a node"
+
+    def __str__(self) -> str:
+        return f"{self.component} on {self.node}"
+
+    @property
+    def path(self) -> str:
+        """Path at which the kubelet reads this manifest."""
+        return path_of(self.component)
+
+    @cached_property
+    def pod(self) -> dict[str, Any]:
+        """The manifest's data."""
+        pod = _load_pod(self.text)
+        if pod is None:
+            raise SettingsClash(f"{self.path} on {self.node} is not a valid manifest of a pod")
+        return pod
+
+    @property
+    def container(self) -> dict[str, Any]:
+        """The container that runs the component."""
+        return self._find_container(self.pod)
+
+    @property
+    def words(self) -> list[str]:
+        """The component's command line."""
+        return _list_words(self.container)
+
+    @property
+    def flags(self) -> list[tuple[str, str]]:
+        """The name and the value of each flag, in order. A flag may occur several times."""
+        return [(name, value) for name, value, _ in _parse_flags(self.words)]
+
+    def flag(self, name: str, default: str = "") -> str:
+        """Return the value of a flag. If it occurs twice, the component takes the last one."""
+        return dict(self.flags).get(name, default)
+
+    def require_flag(self, name: str, value: str, why: str) -> None:
+        """Raise SettingsClash if a flag is there with another value."""
+        if self.flag(name, value) != value:
+            raise self.clash(name, why)
+
+    def clash(self, name: str, why: str) -> SettingsClash:
+        """Return the error for a flag that is in the way."""
+        return SettingsClash(f"{self} has --{name}={self.flag(name)}, but {why}")
+
+    def find_on_node(self, path: str) -> str:
+        """Return where the node has a path of the container.
+
+        Raises:
+            SettingsClash: the path is not in a hostPath volume.
+        """
+        inside = PurePosixPath(path)
+        mounts = self.container.get("volumeMounts") or []
+        mounts = [mount for mount in mounts if inside.is_relative_to(mount["mountPath"])]
+        if mounts and ".." not in inside.parts:
+            mount = max(mounts, key=lambda mount: len(PurePosixPath(mount["mountPath"]).parts))
+            below = inside.relative_to(mount["mountPath"])
+            for volume in self.pod["spec"].get("volumes") or []:
+                is_plain = volume.get("hostPath") and not mount.get("subPathExpr")
+                if volume["name"] == mount["name"] and is_plain:
+                    directory = volume["hostPath"]["path"]
+                    return str(PurePosixPath(directory, mount.get("subPath", ""), below))
+        raise SettingsClash(f"{self} does not keep {path} in a hostPath volume")
+
+    @property
+    def health_url(self) -> str:
+        """URL at which the component tells its health to its own node."""
+        if self.component == "etcd":
+            urls = self.flag("listen-metrics-urls")
+            if not urls:
+                raise SettingsClash(f"{self} has no --listen-metrics-urls to tell its health")
+            return f"{urls.partition(',')[0]}/readyz"
+        port, path = _HEALTH[self.component]
+        address = self.flag("bind-address", _EVERY_ADDRESS[0])
+        address = "127.0.0.1" if address in _EVERY_ADDRESS else address
+        host = f"[{address}]" if ":" in address else address
+        return f"https://{host}:{self.flag('secure-port', port)}/{path}"
+
+    def with_flags(self, flags: Sequence[str], *, without: Collection[str] = ()) -> Manifest:
+        """Return the manifest with further flags, such as '--v=2', after those of `without` went."""
+        pod = copy.deepcopy(self.pod)
+        container = self._find_container(pod)
+        lists = [container[key] for key in ("command", "args") if container.get(key)]
+        for words in lists:
+            for name, _, span in reversed(list(_parse_flags(words))):
+                if name in without:
+                    del words[span]
+        lists[0][1:1] = flags
+        return self._with_data(pod)
+
+    def with_directory(self, name: str, path: str) -> Manifest:
+        """Return the manifest with a volume, by which the component shares a node's directory."""
+        pod = copy.deepcopy(self.pod)
+        container = self._find_container(pod)
+        volumes = pod["spec"].get("volumes") or []
+        if any(volume["name"] == name for volume in volumes):
+            raise SettingsClash(f"{self} has a volume '{name}' already")
+        pod["spec"]["volumes"] = [{"name": name, "hostPath": {"path": path}}, *volumes]
+        mounts = container.get("volumeMounts") or []
+        container["volumeMounts"] = [{"name": name, "mountPath": path}, *mounts]
+        return self._with_data(pod)
+
+    def _with_data(self, pod: dict[str, Any]) -> Manifest:
+        text = yaml_text.edit(self.text, pod) or yaml.safe_dump(pod, sort_keys=False)
+        return Manifest(self.component, text, self.node)
+
+    def _find_container(self, pod: dict[str, Any]) -> dict[str, Any]:
+        for container in pod["spec"]["containers"]:
+            words = _list_words(container)
+            if words and PurePosixPath(words[0]).name == self.component:
+                found: dict[str, Any] = container
+                return found
+        raise SettingsClash(f"the command in {self.path} on {self.node} is not {self.component}")
+
+
+def path_of(component: str) -> str:
+    """Return the path at which the kubelet reads a component's manifest."""
+    return f"{MANIFESTS}/{component}.yaml"
+
+
+def find(node: Runs, component: str, *, moved_to: str = "") -> Manifest | None:
+    """Return a component's manifest. None if the node has none.
+
+    Args:
+        moved_to: where a fault may have moved the file.
+
+    Raises:
+        SettingsClash: another file describes the same pod, so the kubelet may run that one.
+    """
+    files = text_files.read(node, MANIFESTS, *filter(None, [moved_to]))
+    texts = {path: content.decode(errors="replace") for path, content in files.items()}
+    moved = texts.pop(moved_to, None)
+    text = texts.pop(path_of(component), moved)
+    name = _name_pod(text or "") or ("kube-system", component)
+    for path, other in texts.items():
+        if name[1] in other and _name_pod(other) == name:
+            raise SettingsClash(
+                f"{path} on {node.name} describes the pod {name[1]}, and the kubelet runs "
+                f"every file there; kubedrill needs it in {component}.yaml alone",
+                todo=[f"move copies out of {MANIFESTS}", f"or {FRESH}"],
+            )
+    return None if text is None else Manifest(component, text, node.name)
+
+
+def read(node: Runs, component: str, *, moved_to: str = "") -> Manifest:
+    """Return what `find` returns, or raise SettingsClash if the node has no such manifest."""
+    manifest = find(node, component, moved_to=moved_to)
+    if manifest is None:
+        raise SettingsClash(f"{node.name} has no {path_of(component)}")
+    return manifest
+
+
+def runs_as_written(node: Runs, component: str) -> CheckResult:
+    """Check whether a component's process has the command line of its manifest."""
+    try:
+        wanted = read(node, component).words
+    except SettingsClash as error:
+        return False, error.what
+    script = f"pid=$(pgrep -o -f '^([^ ]*/)?{component}( |$)') && cat /proc/$pid/cmdline"
+    result = node.run(["sh", "-c", script], check=False, show=False, timeout=_SECONDS)
+    if result.status != 0:
+        return False, f"{component} is not running"
+    running = result.stdout.removesuffix("\0").split("\0")
+    # The kubelet replaces $(NAME) by a variable of the container.
+    is_same = len(running) == len(wanted) and all(
+        word == written or "$(" in written for word, written in zip(running, wanted, strict=True)
+    )
+    if not is_same:
+        return False, "its flags differ from its manifest"
+    return True, f"{component} runs with the flags of its manifest"
+
+
+def is_healthy(node: Runs, component: str) -> CheckResult:
+    """Check a component's health, at the address and the port of its manifest."""
+    url = read(node, component).health_url
+    request = ["curl", "--silent", "--show-error", "--fail", "--insecure", "--max-time", "3", url]
+    result = node.run(request, check=False, show=False, timeout=_SECONDS)
+    return result.status == 0, " ".join(result.output.split())[-200:]
+
+
+def _load_pod(text: str) -> dict[str, Any] | None:
+    """Return the first document, which is all that the kubelet reads, if it describes a pod."""
+    with contextlib.suppress(yaml.YAMLError, LookupError, TypeError, ValueError, StopIteration):
+        pod: dict[str, Any] = next(yaml.safe_load_all(text))
+        if all(isinstance(container, dict) for container in pod["spec"]["containers"]):
+            return pod
+    return None
+
+
+def _name_pod(text: str) -> tuple[str, str] | None:
+    metadata = (_load_pod(text) or {}).get("metadata")
+    if not isinstance(metadata, dict) or "name" not in metadata:
+        return None
+    return metadata.get("namespace") or "default", str(metadata["name"])
+
+
+def _list_words(container: dict[str, Any]) -> list[str]:
+    return [str(word) for key in ("command", "args") for word in container.get(key) or []]
+
+
+def _parse_flags(words: Sequence[str]) -> Iterator[tuple[str, str, slice]]:
+    """Yield the name, the value and the words of each flag: --a=b, --a b, or --a for true."""
+    for index, word in enumerate(words):
+        if not str(word).startswith("-"):
+            continue
+        name, equals, value = word.lstrip("-").partition("=")
+        following = str(words[index + 1]) if index + 1 < len(words) else "-"
+        if equals or following.startswith("-"):
+            yield name, value if equals else "true", slice(index, index + 1)
+        else:
+            yield name, following, slice(index, index + 2)

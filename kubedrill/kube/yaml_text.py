@@ -1,0 +1,110 @@
+"""Change the data of a YAML text, and keep its comments, quotes and indentation."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from collections.abc import Iterator
+from difflib import SequenceMatcher
+from typing import Any
+
+import yaml
+
+# A span of the text, and what replaces it.
+_Edit = tuple[int, int, str]
+
+
+class _NotInPlace(Exception):
+    """Change that would need more than replacing values and whole lines."""
+
+
+def edit(text: str, wanted: Any) -> str | None:
+    """Return the text with the wanted data. None if its form does not allow that.
+
+    The result is read again and compared, so an unusual form cannot lead to wrong data.
+    """
+    try:
+        root = yaml.compose(text)
+        if root is None:
+            return None
+        edits = list(_edit_value(text, root, yaml.safe_load(text), wanted))
+        for start, end, replacement in reversed(edits):
+            text = text[:start] + replacement + text[end:]
+        return text if yaml.safe_load(text) == wanted else None
+    except (_NotInPlace, yaml.YAMLError):
+        return None
+
+
+def _edit_value(text: str, node: yaml.Node, old: Any, new: Any) -> Iterator[_Edit]:
+    """Yield the edits within one value, in the order of the text."""
+    if old == new:
+        return
+    if isinstance(node, yaml.MappingNode) and isinstance(new, dict):
+        if not node.flow_style or old.keys() == new.keys():
+            yield from _edit_mapping(text, node, old, new)
+            return
+    elif isinstance(node, yaml.SequenceNode) and isinstance(new, list) and not node.flow_style:
+        yield from _edit_list(text, node, old, new)
+        return
+    start, end = node.start_mark.index, node.end_mark.index
+    may_have_comments = isinstance(node, yaml.CollectionNode) and not text.lstrip().startswith("{")
+    if may_have_comments and "#" in text[start:end]:
+        raise _NotInPlace
+    # JSON is valid both in YAML and in a manifest that is JSON.
+    yield start, end, json.dumps(new, default=str) + ("\n" if text[end - 1] == "\n" else "")
+
+
+def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iterator[_Edit]:
+    for key, value in node.value:
+        if key.value not in old:  # a merge key, or a key that is no string
+            raise _NotInPlace
+        if key.value in new:
+            yield from _edit_value(text, value, old[key.value], new[key.value])
+        else:
+            yield _line_start(text, key, " *"), _line_end(text, value), ""
+    indent, end = " " * node.value[0][0].start_mark.column, _line_end(text, node)
+    for name in new:
+        if name not in old:
+            yield end, end, f"{indent}{_one_line(name)}: {_one_line(new[name])}\n"
+
+
+def _edit_list(text: str, node: yaml.SequenceNode, old: Any, new: Any) -> Iterator[_Edit]:
+    items = node.value
+    first_line = _line_start(text, items[0], " *- +")
+    dash = text[first_line : items[0].start_mark.index]
+    matcher = SequenceMatcher(None, list(map(repr, old)), list(map(repr, new)), autojunk=False)
+    for kind, start, end, new_start, new_end in matcher.get_opcodes():
+        if kind == "equal":
+            continue
+        added = new[new_start:new_end]
+        if len(added) == end - start and all(isinstance(item, dict) for item in added):
+            for item, before, after in zip(items[start:end], old[start:end], added, strict=True):
+                yield from _edit_value(text, item, before, after)
+            continue
+        place = _line_end(text, items[start - 1]) if start else first_line
+        yield place, place, "".join(f"{dash}{_one_line(item)}\n" for item in added)
+        for item in items[start:end]:
+            yield _line_start(text, item, " *- +"), _line_end(text, item), ""
+
+
+def _line_start(text: str, node: yaml.Node, before: str) -> int:
+    """Return where a node's first line begins. Only the pattern `before` may precede the node."""
+    start = text.rfind("\n", 0, node.start_mark.index) + 1
+    if not re.fullmatch(before, text[start : node.start_mark.index]):
+        raise _NotInPlace
+    return start
+
+
+def _line_end(text: str, node: yaml.Node) -> int:
+    """Return where a node's last line ends. PyYAML's own end includes the comments after it."""
+    while isinstance(node, yaml.CollectionNode) and not node.flow_style:
+        last = node.value[-1]
+        node = last[1] if isinstance(node, yaml.MappingNode) else last
+    return text.find("\n", node.end_mark.index - 1) + 1 or len(text)
+
+
+def _one_line(value: Any) -> str:
+    text = yaml.safe_dump(value, default_flow_style=True, width=sys.maxsize, sort_keys=False)
+    text = text.removesuffix("...\n").removesuffix("\n")
+    return json.dumps(value, default=str) if "\n" in text else text
