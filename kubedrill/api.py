@@ -41,7 +41,7 @@ from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
 from kubedrill.faults.etcd import EtcdSnapshot, LoseMember, LoseQuorum, RestoreSnapshot
 from kubedrill.faults.hollow_nodes import SilenceHollowNodes
-from kubedrill.faults.injection import heal, inject
+from kubedrill.faults.injection import heal, inject, require_no_clash
 from kubedrill.faults.memory import FillMemory
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
@@ -70,7 +70,7 @@ from kubedrill.faults.vms import FillDisk, KernelPanic, PowerCut, SkewClock
 from kubedrill.host import dockerd
 from kubedrill.images import build, oci, push
 from kubedrill.images.store import HELLO as HELLO_IMAGE
-from kubedrill.kube import checks, etcd, loadbalancer, metallb, network, retry
+from kubedrill.kube import checks, etcd, loadbalancer, metallb, network, retry, static_manifest
 from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.kube.kubeconfig import pem_of
@@ -226,10 +226,12 @@ __all__ = [
     "push",
     "recovery",
     "registry",
+    "require_no_clash",
     "retry",
     "scaling",
     "scenario",
     "selfhosting_manifests",
+    "static_manifest",
     "status",
     "targets",
     "to_yaml",

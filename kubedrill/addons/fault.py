@@ -9,6 +9,7 @@ from kubedrill.clusters import addon_manifests as manifests
 from kubedrill.clusters import metrics_server
 from kubedrill.clusters.addon_manager import CREDENTIALS, KUBECTL, script_to_write
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, HasWays, Map, Place, Plan, StateIs, named, node_name
+from kubedrill.faults.steps import KeepObjects
 from kubedrill.kube.network import to_yaml
 
 # Kinds of objects that may have the manager's label.
@@ -23,7 +24,7 @@ class ManageAddOns(HasWays):
     """The add-on manager on all control planes, with its directory of manifests.
 
     The undo stops the manager everywhere, and removes what the manager created. Then the undo restores every object
-    that the manager took over, whatever happened to the object meanwhile. Missing objects are created again.
+    that the manager took over, and keeps a copy of those that were edited. Missing objects are created again.
 
     Args:
         control_planes: all control planes.
@@ -79,6 +80,7 @@ class ManageAddOns(HasWays):
                     # The APIService goes first: without its Service, it blocks the deletion of namespaces.
                     _kubectl(f"{delete} apiservice {metrics_server.API_SERVICE}"),
                     _kubectl(f"{delete} -f -", to_yaml([*metrics_server.objects(), manifests.binding()])),
+                    KeepObjects(ANY_CONTROL_PLANE, self.found),
                     Command.shell(ANY_CONTROL_PLANE, _RESTORE, stdin=self.found),
                     *_each(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
                 ),

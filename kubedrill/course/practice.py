@@ -25,6 +25,7 @@ from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import heal, inject
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Fault, Map, Plan, PutBack
+from kubedrill.faults.steps import KeepEdits
 from kubedrill.images import components, loaded
 from kubedrill.images.store import HELLO
 from kubedrill.kube.client import Kube
@@ -60,8 +61,15 @@ class Unnamed:
         return f"the lab {self.lab}"
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
-        """Return the plans of the fault, without their undo at the end of the block."""
-        return tuple(replace(plan, left_out=True, means="") for plan in self.fault.plans(cluster, mark))
+        """Return the plans of the fault, without their undo at the end of the block.
+
+        The undo also takes back the learner's attempts at a fix, and keeps a copy of them.
+        """
+        plans = []
+        for plan in self.fault.plans(cluster, mark):
+            undo = [replace(step, merges=False) if isinstance(step, KeepEdits) else step for step in plan.undo]
+            plans.append(replace(plan, undo=tuple(undo), left_out=True, means=""))
+        return tuple(plans)
 
 
 @dataclass(frozen=True)
@@ -344,7 +352,8 @@ def remove_faults(cluster: Cluster, tell: Callable[[str], None], console: Report
     name = cluster.spec.name
     if now := current(name):  # a lab that is half undone must not pass
         note(name, replace(now, since=0.0))
-    heal(cluster, Journal.of(name), tell, whole_cluster.cluster_undo(name, console or Console()))
+    console = console or Console()
+    heal(cluster, Journal.of(name), tell, whole_cluster.cluster_undo(name, console), note=console.say)
 
 
 def exam_file(cluster: str) -> Path:

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass
 
 from kubedrill.faults.config import as_written
-from kubedrill.faults.model import Command, Map, OnNodes, Plan, StateIs, Text, Together, node_name
-from kubedrill.faults.pods import MANIFESTS
+from kubedrill.faults.model import Action, Command, Map, OnNodes, Plan, StateIs, Text, Together, named
+from kubedrill.faults.steps import KeepEdits
+from kubedrill.kube import static_manifest
+from kubedrill.kube.static_manifest import Manifest, SettingsClash
+from kubedrill.providers import text_files
 
-_MANIFEST = f"{MANIFESTS}/kube-apiserver.yaml"
+_API = "kube-apiserver"
+_MANIFEST = static_manifest.path_of(_API)
+# The API server merges the keys of these flags if they occur twice.
+_MAPS = ("feature-gates", "runtime-config")
 # With open watches, an API server takes its whole grace period to end, and accepts no request meanwhile.
 _FIND_OLD = "old=$(crictl ps --quiet --name '^kube-apiserver$')"
 _END_OLD = "for id in $old; do crictl stop --timeout 0 $id || true; done"
@@ -30,7 +35,8 @@ class ApiServerFlags(OnNodes):
     Args:
         purpose: a word that names the change, and its directory.
         file: the text of a file of that name in the directory, for a flag to name.
-        exclusive: a flag that the API servers must not have already.
+        exclusive: the start of the names of flags that the API servers must not have, such as
+            'audit-', since those would change what `flags` do.
     """
 
     name = Text("restart the API for {self.purpose}")
@@ -42,51 +48,72 @@ class ApiServerFlags(OnNodes):
     exclusive: str = ""
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
-        nodes = [node_name(cluster, node) for node in self.nodes]
+        manifests = [static_manifest.read(cluster.node(named(node)), _API) for node in self.nodes]
+        for manifest in manifests:
+            self._require_no_clash(manifest)
+        nodes = [manifest.node for manifest in manifests]
         directory = name_directory(self.purpose)
         saved = f"{directory}/kube-apiserver.yaml"
+        written = f"{saved}.written"
+        prepare = f"mkdir -p {directory} && cat >{directory}/file"
         undo = f"if test -e {saved}; then {_FIND_OLD}; mv {saved} {_MANIFEST}; {_END_OLD}; fi"
-        may_change = f"test -e {_MANIFEST} || {{ echo the API server is no static pod; exit 1; }}"
-        if self.exclusive:
-            refusal = f"echo the API server has {self.exclusive} already, and takes only one; exit 1"
-            may_change += f"; if grep -q -e {self.exclusive} {_MANIFEST}; then {refusal}; fi"
-        change = [Command.shell(node, self._write_change(directory, saved), stdin=self.file) for node in nodes]
+        undo += f"; rm -f {written}"
+        changes = [self._change(manifest, saved, written) for manifest in manifests]
         return (
             Plan(
-                before=(
-                    *(StateIs(node, "running") for node in nodes),
-                    *(Command.shell(node, may_change) for node in nodes),
+                before=tuple(StateIs(node, "running") for node in nodes),
+                inject=(
+                    *(Command.shell(node, prepare, stdin=self.file) for node in nodes),
+                    Together(tuple(changes)),
                 ),
-                inject=(Together(tuple(change)),),
                 undo=(
+                    *(KeepEdits(node, _MANIFEST, saved, written, mark) for node in nodes),
                     *(Command.shell(node, undo) for node in nodes),
                     *(action for node in nodes for action in list_restart_steps(node)),
                     *(Command(node, ("rm", "-rf", directory)) for node in nodes),
                 ),
-                healed=tuple(Command(node, ("test", "!", "-e", directory)) for node in nodes),
+                healed=(
+                    *(Command(node, ("test", "!", "-e", directory)) for node in nodes),
+                    *(as_written(node, _API) for node in nodes),
+                ),
             ),
         )
 
-    def _write_change(self, directory: str, saved: str) -> str:
-        additions = {
-            "    - kube-apiserver": "\\n".join(f"    - {flag}" for flag in self.flags),
-            "    volumeMounts:": f"    - {{name: {self.purpose}, mountPath: {directory}}}",
-            "  volumes:": f"  - {{name: {self.purpose}, hostPath: {{path: {directory}}}}}",
-        }
-        expressions = ";".join(f"s#^{line}$#&\\n{added}#" for line, added in additions.items())
-        new = f"{directory}/new.yaml"
-        return f"""set -e
-mkdir -p {directory}
-cat >{directory}/file
-cp -p {_MANIFEST} {new}
-mv {new} {saved}
-cp -p {saved} {new}
-sed -i {shlex.quote(expressions)} {new}
+    def _require_no_clash(self, manifest: Manifest) -> None:
+        ours = dict(flag.removeprefix("--").split("=", 1) for flag in self.flags)
+        # A flag that kubedrill sets is named before one that only gets in the way.
+        for name, value in sorted(manifest.flags, key=lambda flag: flag[0] not in ours):
+            if name in _MAPS:
+                clashes = name in ours and _disagree(value, ours[name])
+            else:
+                clashes = name in ours or bool(self.exclusive and name.startswith(self.exclusive))
+            if clashes:
+                raise SettingsClash(
+                    f"{manifest} has --{name} already, and kubedrill needs its own "
+                    f"settings there: {' '.join(f'--{name}' for name in ours)}",
+                    evidence=[f"in {manifest.path}: --{name}={value}"],
+                )
+
+    def _change(self, manifest: Manifest, saved: str, written: str) -> Command:
+        directory = name_directory(self.purpose)
+        new = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
+        script = f"""set -e
+{text_files.has_text(_MANIFEST, manifest.text)} || {{ echo {_MANIFEST} has just changed; exit 1; }}
+cp -p {_MANIFEST} {saved}.new
+mv {saved}.new {saved}
+{text_files.write_script(written, new)} || exit 1
 {_FIND_OLD}
-mv {new} {_MANIFEST}
+{text_files.write_script(_MANIFEST, new)} <{written} || exit 1
 {_END_OLD}"""
+        return Command.shell(manifest.node, script, stdin=new)
 
 
-def list_restart_steps(node: str) -> tuple[Command, ...]:
+def _disagree(theirs: str, ours: str) -> bool:
+    """Return whether two lists such as 'A=true,B=false' give a key different values."""
+    first, second = (dict(pair.strip().partition("=")[::2] for pair in text.split(",")) for text in (theirs, ours))
+    return any(first[key] != second[key] for key in first.keys() & second.keys())
+
+
+def list_restart_steps(node: str) -> tuple[Action, ...]:
     """Return the commands that finish a restart. Each must be repeated until it works."""
-    return as_written(node, "kube-apiserver"), Command(node, _FORGET_EXITS)
+    return as_written(node, _API), Command(node, _FORGET_EXITS)

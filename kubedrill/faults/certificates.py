@@ -39,14 +39,27 @@ _LONG = f"""long() {{
     done
 }}"""
 
+# Takes from the archive $1 each certificate that expires soon, after its key. All other files may be newer on purpose.
+_RESTORE_SHORT = f"""restore_short() {{
+    for f in $(tar -tf "$1" | grep -E '[.](crt|conf)$'); do
+        case $f in
+        *.crt) openssl x509 -checkend {_SOON} -noout -in {_HOME}/$f >/dev/null && continue
+            if tar -tf "$1" "${{f%.crt}}.key" >/dev/null 2>&1; then tar -C {_HOME} -xpf "$1" "${{f%.crt}}.key"; fi;;
+        *) sed -n 's/^ *client-certificate-data: //p' {_HOME}/$f | base64 -d |
+            openssl x509 -checkend {_SOON} -noout >/dev/null && continue;;
+        esac
+        tar -C {_HOME} -xpf "$1" "$f"
+    done
+}}"""
+
 
 @renamed_field("entrance", "load_balancer")
 @dataclass(frozen=True)
 class RenewCertificates(OnNode):
     """The certificates of a control plane, all renewed by kubeadm with a given configuration.
 
-    If all certificates are valid for more than a day, the undo keeps them, because they are as good as the old ones. If
-    any certificate expires sooner, the undo restores all saved ones, and restarts the static pods.
+    If all certificates are valid for more than a day, the undo keeps them, because they are as good as the old ones.
+    For each certificate that expires sooner, the undo restores the saved one. Then it restarts the static pods.
 
     Args:
         config: YAML with kubeadm's InitConfiguration of that node and the ClusterConfiguration.
@@ -70,9 +83,9 @@ class RenewCertificates(OnNode):
         # If an undo was interrupted while it restored files, the next one continues, whatever the files look like by
         # then.
         undo = (
-            f"{_LONG}\nset -e\n"
+            f"{_LONG}\n{_RESTORE_SHORT}\nset -e\n"
             f"if [ -e {saved} ] && {{ [ -e {back} ] || ! long; }}; then\n"
-            f"    touch {back}\n    tar -C {_HOME} -xpf {saved}\n    {restart()}\nfi\n"
+            f"    touch {back}\n    restore_short {saved}\n    {restart()}\nfi\n"
             f"rm -f {saved} {saved}.new {back}\nrmdir {REMOVED} 2>/dev/null || true"
         )
         long = Command.shell(node, f"{_LONG}\nlong")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 import shlex
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from dataclasses import dataclass
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     Command,
+    Computer,
     Described,
     Map,
     OnNode,
@@ -18,7 +20,9 @@ from kubedrill.faults.model import (
     node_name,
     safe_name,
 )
-from kubedrill.faults.pods import MANIFESTS
+from kubedrill.faults.steps import KeepEdits
+from kubedrill.kube import static_manifest
+from kubedrill.kube.static_manifest import SettingsClash
 from kubedrill.kube.static_pods import STATIC_PODS, stop
 
 _PATH = re.compile(r"(/[A-Za-z0-9][A-Za-z0-9._-]*)+")
@@ -28,7 +32,7 @@ _COPIES = "/var/backups"
 
 @dataclass(frozen=True)
 class ChangeFile(OnNode):
-    """A file of a node with other content. The undo writes the whole old file again, whatever has become of it.
+    """A file of a node with other content. The undo takes that change back, and keeps later edits.
 
     Args:
         path: absolute path.
@@ -62,16 +66,18 @@ class ChangeFile(OnNode):
         new = f"{folder}/.{file}.{mark}"
         save = f"if test -e {self.path}; then cp -p {self.path} {saved}.new && mv {saved}.new {saved}; "
         save += f"else touch {missing}; fi"
-        write = f"cp -p {self.path} {new} 2>/dev/null || true; cat >{new}; mv {new} {self.path}"
+        written = "" if self.gone else f"{saved}.written"
+        put = f"cp -p {new} {written}; mv {new} {self.path}"
+        write = f"cp -p {self.path} {new} 2>/dev/null || true; cat >{new}; {put}"
         if self.sed:
             write = (
                 f"cp -p {self.path} {new}; sed -E -i {shlex.quote(self.sed)} {new}; "
-                f"if cmp {new} {self.path}; then rm {new}; exit 1; fi; mv {new} {self.path}"
+                f"if cmp {new} {self.path}; then rm {new}; exit 1; fi; {put}"
             )
         elif self.gone:
             write = f"rm {self.path}"
         undo = (
-            f"if test -e {saved} && ! {{ {self._repaired(saved)}; }}; "
+            f"if test -e {saved} && ! {{ {self._repaired(cluster.node(node), saved)}; }}; "
             f"then cp -p {saved} {new} && mv {new} {self.path} && {self._restarted()}; fi; "
             f"if test -e {missing}; then rm -f {self.path} && {self._restarted()}; fi; rm -f {saved}* {new}"
         )
@@ -82,22 +88,26 @@ class ChangeFile(OnNode):
                     Command.shell(node, f"set -e; mkdir -p {_COPIES}; {save}"),
                     Command.shell(node, f"set -e; {write}; {self._restarted()}", stdin=self.text),
                 ),
-                undo=(Command.shell(node, f"set -e; {undo}"),),
+                undo=(KeepEdits(node, self.path, saved, written, mark), Command.shell(node, f"set -e; {undo}")),
                 healed=(Command.shell(node, f"test ! -e {saved} && test ! -e {missing}"),),
             ),
         )
 
-    def _repaired(self, saved: str) -> str:
+    def _repaired(self, node: Computer, saved: str) -> str:
         """Return the command that succeeds if a static pod runs as before: each restart delays the next one.
 
         The kubelet may have missed that its manifest was repaired, so the process must have all of its flags.
         """
-        if self.path != f"{MANIFESTS}/{self.restart}.yaml":
+        if self.path != static_manifest.path_of(self.restart):
             return "false"
+        try:
+            words = static_manifest.read(node, self.restart).words
+        except SettingsClash:  # a lab may begin with a manifest that is broken
+            return "false"
+        digest = hashlib.sha256("".join(f"{word}\0" for word in words).encode()).hexdigest()
         return (
             f"cmp -s {saved} {self.path} && process=$(pgrep -o -f '^{self.restart} ') && "
-            f"sed -nE 's/^ *- (--.*)$/\\1/p' {saved} >{saved}.flags && "
-            f"! tr '\\0' '\\n' </proc/$process/cmdline | grep -vxF -f - {saved}.flags"
+            f"sha256sum </proc/$process/cmdline | grep -q ^{digest}"
         )
 
     def _restarted(self) -> str:
@@ -114,7 +124,9 @@ class ChangeFile(OnNode):
 
 @dataclass(frozen=True)
 class ChangeObject(OnNode):
-    """An object of the cluster with other fields. The undo writes the whole old object again, even if it is missing.
+    """An object of the cluster with other fields. The undo takes that change back, and keeps later edits.
+
+    If the object is missing by then, the undo creates it again.
 
     Args:
         node: the control plane that keeps the old object meanwhile.
@@ -145,6 +157,8 @@ class ChangeObject(OnNode):
         again = f"; {kubectl} rollout restart {self.restart}" if self.restart else ""
         again += f"; kubectl --namespace {self.namespace} rollout status {self.restart} --timeout=50s" if again else ""
         change = f"{server} {saved} | sed -E {shlex.quote(self.sed)} | {kubectl} replace -f -"
+        written, read = f"{saved}.written", f"{kubectl} get --ignore-not-found {self.resource} -o yaml"
+        change += f"; {read} >{written}.new; mv {written}.new {written}"
         back = f"{server} {saved} | {kubectl} replace -f - || {server} {saved} | {kubectl} create -f -"
         return (
             Plan(
@@ -158,6 +172,7 @@ class ChangeObject(OnNode):
                     ),
                 ),
                 undo=(
+                    KeepEdits(node, self.resource, saved, written, mark, read),
                     Command.shell(
                         node,
                         f"set -e; if test -e {saved}; then {{ {back}; }}{again}; fi; rm -f {saved}*",

@@ -7,27 +7,35 @@ import json
 from dataclasses import dataclass
 
 from kubedrill._moved import renamed_field
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Described, Map, OnNode, Plan, StateIs, Text, node_name
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    Command,
+    Computer,
+    Described,
+    Map,
+    OnNode,
+    Plan,
+    StateIs,
+    Text,
+    node_name,
+)
 from kubedrill.faults.pods import MANIFESTS, REMOVED
-from kubedrill.kube import loadbalancer
+from kubedrill.faults.steps import KeepEdits, RunsAsWritten, TakeBackKey
+from kubedrill.kube import loadbalancer, static_manifest
+from kubedrill.kube.static_manifest import Manifest, SettingsClash
+from kubedrill.kube.static_pods import STATIC_PODS
 
 _KUBECTL = ("kubectl", "--request-timeout=10s")
-# Port and path at which each component tells its health. _PHASE has kubeadm's name for the phase that writes the
-# component's manifest.
-_HEALTH = {
-    "kube-apiserver": "6443/readyz",
-    "kube-controller-manager": "10257/healthz",
-    "kube-scheduler": "10259/healthz",
-}
-_PHASE = {name: name.removeprefix("kube-") for name in _HEALTH}
+# kubeadm's name for the phase that writes each component's manifest.
+_PHASE = {name: name.removeprefix("kube-") for name in STATIC_PODS if name != "etcd"}
 
 
 @dataclass(frozen=True)
 class ChangeConfigMap(Described):
-    """A ConfigMap with another value for one key. The undo writes the old value again.
+    """A ConfigMap with another value for one key. The undo takes that change back, and keeps later edits.
 
     Args:
-        before: the current value, which the undo writes. If the key has another value, the fault is refused.
+        before: the current value. If the key has another value, the fault is refused.
     """
 
     name = Text("change {self.config_map}")
@@ -43,14 +51,17 @@ class ChangeConfigMap(Described):
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         field = f"jsonpath='{{.data.{self.key.replace('.', chr(92) + '.')}}}'"
         read = f"{' '.join(_KUBECTL)} get configmap --namespace {self.namespace} {self.config_map} -o {field}"
-        digest = hashlib.sha256(self.before.encode()).hexdigest()
-        as_before = Command.shell(ANY_CONTROL_PLANE, f"{read} | sha256sum | grep -q ^{digest}")
+        old, new = (hashlib.sha256(value.encode()).hexdigest() for value in (self.before, self.after))
+        as_before = Command.shell(ANY_CONTROL_PLANE, f"{read} | sha256sum | grep -q ^{old}")
+        # Only a value that was read counts, so the pipe must not hide a failure of kubectl.
+        taken_back = Command.shell(ANY_CONTROL_PLANE, f"{read} >/dev/null && ! {read} | sha256sum | grep -q ^{new}")
+        undo = TakeBackKey(ANY_CONTROL_PLANE, self.namespace, self.config_map, self.key, self.before, self.after)
         return (
             Plan(
                 before=(as_before,),
                 inject=(self._patch(self.after),),
-                undo=(self._patch(self.before),),
-                healed=(as_before,),
+                undo=(undo,),
+                healed=(as_before if old == new else taken_back,),
             ),
         )
 
@@ -64,7 +75,7 @@ class ChangeConfigMap(Described):
 class Scale(Described):
     """A Deployment with another number of pods.
 
-    The undo sets the old number, and waits until these pods are available.
+    The undo sets the old number, unless somebody has set a third one since. It waits until the pods are available.
 
     Args:
         before: the current number of pods. If the Deployment has another number, the fault is refused.
@@ -83,13 +94,16 @@ class Scale(Described):
         where = ("--namespace", self.namespace, f"deployment/{self.deployment}")
         count = f"{' '.join(_KUBECTL)} get {' '.join(where)} -o jsonpath={{.spec.replicas}}"
         as_before = Command.shell(ANY_CONTROL_PLANE, f'test "$({count})" = {self.before}')
+        back = f"{' '.join((*_KUBECTL, 'scale', *where))} --replicas={self.before}"
+        undo = f'now=$({count}) && if [ "$now" = {self.after} ]; then {back}; fi'
+        taken_back = Command.shell(ANY_CONTROL_PLANE, f'now=$({count}) && [ "$now" != {self.after} ]')
         rolled = Command(ANY_CONTROL_PLANE, ("kubectl", "rollout", "status", *where, "--timeout=50s"))
         return (
             Plan(
                 before=(as_before,),
                 inject=(Command(ANY_CONTROL_PLANE, (*_KUBECTL, "scale", *where, f"--replicas={self.after}")),),
-                undo=(Command(ANY_CONTROL_PLANE, (*_KUBECTL, "scale", *where, f"--replicas={self.before}")),),
-                healed=(as_before, rolled),
+                undo=(Command.shell(ANY_CONTROL_PLANE, undo),),
+                healed=(as_before if self.before == self.after else taken_back, rolled),
             ),
         )
 
@@ -100,8 +114,9 @@ class Reconfigure(OnNode):
     """A component of one control plane that runs with another kubeadm configuration.
 
     The steps are those of https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-reconfigure/: the
-    manifest is saved, and `kubeadm init phase control-plane` writes a new one. The undo restores the saved manifest. It
-    is complete when the component runs with the flags of that manifest and is healthy.
+    manifest is saved, and `kubeadm init phase control-plane` writes a new one. That drops edits by hand: see
+    `require_no_edits`. The undo restores the saved manifest, with later edits. It is complete when the component runs
+    with the flags of that manifest and is healthy.
 
     Args:
         component: kube-apiserver, kube-controller-manager or kube-scheduler.
@@ -118,17 +133,18 @@ class Reconfigure(OnNode):
     load_balancer: str = ""
 
     def __post_init__(self) -> None:
-        if self.component not in _HEALTH:
-            raise ValueError(f"{self.component!r} is none of {', '.join(_HEALTH)}")
+        if self.component not in _PHASE:
+            raise ValueError(f"{self.component!r} is none of {', '.join(_PHASE)}")
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         here, saved = f"{MANIFESTS}/{self.component}.yaml", saved_manifest(self.component, mark)
-        config = f"{REMOVED}/kubeadm.{mark}.yaml"
+        config, written = f"{REMOVED}/kubeadm.{mark}.yaml", f"{saved}.written"
+        static_manifest.find(cluster.node(node), self.component)  # a copy beside the manifest would hide the change
         # The copy gets its final name in one step, so the undo never restores half a copy.
         save = f"mkdir -p {REMOVED} && cp -p {here} {saved}.new && mv {saved}.new {saved}"
         back = (
-            f"if test -e {saved}; then mv {saved} {here}; fi; rm -f {config} {saved}.new; "
+            f"if test -e {saved}; then mv {saved} {here}; fi; rm -f {config} {saved}.new {written}*; "
             f"rmdir {REMOVED} 2>/dev/null || true"
         )
         phase = ("kubeadm", "init", "phase", "control-plane", _PHASE[self.component], "--config", config)
@@ -140,9 +156,11 @@ class Reconfigure(OnNode):
                     Command.shell(node, save),
                     Command.shell(node, f"umask 077 && cat > {config}", stdin=self.config),
                     Command(node, phase),
+                    Command.shell(node, f"cp -p {here} {written}.new && mv {written}.new {written}"),
                 ),
                 undo=(
                     *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain")),
+                    KeepEdits(node, here, saved, written, mark),
                     Command.shell(node, back),
                     # This check is an action, because the undo repeats actions until they work. So the load balancer
                     # sends no connections to a component that is not healthy.
@@ -164,14 +182,41 @@ def saved_manifest(component: str, mark: str) -> str:
     return f"{REMOVED}/{component}.{mark}.yaml"
 
 
-def as_written(node: str, component: str) -> Command:
+def as_written(node: str, component: str) -> RunsAsWritten:
     """Return a check that a component is healthy and runs with exactly the flags in its manifest."""
-    file = f"{MANIFESTS}/{component}.yaml"
+    return RunsAsWritten(node, component)
+
+
+def require_no_edits(node: Computer, component: str, config: str) -> None:
+    """Raise if kubeadm would drop a setting when it writes a component's manifest again. Nothing is changed.
+
+    Args:
+        config: as for `Reconfigure`, with the ClusterConfiguration that the cluster has now.
+
+    Raises:
+        SettingsClash: the manifest has a flag, a volume or a variable that this configuration does not give it.
+    """
+    current = static_manifest.read(node, component)
+    # kubeadm writes into a directory that only this command sees.
     script = (
-        f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {file} | sort); "
-        f"pid=$(pgrep -o -f '^{component} ') || {{ echo {component} is not running; exit 1; }}; "
-        "flags=$(tr '\\0' '\\n' < /proc/$pid/cmdline | grep '^--' | sort); "
-        '[ "$wanted" = "$flags" ] || { echo its flags differ from its manifest; exit 1; }; '
-        f"curl --silent --show-error --fail --insecure --max-time 3 https://127.0.0.1:{_HEALTH[component]}"
+        f"mount -t tmpfs tmpfs {MANIFESTS} && "
+        f"kubeadm init phase control-plane {_PHASE[component]} --config /dev/stdin >&2 && cat {current.path}"
     )
-    return Command.shell(node, script)
+    output = node.run(["unshare", "--mount", "sh", "-c", script], stdin=config, show=False, timeout=120).stdout
+    theirs, kubeadms = _list_settings(current), _list_settings(Manifest(component, output))
+    edits = [setting for setting in theirs if setting not in kubeadms]
+    edits += [f"no {setting}" for setting in kubeadms if setting.startswith("--") and setting not in theirs]
+    if edits:
+        raise SettingsClash(
+            f"{current} has {edits[0]}, which kubeadm would drop: the ConfigMap kubeadm-config does not say so",
+            evidence=[f"and {edit}" for edit in edits[1:]],
+        )
+
+
+def _list_settings(manifest: Manifest) -> list[str]:
+    container = manifest.container
+    return [
+        *(f"--{name}={value}" for name, value in manifest.flags),
+        *(f"a volume at {mount['mountPath']}" for mount in container.get("volumeMounts") or []),
+        *(f"the variable {variable['name']}" for variable in container.get("env") or []),
+    ]

@@ -9,16 +9,21 @@ that cluster.
 
 etcd starts an empty member only if its manifest names exactly the current members of the cluster. kubeadm's manifest
 may not do so: `kubeadm init` and `kubeadm upgrade` name only the member itself, and then an empty member starts a
-second cluster. So the manifest of a new member gets the list that the other members have, as `kubeadm join` would write
-it. The manifest keeps this list: an etcd that has data ignores it, and restoring the old text would restart the member
-once more.
+second cluster. So if the manifest of a new member has another list than the other members, it gets theirs, as
+`kubeadm join` would write it. The manifest keeps this list: an etcd that has data ignores it, and restoring the old
+text would restart the member once more.
+
+Where a member has its data is read from its manifest before the fault. Nothing is deleted at any other path.
 """
 
 from __future__ import annotations
 
 import contextlib
+import json
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from kubedrill.errors import NotFound
 from kubedrill.faults.model import (
@@ -38,12 +43,15 @@ from kubedrill.faults.model import (
     node_name,
 )
 from kubedrill.faults.pods import MANIFESTS, REMOVED
-from kubedrill.kube import etcd
-from kubedrill.kube.etcd import END_API_SERVER, ETCDCTL, ETCDUTL
+from kubedrill.faults.steps import StartMember
+from kubedrill.kube import etcd, static_manifest
+from kubedrill.kube.etcd import END_API_SERVER, ETCDCTL, ETCDUTL, DataDirectory
 from kubedrill.kube.network import etcd_client, etcd_peer
 
+_SNAPSHOT = "kubedrill-snapshot.db"
+# For programs that import them: where kubeadm has the data, and where the snapshot is then. See `data_of`.
 DATA = "/var/lib/etcd"
-SNAPSHOT = f"{DATA}/kubedrill-snapshot.db"
+SNAPSHOT = f"{DATA}/{_SNAPSHOT}"
 # Clients that watch have seen revisions that the restored store does not have. The restored store starts far beyond
 # those, so that no revision number is used twice and all clients must start their watches again.
 # https://etcd.io/docs/v3.6/op-guide/recovery/#restoring-with-revision-bump
@@ -55,7 +63,6 @@ _STOP = (
     f"mkdir -p {REMOVED} && if [ -e {_HERE} ]; then mv {_HERE} {_AWAY}; fi && "
     "if pid=$(pgrep -x etcd); then timeout 50 tail --pid=$pid -f /dev/null; fi && ! pgrep -x etcd"
 )
-_DESTROY = f"{_STOP} && rm -rf {DATA}/member"
 # An API server that kept failing without etcd may wait up to 5 minutes for its next start. A restart of the kubelet
 # ends this wait.
 _START_API_SERVER = (
@@ -64,16 +71,10 @@ _START_API_SERVER = (
 )
 # A running member tells its status with or without a leader.
 _STATUS = "endpoint status --command-timeout=3s"
-_LOST, _RESTORING = f"{DATA}/kubedrill-lost", f"{DATA}/kubedrill-restore"
+# Names in the directory of the data.
+_LOST, _RESTORING = "kubedrill-lost", "kubedrill-restore"
 # The most members of etcd that a cluster can have. They are on nodes of one role, numbered from 1.
 _MOST_MEMBERS = 5
-# Asks a peer with the certificate of this node, as another member of etcd does. The peer's port supports HTTP/2 only
-# for gRPC.
-_PKI = "/etc/kubernetes/pki/etcd"
-_ASK_PEER = (
-    "curl --silent --show-error --fail --http1.1 --max-time 5 "
-    f"--cacert {_PKI}/ca.crt --cert {_PKI}/peer.crt --key {_PKI}/peer.key"
-)
 # Without this member, the others must still be a majority. Otherwise no new member could replace it.
 _SPARE = (
     f"all=$({ETCDCTL} member list | wc -l); "
@@ -89,13 +90,18 @@ class EtcdSnapshot(OnNode):
     name = "etcd snapshot"
     sentence = Text("save a snapshot of etcd on {self.node}")
 
-    def plan(self, node: str) -> Plan:
-        gone = Command(node, ("test", "!", "-e", SNAPSHOT))
-        return Plan(
-            before=(StateIs(node, "running"), _shell(node, _HEALTHY), gone),
-            inject=(_shell(node, f"{ETCDCTL} snapshot save {SNAPSHOT}"),),
-            undo=(_shell(node, f"rm -f {SNAPSHOT} {SNAPSHOT}.part"),),
-            healed=(gone,),
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        node = node_name(cluster, self.node)
+        data = data_of(cluster.node(node))
+        file, in_container = data.quote(_SNAPSHOT), shlex.quote(f"{data.in_container}/{_SNAPSHOT}")
+        gone = _shell(node, f"test ! -e {file}")
+        return (
+            Plan(
+                before=(StateIs(node, "running"), _shell(node, _HEALTHY), gone),
+                inject=(_shell(node, f"{ETCDCTL} snapshot save {in_container}"),),
+                undo=(_shell(node, f"rm -f {file} {file}.part"),),
+                healed=(gone,),
+            ),
         )
 
 
@@ -111,7 +117,7 @@ class LoseMember(OnNode):
         return (
             Plan(
                 before=(StateIs(node, "running"), _shell(node, _HEALTHY), _shell(node, _SPARE)),
-                inject=(_shell(node, _DESTROY),),
+                inject=(_shell(node, _destroy(cluster.node(node))),),
                 undo=rejoin(cluster, node),
                 healed=(_shell(node, _belongs(cluster, node)), Command(node, ("test", "!", "-e", _AWAY))),
             ),
@@ -142,14 +148,18 @@ class LoseQuorum(Described):
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         survivor, lost = node_name(cluster, self.survivor), [node_name(cluster, node) for node in self.lost]
+        data = data_of(cluster.node(survivor))
         return (
             Plan(
                 before=(
                     *(StateIs(node, "running") for node in (survivor, *lost)),
                     *(_shell(node, _HEALTHY) for node in (survivor, *lost)),
-                    Command(survivor, ("test", "-s", SNAPSHOT)),
+                    _shell(survivor, f"test -s {data.quote(_SNAPSHOT)}"),
                 ),
-                inject=(_shell(survivor, f"touch {_LOST}"), *(_shell(node, _DESTROY) for node in lost)),
+                inject=(
+                    _shell(survivor, f"touch {data.quote(_LOST)}"),
+                    *(_shell(node, _destroy(cluster.node(node))) for node in lost),
+                ),
                 undo=(
                     *restore(cluster, survivor, lost, bump=self.bump),
                     *(action for node in lost for action in rejoin(cluster, node)),
@@ -158,7 +168,7 @@ class LoseQuorum(Described):
                     _shell(survivor, _HEALTHY),
                     *(_shell(node, _belongs(cluster, node)) for node in lost),
                     *(Command(node, ("test", "!", "-e", _AWAY)) for node in lost),
-                    Command(survivor, ("test", "!", "-e", _RESTORING)),
+                    _shell(survivor, f"test ! -e {data.quote(_RESTORING)}"),
                 ),
             ),
         )
@@ -177,6 +187,50 @@ class RestoreSnapshot(LoseQuorum):
         return named(self.survivor, *self.lost)
 
 
+def data_of(node: Computer) -> DataDirectory:
+    """Return where the member of etcd on a node has its data.
+
+    Raises:
+        SettingsClash: that is not one directory of the node, or etcdctl cannot reach the member as kubeadm sets it up.
+    """
+    manifest = static_manifest.read(node, "etcd", moved_to=_AWAY)
+    listens = manifest.flag("listen-client-urls").split(",")
+    if not {etcd_client("127.0.0.1"), etcd_client("0.0.0.0")} & set(listens):
+        raise manifest.clash("listen-client-urls", f"the drill needs {etcd_client('127.0.0.1')}")
+    return DataDirectory.of(manifest)
+
+
+def snapshot_of(node: Computer) -> str:
+    """Return the path on a node of the file that `EtcdSnapshot` writes."""
+    return f"{data_of(node).on_node}/{_SNAPSHOT}"
+
+
+def snapshot_status(node: Computer) -> dict[str, Any]:
+    """Return what etcdutl says of the snapshot of `EtcdSnapshot`, such as its revision and totalSize."""
+    script = f"{ETCDUTL} snapshot status {data_of(node).for_etcdutl(_SNAPSHOT)} -w json"
+    status: dict[str, Any] = json.loads(node.run(["sh", "-c", script], show=False, timeout=80).stdout)
+    return status
+
+
+def _replaceable_data(node: Computer) -> DataDirectory:
+    """Return `data_of` a member, if a new one can take its place under the node's name and address."""
+    manifest = static_manifest.read(node, "etcd", moved_to=_AWAY)
+    expected = {
+        "name": node.name,
+        "initial-advertise-peer-urls": etcd_peer(node.address),
+        "advertise-client-urls": etcd_client(node.address),
+        "force-new-cluster": "false",
+    }
+    for flag, value in expected.items():
+        manifest.require_flag(flag, value, f"the drill can replace a member only if that is {value}")
+    return data_of(node)
+
+
+def _destroy(node: Computer) -> str:
+    """Return the script that stops a member, and deletes its data."""
+    return f"{_STOP} && rm -rf {_replaceable_data(node).quote('member')}"
+
+
 def restore(cluster: Map, survivor: str, lost: Sequence[str], *, bump: bool = True) -> tuple[Command, ...]:
     """Return the commands that form a new cluster from the snapshot of the last member, after LoseQuorum.
 
@@ -188,30 +242,33 @@ def restore(cluster: Map, survivor: str, lost: Sequence[str], *, bump: bool = Tr
     peer = etcd_peer(cluster.node(survivor).address)
     others = " ".join(etcd_client(cluster.node(node).address) for node in lost)
     higher = f" --bump-revision {BUMP} --mark-compacted" if bump else ""
-    script = f"""[ -e {_LOST} ] || {{ rm -rf {_RESTORING}; exit 0; }}
+    data = _replaceable_data(cluster.node(survivor))
+    marker, restoring, member = data.quote(_LOST), data.quote(_RESTORING), data.quote("member")
+    source, target = data.for_etcdutl(_SNAPSHOT), data.for_etcdutl(f"{_RESTORING}/new")
+    script = f"""[ -e {marker} ] || {{ rm -rf {restoring}; exit 0; }}
 set -e
 test -n "$(crictl ps --quiet --name '^etcd$')"
-if [ ! -e {_RESTORING}/ready ]; then
+if [ ! -e {restoring}/ready ]; then
     for e in {others}; do
-        if {ETCDCTL} --endpoints=$e {_STATUS}; then rm {_LOST}; exit 0; fi
+        if {ETCDCTL} --endpoints=$e {_STATUS}; then rm {marker}; exit 0; fi
     done
-    rm -rf {_RESTORING}
-    {ETCDUTL} snapshot restore {SNAPSHOT} --data-dir {_RESTORING}/new --name {survivor} \
+    rm -rf {restoring}
+    {ETCDUTL} snapshot restore {source} --data-dir {target} --name {survivor} \
         --initial-cluster {survivor}={peer} --initial-advertise-peer-urls {peer}{higher}
-    touch {_RESTORING}/ready
+    touch {restoring}/ready
 fi
 pid=$(pgrep -x etcd) && kill -STOP $pid || true
-if [ -e {_RESTORING}/new/member ]; then rm -rf {DATA}/member; mv {_RESTORING}/new/member {DATA}/member; fi
+if [ -e {restoring}/new/member ]; then rm -rf {member}; mv {restoring}/new/member {member}; fi
 [ -z "$pid" ] || kill -KILL $pid
-rm {_LOST}
-rm -rf {_RESTORING}
+rm {marker}
+rm -rf {restoring}
 {END_API_SERVER}"""
     # If etcd has nodes of its own, all API servers run on other nodes.
     elsewhere = (_shell(CONTROL_PLANES, END_API_SERVER),) if etcd.alone(survivor) else ()
     return (_shell(survivor, script), *elsewhere)
 
 
-def rejoin(cluster: Map, node: str) -> tuple[Command, ...]:
+def rejoin(cluster: Map, node: str) -> tuple[Action, ...]:
     """Return the commands that replace a member whose data was destroyed. They do nothing if the member answers.
 
     The old manifest stays where the fault moved it until the new member is healthy. If an undo starts again, this file
@@ -231,12 +288,11 @@ def rejoin(cluster: Map, node: str) -> tuple[Command, ...]:
         f"for id in $({find}); do {ETCDCTL} member remove $id; done\n"
         f"{ETCDCTL} member add {node} --peer-urls={peer}"
     )
+    destroy = _destroy(cluster.node(node))
     return (
-        _shell(
-            node, f"[ -e {_AWAY} ] || exit 0; if [ -e {_HERE} ] && {ETCDCTL} {_STATUS}; then exit 0; fi; {_DESTROY}"
-        ),
+        _shell(node, f"[ -e {_AWAY} ] || exit 0; if [ -e {_HERE} ] && {ETCDCTL} {_STATUS}; then exit 0; fi; {destroy}"),
         _shell(ANY_MEMBER, replace),
-        _shell(node, _start(cluster, node)),
+        StartMember(node, _AWAY, tuple(etcd_peer(other.address) for other in _others(cluster, node))),
         # This waits for the new member, because etcd accepts one new member at a time.
         _shell(
             node,
@@ -249,46 +305,19 @@ def rejoin(cluster: Map, node: str) -> tuple[Command, ...]:
 def renewed(cluster: Map, undo: Sequence[Action]) -> tuple[Action, ...]:
     """Return an undo from the journal, with the current commands of `rejoin` in place of those of an older version.
 
-    The older version started the new member with kubeadm's manifest, which may start a second, empty cluster.
+    Older versions deleted a constant path. Some also started the new member with kubeadm's manifest, which may start a
+    second, empty cluster.
     """
     actions = list(undo)
-    older = f"if [ -e {_AWAY} ] && [ ! -e {_HERE} ]; then cp -p {_AWAY} {_AWAY}.new && mv {_AWAY}.new {_HERE}; "
+    older = (
+        f"if [ -e {_AWAY} ] && [ ! -e {_HERE} ]; then cp -p {_AWAY} {_AWAY}.new && mv {_AWAY}.new {_HERE}; ",
+        f"if [ ! -e {_AWAY} ] || [ -e {_HERE} ]; then exit 0; fi\nfor peer in ",
+    )
     for number, action in enumerate(undo):
         if isinstance(action, Command) and action.argv[-1].startswith(older):
             with contextlib.suppress(NotFound):  # a missing node needs no undo
                 actions[number - 2 : number + 2] = rejoin(cluster, action.node)
     return tuple(actions)
-
-
-def _start(cluster: Map, node: str) -> str:
-    """Return the script that restores the manifest, with the members that the others know.
-
-    The script does nothing if the manifest is in place.
-    """
-    own = etcd_peer(cluster.node(node).address)
-    peers = " ".join(etcd_peer(other.address) for other in _others(cluster, node))
-    # A member that has not started has no name yet. Its ID takes the place of the name, as in kubeadm.
-    pairs = (
-        f"""sed -nE -e 's#.*"peerURLs":\\["{own}"\\].*#{node}={own}#p;t' """
-        """-e 's#.*"peerURLs":\\["([^"]*)"\\].*"name":"([^"]+)".*#\\2=\\1#p;t' """
-        """-e 's#.*"id":([0-9]+),"peerURLs":\\["([^"]*)"\\].*#\\1=\\2#p'"""
-    )
-    return f"""if [ ! -e {_AWAY} ] || [ -e {_HERE} ]; then exit 0; fi
-for peer in {peers}; do
-    known=$({_ASK_PEER} $peer/members)
-    # Without a name it is the new member. One that lags behind may still know the old one, at the same address.
-    case $known in *'"peerURLs":["{own}"]}}'*) break;; esac
-    known=
-done
-if [ -z "$known" ]; then echo "no other member knows of a new one on {node}"; exit 1; fi
-set -e
-members=$(echo "$known" | tr '{{' '\\n' | {pairs} | paste -s -d , -)
-cp -p {_AWAY} {_AWAY}.new
-sed -i -e '/^ *- --initial-cluster-state=/d' \\
-    -e "s#^\\( *- --initial-cluster\\)=.*#\\1=$members\\n\\1-state=existing#" {_AWAY}.new
-grep -qF -- "--initial-cluster=$members" {_AWAY}.new
-mv {_AWAY}.new {_HERE}
-{END_API_SERVER}"""
 
 
 def _belongs(cluster: Map, node: str) -> str:

@@ -24,12 +24,12 @@ from types import FrameType
 from typing import TYPE_CHECKING, TypeVar
 
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.faults import needs
+from kubedrill.faults import needs, older_entries
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
-from kubedrill.faults.etcd import renewed
-from kubedrill.faults.model import ClusterUndo, Fault, Plan, plans_of
-from kubedrill.faults.perform import holds, mend, perform, verify
+from kubedrill.faults.model import Action, Check, ClusterUndo, Fault, Plan, plans_of
+from kubedrill.faults.perform import await_before, holds, mend, perform, verify
+from kubedrill.kube.static_manifest import FRESH, SettingsClash
 from kubedrill.providers.base import Computers
 from kubedrill.system import endings
 
@@ -41,8 +41,13 @@ _Step = TypeVar("_Step")
 
 
 @must_be_entered
-def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lambda _: None) -> Iterator[Entry]:
+def inject(
+    fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lambda _: None, *, note: Tell | None = None
+) -> Iterator[Entry]:
     """Inject a fault for as long as the block runs, then undo it.
+
+    Args:
+        note: gets what the user must know of the undo, such as where a file was kept. By default, `tell` gets it.
 
     Yields:
         The journal entry: the fault in words, and how it is done.
@@ -79,7 +84,7 @@ def inject(fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lamb
             if left_out:
                 tell(f"left as it is: {entry.fault}")
             else:
-                _heal_own(entry, cluster, journal, tell, ended_by, at_once=plan.at_once)
+                _heal_own(entry, cluster, journal, tell, note or tell, ended_by, at_once=plan.at_once)
 
 
 @contextlib.contextmanager
@@ -124,11 +129,14 @@ def heal(
     journal: Journal,
     tell: Tell = lambda _: None,
     whole: Callable[[ClusterUndo], None] | None = None,
+    *,
+    note: Tell | None = None,
 ) -> list[str]:
     """Undo everything in the journal, the last fault first. If one undo fails, the others still run.
 
     Args:
         whole: runs undos of the whole cluster (see kubedrill.faults.whole_cluster); without it they fail.
+        note: gets where a file was kept. By default, that is among the returned sentences.
 
     Returns:
         A sentence for each fault that was undone; empty if there was nothing to undo.
@@ -139,11 +147,12 @@ def heal(
         BrokenJournal: a file of the journal cannot be read. All other faults were undone.
     """
     entries, broken = journal.claim()
-    healed, failed = [], []
+    healed: list[str] = []
+    failed = []
     with _signals_held():
         for entry in reversed(entries):
             tell(f"healing: {entry.fault}")
-            why = _undo(entry, cluster, journal, whole)
+            why = _undo(entry, cluster, journal, note or healed.append, whole)
             if why:
                 failed.append(f"{entry.fault}: {why}")
             else:
@@ -167,15 +176,46 @@ def _only_mine(journal: Journal) -> None:
         )
 
 
+def require_no_clash(cluster: Computers, *faults: Fault) -> None:
+    """Raise FaultRefused if a setting of the user's is in the way of one of these faults. Nothing is changed.
+
+    A drill with several faults calls this first, so that it does not stop half-way.
+    """
+    for fault in faults:
+        _list_plans(fault, cluster, secrets.token_hex(4))
+
+
+def _list_plans(fault: Fault, cluster: Computers, mark: str) -> tuple[Plan, ...]:
+    try:
+        return plans_of(fault, cluster, mark)
+    except SettingsClash as clash:
+        raise FaultRefused(clash.what, evidence=clash.evidence, todo=clash.todo) from clash
+
+
+def _require_healable(fault: Fault, cluster: Computers, plan: Plan) -> None:
+    """Raise FaultRefused if a check that must hold after the undo does not hold now."""
+
+    def require(check: Check) -> None:
+        is_met, seen = await_before(cluster, check)
+        if not is_met:
+            raise FaultRefused(
+                f"this fault could not be undone, so it was not injected: {fault!s}",
+                evidence=[f"a check of its undo fails already: {seen}"],
+                todo=["see what is broken: invoke status", f"or {FRESH}"],
+            )
+
+    _each(require, [check for check in plan.healed if check not in plan.before], at_once=plan.at_once)
+
+
 def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
     """Return the first plan of a fault that is possible here.
 
     Raises:
         Unsupported: no plan is possible.
-        FaultRefused: the target is broken already.
+        FaultRefused: the target is broken already, or a setting of the user's is in the way.
     """
     lacks: list[needs.Lack] = []
-    for plan in plans_of(fault, cluster, mark):
+    for plan in _list_plans(fault, cluster, mark):
         try:
             verdicts = [holds(cluster, check) for check in plan.before]
         except KubedrillError as error:
@@ -193,6 +233,7 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
             )
         missing = needs.lacks_of_plan(cluster.node, plan.needs)
         if not missing:
+            _require_healable(fault, cluster, plan)
             return plan
         lacks += missing
     missed = {lack.need for lack in lacks if lack.is_certain}
@@ -205,12 +246,19 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
 
 
 def _heal_own(
-    entry: Entry, cluster: Computers, journal: Journal, tell: Tell, ended_by: BaseException | None, *, at_once: bool
+    entry: Entry,
+    cluster: Computers,
+    journal: Journal,
+    tell: Tell,
+    note: Tell,
+    ended_by: BaseException | None,
+    *,
+    at_once: bool,
 ) -> None:
     with _signals_held():
         if not journal.has(entry):  # nothing was written, so nothing was injected; or `down` removed the cluster
             return
-        why = _undo(entry, cluster, journal, at_once=at_once)
+        why = _undo(entry, cluster, journal, note, at_once=at_once)
         if why:
             raise _not_healed(entry, why, ended_by) from ended_by
         tell(f"healed: {entry.fault}")
@@ -225,19 +273,24 @@ def _undo(
     entry: Entry,
     cluster: Computers,
     journal: Journal,
+    note: Tell,
     whole: Callable[[ClusterUndo], None] | None = None,
     *,
     at_once: bool = False,
 ) -> Exception | None:
     """Run an undo, check the result, and only then remove the entry. Return the error if one of these steps fails."""
+
+    def undo(action: Action) -> None:
+        if sentence := mend(cluster, action):
+            note(sentence)
+
     try:
         if entry.whole is not None:
             if whole is None:
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
-        # An older version may have written the entry.
-        _each(partial(mend, cluster), renewed(cluster, entry.undo), at_once=at_once)
-        _each(partial(verify, cluster), entry.healed, at_once=at_once)
+        _each(undo, older_entries.renew_undo(cluster, entry.undo, entry.mark), at_once=at_once)
+        _each(partial(verify, cluster), map(older_entries.renew_check, entry.healed), at_once=at_once)
         journal.remove(entry)
     except (KubedrillError, OSError) as error:
         return error

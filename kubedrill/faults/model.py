@@ -10,7 +10,9 @@ from typing import Any, ClassVar, Literal, Protocol
 
 from pydantic import TypeAdapter
 
+from kubedrill.faults.steps import STEPS, RunsAsWritten, Step
 from kubedrill.providers.base import State
+from kubedrill.providers.text_files import Runs
 
 Doing = Literal["kill", "stop", "start", "pause", "resume"]
 # Runs a command on the first running control plane on which the command works. Node names are DNS labels, so no node
@@ -85,8 +87,8 @@ class StateIs:
         return f"{self.node} is {self.state}"
 
 
-Action = Power | Command
-Check = StateIs | Command
+Action = Power | Command | Step
+Check = StateIs | Command | RunsAsWritten
 
 
 @dataclass(frozen=True)
@@ -120,7 +122,8 @@ class Plan:
 
     Args:
         undo: actions that repair them, in order. Each must be safe to run twice, and after only a part of `inject`.
-        healed: checks that must hold after the undo. A command holds if its exit status is 0.
+        healed: checks that must hold after the undo. A command holds if its exit status is 0. If one does not hold
+            before the injection, the fault is refused, because its undo could never end.
         before: checks that must hold before the injection. If the target is broken already, the fault is refused,
             because its undo would repair damage that the fault did not cause.
         needs: pairs of a node and a key of needs.TRIALS: what must be possible on that node.
@@ -163,13 +166,8 @@ class Target:
 Place = str | Target
 
 
-class Computer(Protocol):
-    """Read-only view of a node, for plans."""
-
-    @property
-    def name(self) -> str:
-        """Host name."""
-        ...
+class Computer(Runs, Protocol):
+    """View of a node, for plans. A plan may run commands that change nothing."""
 
     @property
     def address(self) -> str:
@@ -285,6 +283,7 @@ class Fault(Protocol):
 
         Raises:
             NotFound: the cluster has no such node.
+            SettingsClash: a setting of the user's is in the way.
         """
         ...
 
@@ -320,7 +319,7 @@ def from_data(data: Any) -> Action | Check:
     Raises:
         ValueError: the data describe neither.
     """
-    found: Action | Check = _read(data, Power, StateIs, Command)
+    found: Action | Check = _read(data, Power, StateIs, Command, *STEPS)
     return found
 
 
@@ -330,7 +329,7 @@ def actions_of(data: Any) -> tuple[Action, ...]:
     Raises:
         ValueError: the data are no list of actions.
     """
-    return tuple(_read(one, Power, Command) for one in _listed(data))
+    return tuple(_read(one, Power, Command, *STEPS) for one in _listed(data))
 
 
 def checks_of(data: Any) -> tuple[Check, ...]:
@@ -339,7 +338,7 @@ def checks_of(data: Any) -> tuple[Check, ...]:
     Raises:
         ValueError: the data are no list of checks.
     """
-    return tuple(_read(one, StateIs, Command) for one in _listed(data))
+    return tuple(_read(one, StateIs, Command, RunsAsWritten) for one in _listed(data))
 
 
 def whole_of(data: Any) -> ClusterUndo | None:

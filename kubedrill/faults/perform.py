@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from kubedrill.errors import CommandFailed, NotFound
+from kubedrill.errors import CommandFailed, NotFound, TimedOut
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     ANY_MEMBER,
@@ -14,9 +15,11 @@ from kubedrill.faults.model import (
     Action,
     Check,
     Command,
+    Power,
     StateIs,
     Together,
 )
+from kubedrill.faults.steps import NotYet, RunsAsWritten, Step
 from kubedrill.kube import etcd
 from kubedrill.providers import speed
 from kubedrill.providers.base import Computers, Node
@@ -33,25 +36,47 @@ _WITHIN = 240
 # Seconds between two tries of an undo, or between two checks of its result. Each check takes CPU time from the
 # components that must recover.
 _AGAIN = 1.0
+# Seconds within which the checks of an undo must hold before their fault.
+_BEFORE = 30
 _DONE = {"kill": "stopped", "stop": "stopped", "start": "running", "pause": "paused", "resume": "running"}
 
 
-def perform(cluster: Computers, action: Action | Together) -> None:
+def perform(cluster: Computers, action: Action | Together) -> str:
     """Run an action once. A node that is in the wanted state already is left alone.
+
+    Returns:
+        What the user must be told, such as where a file was kept. That is mostly nothing.
 
     Raises:
         CommandFailed: the exit status was not 0, or the time ran out.
+        NotYet: a step has not worked.
         NotFound: the node is missing or not running.
         KubedrillError: the provider refused the action.
     """
+    if isinstance(action, Step):
+        return _perform_step(cluster, action)
     if isinstance(action, Command):
         _run(cluster, action)
-        return
-    if isinstance(action, Together):
+    elif isinstance(action, Together):
         with ThreadPoolExecutor(max_workers=16) as pool:
             for done in [pool.submit(perform, cluster, one) for one in action.actions]:
                 done.result()
-        return
+    else:
+        _switch(cluster, action)
+    return ""
+
+
+def _perform_step(cluster: Computers, step: Step) -> str:
+    if step.node != ANY_CONTROL_PLANE:
+        return step.perform(cluster.node(step.node))
+    *others, last = running_control_planes(cluster)
+    for node in others:
+        with contextlib.suppress(CommandFailed):
+            return step.perform(node)
+    return step.perform(last)
+
+
+def _switch(cluster: Computers, action: Power) -> None:
     node = cluster.node(action.node)
     state = node.state()
     if state == _DONE[action.do]:
@@ -63,8 +88,8 @@ def perform(cluster: Computers, action: Action | Together) -> None:
     do[action.do]()
 
 
-def mend(cluster: Computers, action: Action) -> None:
-    """Run an action of an undo, and repeat it until it works.
+def mend(cluster: Computers, action: Action) -> str:
+    """Run an action of an undo, repeat it until it works, and return what `perform` returns.
 
     Nothing happens if the node is missing, or if the node is stopped and the damage ended with that.
 
@@ -73,14 +98,14 @@ def mend(cluster: Computers, action: Action) -> None:
         KubedrillError: the provider refused the action.
     """
     if _needless(cluster, action):
-        return
-    until(
+        return ""
+    return until(
         lambda: perform(cluster, action),
         lambda _: (True, "done"),
         within=speed.limit(_WITHIN, cluster.slow),
         every=_AGAIN,
         what=f"undo ({action})",
-        transient=(CommandFailed, NoControlPlane),
+        transient=(CommandFailed, NoControlPlane, NotYet),
     )
 
 
@@ -105,6 +130,21 @@ def verify(cluster: Computers, check: Check) -> None:
     )
 
 
+def await_before(cluster: Computers, check: Check) -> CheckResult:
+    """Return whether a check holds before a fault. A component may just be starting, so it gets some seconds."""
+    try:
+        return until(
+            lambda: holds(cluster, check),
+            lambda verdict: verdict,
+            within=speed.limit(_BEFORE, cluster.slow),
+            every=_AGAIN,
+            what=str(check),
+            transient=(CommandFailed, NoControlPlane),
+        )
+    except TimedOut as error:
+        return False, "; ".join(error.evidence).removeprefix("last seen: ")
+
+
 def holds(cluster: Computers, check: Check) -> CheckResult:
     """Return whether a check holds right now, and what was seen.
 
@@ -116,6 +156,12 @@ def holds(cluster: Computers, check: Check) -> CheckResult:
     if isinstance(check, StateIs):
         state = cluster.node(check.node).state()
         return state == check.state, f"{check.node} is {state}"
+    if isinstance(check, RunsAsWritten):
+        try:
+            perform(cluster, check)
+        except NotYet as error:
+            return False, f"{check.component} on {check.node}: {error.what}"
+        return True, "ok"
     result = _run(cluster, check, check=False)
     return result.status == 0, f"{check}: exit status {result.status} {' '.join(result.output.split())[-200:]}".strip()
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, OnNode, Plan, StateIs, Text
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNode, Plan, StateIs, Text
+from kubedrill.faults.steps import KeepEdits
+from kubedrill.kube import static_manifest
+from kubedrill.kube.static_manifest import MANIFESTS as MANIFESTS
 
-MANIFESTS = "/etc/kubernetes/manifests"
 REMOVED = "/etc/kubernetes/kubedrill-removed"
 # kubeadm creates the folder of manifests only on control planes. This file marks a folder that a fault created.
 _MADE = f"{REMOVED}/made-manifests"
@@ -16,6 +18,8 @@ _MADE = f"{REMOVED}/made-manifests"
 class RemoveStaticPod(OnNode):
     """A static pod whose manifest is missing: the kubelet shuts the pod down. The undo restores the manifest.
 
+    If somebody has written the manifest again meanwhile, that one stays.
+
     Args:
         component: etcd, kube-apiserver, kube-controller-manager or kube-scheduler.
     """
@@ -24,6 +28,13 @@ class RemoveStaticPod(OnNode):
     sentence = Text("remove the static pod {self.component} of {self.node}")
     safe_fields = ("component",)
     component: str
+
+    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+        (plan,) = super().plans(cluster, mark)
+        node = cluster.node(self.subject)
+        static_manifest.find(node, self.component)  # with a copy beside the manifest, the pod would go on
+        away, here = f"{REMOVED}/{self.component}.yaml", static_manifest.path_of(self.component)
+        return (replace(plan, undo=(KeepEdits(node.name, here, away, "", mark), *plan.undo)),)
 
     def plan(self, node: str) -> Plan:
         away, here = f"{REMOVED}/{self.component}.yaml", f"{MANIFESTS}/{self.component}.yaml"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from kubedrill._moved import renamed_field
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG
 from kubedrill.faults.config import at_balancer
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNodes, Plan, Text, node_name
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Command, Map, OnNodes, Plan, Text, node_name
 from kubedrill.faults.selfhosting_manifests import (
     COMPONENTS,
     HOME,
@@ -18,32 +18,31 @@ from kubedrill.faults.selfhosting_manifests import (
     flags,
     node_label,
     replace_static,
+    require_movable,
 )
-from kubedrill.kube import loadbalancer
+from kubedrill.faults.steps import KeepEdits
+from kubedrill.kube import loadbalancer, static_manifest
+from kubedrill.providers import text_files
 
 _AGENT = "/usr/local/sbin/kubedrill-selfhosted"
 _ALL = " ".join(COMPONENTS)
-
-
-def _with_flags(component: str) -> str:
-    lines = "".join(f"\\n    - {flag}" for flag in flags(component))
-    there = f"{HOME}/.new/{component}"
-    return f"sed 's#^    - {component}$#&{lines}#' {there}.yaml >{there}.shared\n"
-
-
-# Saves the manifests as they are, and a copy of each with the flags that let a second process share the port.
+_CHECKPOINT = "kubedrill.local/checkpoint"
+_KUBELET_WRITTEN = f"{HOME}/as-found/kubelet.written"
+# Saves the manifests as they are. Beside each lies a copy with the flags that let a second process share the port.
 _SAVE = f"""set -e
-mkdir -p -m 700 {HOME}/.new
 cp -p {KUBELET_KUBECONFIG} {HOME}/.new/
+cp -p {KUBELET_KUBECONFIG} {HOME}/.new/kubelet.written
 for c in {_ALL}; do
     cp -p {MANIFESTS}/$c.yaml {HOME}/.new/$c.yaml
 done
-{"".join(_with_flags(component) for component in COMPONENTS)}mv {HOME}/.new {HOME}/as-found"""
+mv {HOME}/.new {HOME}/as-found"""
+_STOP_AGENT = f"""set -e
+[ -d {HOME}/as-found ] || exit 0
+systemctl disable --quiet --now {TIMER}
+systemctl stop kubedrill-selfhosted.service"""
 # Starts the static pods again, beside those of the DaemonSets. An unchanged manifest is left alone.
 _STATIC_AGAIN = f"""set -e
 [ -d {HOME}/as-found ] || exit 0
-systemctl disable --quiet --now {TIMER}
-systemctl stop kubedrill-selfhosted.service
 for c in {_ALL}; do
     cmp -s {HOME}/as-found/$c.yaml {MANIFESTS}/$c.yaml && continue
     cmp -s {HOME}/as-found/$c.shared {MANIFESTS}/$c.yaml && continue
@@ -62,7 +61,7 @@ done
 # Restores the manifests without the flags, on one control plane after the other: its API server is unavailable until
 # the new one serves. The kubelet's kubeconfig comes last, because until then the kubelet needs the one in use.
 _AS_FOUND = f"""set -e
-[ -d {HOME}/as-found ] || exit 0
+[ -d {HOME}/as-found ] || {{ rm -rf {HOME}; exit 0; }}
 {replace_static(COMPONENTS, "yaml")}
 for c in {_LATEST_FIRST}; do
     pid=$(pgrep -o -f "^$c ") && ! tr '\\0' ' ' <"/proc/$pid/cmdline" | grep -q -e '{SHARE}'
@@ -96,10 +95,13 @@ class SelfHosted(OnNodes):
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         names = [node_name(cluster, node) for node in self.nodes]
-        inject = [Command.shell(name, _SAVE) for name in names]
+        inject = _save(cluster, names)
         if self.load_balancer:
             server = f"https://{cluster.node(self.load_balancer).address}:6443"
-            script = f"sed -i 's#server: .*#server: {server}#' {KUBELET_KUBECONFIG} && systemctl restart kubelet"
+            script = (
+                f"sed -i 's#server: .*#server: {server}#' {KUBELET_KUBECONFIG} && "
+                f"cp -p {KUBELET_KUBECONFIG} {_KUBELET_WRITTEN} && systemctl restart kubelet"
+            )
             inject += [Command.shell(name, script) for name in names]
 
         def unbalanced(name: str, *scripts: str) -> tuple[Command, ...]:
@@ -112,7 +114,9 @@ class SelfHosted(OnNodes):
                 *at_balancer(cluster, self.load_balancer, loadbalancer.take_in(name)),
             )
 
-        undo = (
+        undo: tuple[Action, ...] = (
+            *(Command.shell(name, _STOP_AGENT) for name in names),
+            *(step for name in names for step in _keep_edits(name, mark)),
             # One node at a time: three API servers that start at once leave each other no CPU time.
             *(action for name in names for action in unbalanced(name, _STATIC_AGAIN, _SERVES)),
             Command.shell(ANY_CONTROL_PLANE, _DELETE, timeout=130),
@@ -131,3 +135,27 @@ class SelfHosted(OnNodes):
                 healed=(*there, Command.shell(ANY_CONTROL_PLANE, none)),
             ),
         )
+
+
+def _save(cluster: Map, names: list[str]) -> list[Command]:
+    """Return the commands that save the manifests of all control planes."""
+    commands = []
+    for component in COMPONENTS:
+        manifests = [static_manifest.read(cluster.node(name), component) for name in names]
+        require_movable(manifests)
+        for manifest in manifests:
+            shared = manifest.with_flags(flags(component)).text
+            write = text_files.write_script(f"{HOME}/.new/{component}.shared", shared)
+            script = f"mkdir -p -m 700 {HOME}/.new && {write}"
+            commands.append(Command.shell(manifest.node, script, stdin=shared))
+    return [*commands, *(Command.shell(name, _SAVE) for name in names)]
+
+
+def _keep_edits(node: str, mark: str) -> list[KeepEdits]:
+    """Return the steps that carry later edits over into the saved files of a control plane."""
+    found = f"{HOME}/as-found"
+    steps = [KeepEdits(node, KUBELET_KUBECONFIG, f"{found}/kubelet.conf", _KUBELET_WRITTEN, mark)]
+    for component in COMPONENTS:
+        path, saved = static_manifest.path_of(component), f"{found}/{component}"
+        steps.append(KeepEdits(node, path, f"{saved}.yaml", f"{saved}.shared", mark, own_mark=_CHECKPOINT))
+    return steps

@@ -13,6 +13,9 @@ from typing import Any
 
 import yaml
 
+from kubedrill.kube.static_manifest import MANIFESTS as MANIFESTS
+from kubedrill.kube.static_manifest import Manifest, SettingsClash
+
 # etcd stays a static pod, as in kubeadm's own self-hosting: the store of the cluster's state cannot be part of that
 # state.
 PORTS: Mapping[str, int] = {"kube-scheduler": 10259, "kube-controller-manager": 10257, "kube-apiserver": 6443}
@@ -24,7 +27,6 @@ SHARE = "--permit-port-sharing=true"
 # An API server that is told to end waits up to 60 s for clients that watch, but its pod is killed after 30 s. With this
 # flag the API server ends the watches, and is gone in about a second (both measured with v1.37.2).
 EXTRA: Mapping[str, Sequence[str]] = {"kube-apiserver": ("--shutdown-watch-termination-grace-period=3s",)}
-MANIFESTS = "/etc/kubernetes/manifests"
 HOME = "/etc/kubernetes/selfhosted"
 TIMER = "kubedrill-selfhosted.timer"
 
@@ -32,6 +34,35 @@ TIMER = "kubedrill-selfhosted.timer"
 def flags(component: str) -> tuple[str, ...]:
     """Return the flags that a component's manifest gets before a DaemonSet replaces the static pod."""
     return (SHARE, *EXTRA.get(component, ()))
+
+
+def require_movable(manifests: Sequence[Manifest]) -> None:
+    """Raise SettingsClash unless one DaemonSet can replace a component's static pods on all control planes."""
+    first = manifests[0]
+    for manifest in manifests:
+        component = manifest.component
+        for flag in flags(component):
+            name = flag.removeprefix("--").partition("=")[0]
+            if name in dict(manifest.flags):
+                raise manifest.clash(name, "the drill sets that flag itself, and removes it again")
+        port = str(PORTS[component])
+        manifest.require_flag("secure-port", port, f"the drill's checkpoint expects {port}")
+        if manifest.flag("bind-address", "0.0.0.0") not in ("127.0.0.1", "0.0.0.0", "::"):
+            raise manifest.clash("bind-address", "the drill's checkpoint expects it on 127.0.0.1")
+        if manifest.pod["spec"]["containers"] != [manifest.container] or manifest.words[0] != component:
+            raise SettingsClash(f"the pod of {manifest} must have one container, whose command is {component}")
+        theirs, firsts = _list_shared_settings(manifest), _list_shared_settings(first)
+        for setting in sorted(theirs ^ firsts):
+            has, lacks = (manifest, first) if setting in theirs else (first, manifest)
+            raise SettingsClash(f"{has} has {setting} and {lacks.node} has not, but a DaemonSet is the same everywhere")
+
+
+def _list_shared_settings(manifest: Manifest) -> set[str]:
+    volumes = manifest.pod["spec"].get("volumes") or []
+    return {
+        *(f"--{name}={value}" for name, value in manifest.flags if name != "advertise-address"),
+        *(f"the hostPath {volume['hostPath']['path']}" for volume in volumes if volume.get("hostPath")),
+    }
 
 
 def replace_static(components: Sequence[str], suffix: str) -> str:
@@ -76,16 +107,19 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     component = pod["metadata"]["name"]
     spec = copy.deepcopy(pod["spec"])
     container = spec["containers"][0]
+    container["command"] = Manifest(component, manifest).words
+    container.pop("args", None)
     if SHARE not in container["command"]:
         raise ValueError(f"the flag {SHARE} is missing in the manifest of {component}")
     # With a host port, the scheduler would not place a second pod beside the first.
     container.pop("ports", None)
     for kind in ("livenessProbe", "readinessProbe", "startupProbe"):
-        if kind in container:
+        if "httpGet" in container.get(kind, {}):
             container[kind] = _probe(kind, container[kind], component)
     # All nodes share this template, so the kubelet fills in the address of its own node.
     container["command"] = [_everywhere(word) for word in container["command"]]
-    container["env"] = [{"name": "HOST_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}]
+    host_ip = {"name": "HOST_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}
+    container["env"] = [*(container.get("env") or []), host_ip]
     # The admission plugin Priority computes this value from the priority class.
     spec.pop("priority", None)
     spec["nodeSelector"] = {"node-role.kubernetes.io/control-plane": "", node_label(component): ""}
@@ -116,7 +150,7 @@ def _probe(kind: str, probe: Mapping[str, Any], component: str) -> dict[str, Any
     request = {**probe["httpGet"], "port": PORTS[component]}
     if component == "kube-apiserver":
         # Without a host, the kubelet probes the pod's own address, which is the node's.
-        del request["host"]
+        request.pop("host", None)
     # kubeadm's probe starts after 10 s. A probe every second notices a running component earlier, and waits as long for
     # a slow one.
     eager = {"initialDelaySeconds": 0, "periodSeconds": 1, "failureThreshold": 240} if kind == "startupProbe" else {}

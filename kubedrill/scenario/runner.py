@@ -21,6 +21,7 @@ from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images import loaded
 from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.static_manifest import SettingsClash
 from kubedrill.results import live, notes
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
@@ -303,7 +304,7 @@ def _call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         return Ending(str(error))
     except Inconclusive as error:
         return Ending.of(error)
-    except FaultRefused as error:
+    except (FaultRefused, SettingsClash) as error:
         return Ending.of(Inconclusive(f"refused: {error}"))
     except HealFailed as error:
         if isinstance(error.during, KeyboardInterrupt):

@@ -44,7 +44,7 @@ _PROBE_MILLICORES = 500
 
 def journalled(lab: Lab, change: Fault) -> AbstractContextManager[object]:
     """Make a change for the time of a block. After `kill -9`, `invoke heal` undoes it."""
-    return inject(change, lab.cluster, Journal.of(lab.cluster.spec.name))
+    return inject(change, lab.cluster, Journal.of(lab.cluster.spec.name), note=lab.note)
 
 
 @dataclass(frozen=True)

@@ -98,16 +98,17 @@ def test_the_undo_makes_all_of_it_undone() -> None:
         for path in (manifests.STATIC_POD, manifests.DIRECTORY, manifests.KUBECONFIG):
             assert re.search(rf"{node}: .*{path}", made)
             assert any(re.fullmatch(rf"{node}: rm -r?f .*{path}.*", line) for line in undone), path
+    commands = [action for action in whole.undo if isinstance(action, Command)]
     deleted = {
         (one["kind"], one["metadata"]["name"])
-        for action in whole.undo
+        for action in commands
         if " delete " in action.argv[-1]
         for one in yaml.safe_load_all(action.stdin)
         if one
     }
     own = [*metrics_server.objects(), manifests.binding()]
     assert deleted == {(one["kind"], one["metadata"]["name"]) for one in own}
-    restored = next(action.stdin for action in whole.undo if " replace " in action.argv[-1])
+    restored = next(action.stdin for action in commands if " replace " in action.argv[-1])
     assert list(yaml.safe_load_all(restored)) == [FOUND]
 
 

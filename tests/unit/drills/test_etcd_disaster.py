@@ -246,10 +246,6 @@ class TestRestore:
 
 
 def test_the_members_in_a_manifest() -> None:
-    text = (
-        "    - --name=b\n    - --initial-cluster=a=https://1:2380,b=https://2:2380\n    - --initial-cluster-state=x\n"
-    )
-    assert loading.drill("etcd_disaster").members_in(text) == {"a", "b"}
     # kubeadm names a member that has not started by its ID.
     assert loading.drill("etcd_disaster").members_in(JOINS) == {ONE, "77", THREE}
-    assert loading.drill("etcd_disaster").members_in("") == set()
+    assert loading.drill("etcd_disaster").members_in(ALONE) == {THREE}

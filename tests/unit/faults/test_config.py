@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +13,7 @@ from fake_provider import FakeProvider
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import ChangeConfigMap, Fault, KillPod, Reconfigure, StaticPod, Taint
-from kubedrill.faults.config import saved_manifest
+from kubedrill.faults.config import as_written
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Plan
 from kubedrill.system import shell
 
@@ -22,7 +21,6 @@ MARK = "0badcafe"
 POD = StaticPod("worker-1", "by-file", "kind: Pod\n", "drill")
 COREFILE = ".:53 {\n    errors\n}\n"
 CONFIG_MAP = ChangeConfigMap("kube-system", "coredns", "Corefile", COREFILE, ".:53 {\n")
-AGAIN = Reconfigure("worker-1", "kube-apiserver", "kind: ClusterConfiguration\n")
 
 
 @pytest.fixture(scope="module")
@@ -121,38 +119,17 @@ def test_a_killed_pod_is_gone_if_only_another_namespace_has_its_name(
 
 
 class TestReconfigure:
-    @pytest.fixture
-    def node(self, tmp_path: Path) -> Path:
-        (tmp_path / "manifests").mkdir()
-        (tmp_path / "manifests" / "kube-apiserver.yaml").write_text("old")
-        return tmp_path
-
-    def test_the_manifest_is_put_back(self, node: Path, cluster: Cluster) -> None:
-        before = files(node)
-        program(node, "kubeadm", f'cat "$6" > {node}/manifests/kube-apiserver.yaml')
-        made = plan(cluster, AGAIN)
-        assert perform(node, made.inject) == [0, 0, 0]
-        assert files(node)["manifests/kube-apiserver.yaml"] == "kind: ClusterConfiguration\n"
-        assert files(node)[saved_manifest("kube-apiserver", MARK).removeprefix("/etc/kubernetes/")] == "old"
-        assert perform(node, made.undo * 2) == [0, 0]
-        assert files(node) == before
-
-    @pytest.mark.parametrize("done", [0, 1, 2])
-    def test_whatever_part_of_it_was_done(self, node: Path, cluster: Cluster, done: int) -> None:
-        before, made = files(node), plan(cluster, AGAIN)
-        perform(node, made.inject[:done])
-        perform(node, made.undo)
-        assert files(node) == before
+    """tests/unit/faults/test_take_back.py has its undo."""
 
     def test_nobody_is_sent_to_a_control_plane_before_it_runs_again(self, cluster: Cluster) -> None:
         balanced = Reconfigure("worker-1", "kube-apiserver", "", entrance="worker-1")
         (made,) = balanced.plans(cluster, MARK)
         drained, *_ = (str(one) for one in made.inject)
-        first, _, wait, last = (str(one) for one in made.undo)
+        first, *_, wait, last = made.undo
         assert "state drain" in drained
-        assert "state drain" in first
-        assert "readyz" in wait
-        assert "state ready" in last
+        assert "state drain" in str(first)
+        assert wait == as_written("lab-worker-1", "kube-apiserver")
+        assert "state ready" in str(last)
 
     def test_only_what_kubeadm_runs(self) -> None:
         with pytest.raises(ValueError, match="etcd"):
@@ -170,12 +147,6 @@ def test_a_config_map_that_is_not_as_expected_is_refused(
     (check,) = plan(cluster, CONFIG_MAP).before
     assert isinstance(check, Command)
     assert perform(tmp_path, (Command("lab-worker-1", check.argv),)) == [status]
-
-
-def test_a_config_map_s_undo_writes_what_was_there(cluster: Cluster) -> None:
-    (undo,) = plan(cluster, CONFIG_MAP).undo
-    assert isinstance(undo, Command)
-    assert json.loads(undo.argv[-1].removeprefix("--patch=")) == {"data": {"Corefile": COREFILE}}
 
 
 @pytest.mark.parametrize(("taints", "held"), [("", 0), ("drill:NoExecute", 0), ("a:b\ndrill:NoSchedule", 1)])

@@ -15,6 +15,7 @@ from kubedrill.api import Fault, heal, inject
 from kubedrill.faults.journal import Entry
 from kubedrill.faults.model import Command
 from kubedrill.faults.needs import TRIALS
+from kubedrill.providers import text_files
 
 world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures
 each = pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: type(fault).__name__)
@@ -28,7 +29,7 @@ def test_no_fault_is_missing_here() -> None:
 @each
 def test_its_plans(world: World, fault: Fault) -> None:
     plans = fault.plans(world.cluster, "0badcafe")
-    assert world.provider.events == [], "a plan changes nothing"
+    assert [event for event in world.provider.events if text_files.READ not in event[-1]] == [], "a plan only reads"
     assert fault.subject in str(fault)
     for plan in plans:
         assert plan.before

@@ -26,6 +26,7 @@ from kubedrill.faults import (
     inject,
     perform,
 )
+from kubedrill.faults.changes import Script
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.system.shell import Result
@@ -198,3 +199,11 @@ class TestAnyControlPlane:
             pytest.fail("injected")
         with pytest.raises(perform.NoControlPlane):
             perform.perform(world.cluster, Command(ANY_CONTROL_PLANE, ("true",)))
+
+
+def test_a_fault_whose_undo_could_never_end_is_refused(world: World) -> None:
+    world.fails("never")
+    with pytest.raises(FaultRefused, match=r"(?s)could not be undone.*test -e /never.*--fresh"):
+        broken_while(world, Script("worker-1", "touch /a", "rm -f /a", "test -e /never"), lambda: None)
+    assert not any("touch" in line for line in world.lines())
+    assert world.journal.is_empty()

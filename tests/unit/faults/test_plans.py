@@ -63,8 +63,9 @@ class TestPlans:
                     "mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/kubedrill-removed/etcd.yaml"
                 ],
                 [
+                    "keep later edits of /etc/kubernetes/manifests/etcd.yaml on lab-control-plane-1",
                     "control-plane-1 # sh -c if test -e /etc/kubernetes/kubedrill-removed/etcd.yaml; then "
-                    "mv /etc/kubernetes/kubedrill-removed/etcd.yaml /etc/kubernetes/manifests/etcd.yaml; fi"
+                    "mv /etc/kubernetes/kubedrill-removed/etcd.yaml /etc/kubernetes/manifests/etcd.yaml; fi",
                 ],
             ),
             (

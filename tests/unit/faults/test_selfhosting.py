@@ -92,30 +92,6 @@ def place(tmp_path: Path) -> Place:
 AGENT = (paths.repository() / "images/files/usr/local/sbin/kubedrill-selfhosted").read_text()
 
 
-def test_what_is_saved_is_what_was_there_and_the_same_with_the_flags(place: Place) -> None:
-    assert place.run(selfhosting._SAVE).status == 0
-    for component, text in MANIFESTS.items():
-        found = place.folder / "etc/selfhosted/as-found"
-        assert (found / f"{component}.yaml").read_text() == text
-        command = yaml.safe_load((found / f"{component}.shared").read_text())["spec"]["containers"][0]["command"]
-        there = yaml.safe_load(text)["spec"]["containers"][0]["command"]
-        assert command == [component, *flags(component), *there[1:]]
-
-
-def test_the_way_back_from_half_way(place: Place) -> None:
-    place.run(selfhosting._SAVE)
-    (place.folder / "etc/manifests/kube-scheduler.yaml").unlink()
-    (place.folder / "etc/manifests/kube-apiserver.yaml").write_text("a checkpoint")
-    result = place.run(selfhosting._STATIC_AGAIN)
-    assert result.status == 0, result.output
-    assert SHARE in (place.folder / "etc/manifests/kube-scheduler.yaml").read_text()
-    assert SHARE in (place.folder / "etc/manifests/kube-apiserver.yaml").read_text()
-    # That one was not touched yet: it is as it was found.
-    assert (place.folder / "etc/manifests/kube-controller-manager.yaml").read_text() == MANIFESTS[
-        "kube-controller-manager"
-    ]
-
-
 def test_after_the_way_back_there_is_nothing_to_put_back(place: Place) -> None:
     assert place.run(selfhosting._STATIC_AGAIN).status == 0
     assert place.run(selfhosting._AS_FOUND).status == 0
