@@ -23,6 +23,7 @@ from kubedrill.api import (
     kubeadm_config,
     perform,
     scenario,
+    static_manifest,
     to_yaml,
     workload,
 )
@@ -160,7 +161,7 @@ def trials(kubelet: str, other: str) -> list[Trial]:
     ]
 
 
-@scenario(control_planes=1, workers=2)
+@scenario(control_planes=1, workers=2, reuse=False)
 def access(lab: Lab, *, guarded: bool = True) -> None:
     """Send forbidden requests: with a token, a kubelet's certificate, no credentials; find each one in the audit log.
 
@@ -168,8 +169,12 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
 
     In its negative control, a RoleBinding lets all nodes read Secrets.
     """
-    lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
     plane, (worker, other) = lab.control_planes()[0], lab.workers()[:2]
+    settings = lab.kubectl(
+        "get", "configmap", "--namespace=kube-system", "kubeadm-config", "-o", "jsonpath={.data.ClusterConfiguration}"
+    ).stdout
+    _require_no_clash(plane, settings)
+    lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
     lab.apply(*objects((worker.name, other.name)), *([] if guarded else [loose()]))
     workload.await_hello(lab, 1)
     lab.expect(
@@ -178,9 +183,6 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
         lambda pods: checks.pods_running(pods, 3),
         within=60,
     )
-    settings = lab.kubectl(
-        "get", "configmap", "--namespace=kube-system", "kubeadm-config", "-o", "jsonpath={.data.ClusterConfiguration}"
-    ).stdout
     lab.baseline(5)
 
     lab.say(f"switch on the audit log on {plane.name}: {POLICY} says which requests are logged to {LOG}")
@@ -343,9 +345,19 @@ def policy() -> dict[str, Any]:
     }
 
 
+def _require_no_clash(plane: Node, settings: str) -> None:
+    """Stop before the first change if the audit log would replace the user's own, or drop a setting."""
+    manifest = static_manifest.read(plane, COMPONENT)
+    for name, _ in manifest.flags:
+        if name.startswith("audit-"):
+            raise manifest.clash(name, "the drill needs an audit log of its own")
+    config_faults.require_no_edits(plane, COMPONENT, kubeadm_config.phase_config(settings, plane.name, plane.address))
+
+
 def audited(settings: str) -> str:
     """Return the ClusterConfiguration with an audit log for the API server."""
     flags = {"audit-policy-file": POLICY, "audit-log-path": LOG}
+    flags |= {"audit-log-maxsize": "100", "audit-log-maxbackup": "1"}
     cluster = yaml.safe_load(kubeadm_config.with_arguments(settings, "apiServer", flags))
     volume = {"name": "audit", "hostPath": FOLDER, "mountPath": FOLDER, "pathType": "Directory"}
     cluster["apiServer"]["extraVolumes"] = [*(cluster["apiServer"].get("extraVolumes") or []), volume]

@@ -35,7 +35,7 @@ COMMENT = "# written by kubedrill's drill\n"
 UNLABELLED = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
 
 
-@scenario(control_planes=1, workers=1)
+@scenario(control_planes=1, workers=1, reuse=False)
 def addon_manager(lab: Lab, *, managed: bool = True) -> None:
     """Put add-ons under a manager and change them by hand: it restores its manifests, and keeps users' settings.
 

@@ -25,6 +25,7 @@ from kubedrill.api import (
     pem_of,
     recovery,
     scenario,
+    static_manifest,
     to_yaml,
     workload,
 )
@@ -53,7 +54,7 @@ STATE = (
 )
 
 
-@scenario(control_planes=1, workers=1, etcd="stacked")
+@scenario(control_planes=1, workers=1, etcd="stacked", reuse=False)
 def certificates(lab: Lab, *, renewed: bool = True) -> None:
     """Let a control plane's certificates expire, renew those of all control planes in turn, and refuse a false CA.
 
@@ -272,19 +273,14 @@ def _restarted(lab: Lab, node: Node) -> None:
         )
 
 
-HEALTHY = {
-    "etcd": "curl --silent --fail --max-time 3 http://127.0.0.1:2381/readyz",
-    "kube-controller-manager": "curl --silent --fail --insecure --max-time 3 https://127.0.0.1:10257/healthz",
-    "kube-scheduler": "curl --silent --fail --insecure --max-time 3 https://127.0.0.1:10259/healthz",
-}
-
-
 def _healthy(node: Node, component: str, before: str) -> CheckResult:
     now = _output(node, f'crictl ps --quiet --name "^{component}$"')
-    answer = node.run(
-        ["sh", "-c", HEALTHY.get(component) or certificate_faults.serving(node.address)], check=False, show=False
-    )
-    return bool(now) and now != before and answer.status == 0, f"container {now[:12] or 'none'}, {answer.output[-120:]}"
+    if component == "kube-apiserver":  # its certificate must be valid, too
+        answer = node.run(["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False)
+        is_healthy, seen = answer.status == 0, answer.output
+    else:
+        is_healthy, seen = static_manifest.is_healthy(node, component)
+    return bool(now) and now != before and is_healthy, f"container {now[:12] or 'none'}, {seen[-120:]}"
 
 
 def _in_again(lab: Lab, node: Node, several: bool) -> None:

@@ -46,13 +46,13 @@ CERTIFICATES = (
 ALIVE = ("running", "paused", "restarting")
 
 
-@scenario(control_planes=1, workers=1, reuse=True)
+@scenario(control_planes=1, workers=1)
 def cold_restart(lab: Lab) -> None:
     """Shut all nodes down and start them, then cut their power: the same cluster comes back, with all its data."""
     run(lab)
 
 
-@scenario(control_planes=1, workers=1, slow=True, reuse=True)
+@scenario(control_planes=1, workers=1, slow=True)
 def cold_restart_engine(lab: Lab) -> None:
     """Like cold-restart, then stop and start Docker, too; refused if other containers are running."""
     run(lab, engine=True)

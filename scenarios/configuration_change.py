@@ -22,6 +22,7 @@ from kubedrill.api import (
     pod_faults,
     recovery,
     scenario,
+    static_manifest,
     targets,
     workload,
 )
@@ -51,14 +52,15 @@ PATIENCE = 90
 LOOK = 1.0
 
 
-@scenario(control_planes=3, workers=1)
+@scenario(control_planes=3, workers=1, reuse=False)
 def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     """Roll out a feature gate and a flag to the API servers, then an unknown flag; users notice neither.
 
     Its negative control changes all control planes at once instead of one after another.
     """
-    workload.run_hello(lab, 1)
     planes = lab.control_planes()
+    _require_no_clash(lab)
+    workload.run_hello(lab, 1)
     gate = _a_gate_that_is_off(lab)
     found, manifests = configuration(lab), {node.name: _sum(node) for node in planes}
     wanted = kubeadm_config.with_arguments(found, "apiServer", {"feature-gates": f"{gate}=true", **FLAG})
@@ -105,6 +107,17 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     lab.require_writes()
 
 
+def _require_no_clash(lab: Lab) -> None:
+    """Stop before the first change if the rollout would drop a setting of the user's, or overrule it."""
+    found = configuration(lab)
+    for node in lab.control_planes():
+        config = kubeadm_config.phase_config(found, node.name, node.address)
+        config_faults.require_no_edits(node, COMPONENT, config)
+        manifest = static_manifest.read(node, COMPONENT)
+        for flag in FLAG:
+            manifest.require_flag(flag, "", "the drill sets that flag itself")
+
+
 def _change(node: Node, wanted: str) -> Reconfigure:
     config = kubeadm_config.phase_config(wanted, node.name, node.address)
     return Reconfigure(node.name, COMPONENT, config, load_balancer=BALANCER)
@@ -144,10 +157,14 @@ def _healthy(lab: Lab, changed: list[Node], planes: list[Node]) -> None:
 def _differs(lab: Lab, node: Node, gate: str) -> None:
     """Check that kubeadm changed only the requested flags."""
     lab.command(f"diff /root/{COMPONENT}.yaml {MANIFESTS}/{COMPONENT}.yaml     (on {node.name})")
-    lines = _diff(node)
-    flags = {f"--feature-gates={gate}=true", *(f"--{name}={value}" for name, value in FLAG.items())}
-    only = {line.removeprefix(">").strip().removeprefix("- ") for line in lines if line[:1] in "<>"}
-    lab.require(f"{node.name}: kubeadm changed these flags, and nothing else", only == flags, "; ".join(sorted(only)))
+    saved = node.run(["sh", "-c", f"cat $(ls -tr {pod_faults.REMOVED}/{COMPONENT}.*.yaml | head -1)"], show=False)
+    old, new = static_manifest.Manifest(COMPONENT, saved.stdout), static_manifest.read(node, COMPONENT)
+    changed = {name for name, _ in set(old.flags) ^ set(new.flags)}
+    lab.require(
+        f"{node.name}: kubeadm changed these flags, and no others",
+        changed == {"feature-gates", *FLAG} and f"{gate}=true" in new.flag("feature-gates"),
+        "; ".join(f"--{name}={new.flag(name)}" for name in sorted(changed)),
+    )
 
 
 def _in_force(lab: Lab, gate: str) -> None:
@@ -253,14 +270,6 @@ def _last_words(node: Node) -> str:
 
 def _sum(node: Node) -> str:
     return node.run(["sha256sum", f"{MANIFESTS}/{COMPONENT}.yaml"], show=False).stdout.split()[0]
-
-
-def _diff(node: Node) -> list[str]:
-    """Compare the manifest with the copy that was saved first."""
-    saved = node.run(
-        ["sh", "-c", f"ls -t {pod_faults.REMOVED}/{COMPONENT}.*.yaml | tail -1"], show=False
-    ).stdout.strip()
-    return node.run(["diff", saved, f"{MANIFESTS}/{COMPONENT}.yaml"], check=False, show=False).stdout.splitlines()
 
 
 def _itself(verdict: CheckResult) -> CheckResult:

@@ -27,7 +27,6 @@ _DATA = "/data/written"
     workers=2,
     extraArgs={"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}},
     prefers=["extraArgs"],
-    reuse=True,
 )
 def database_node(lab: Lab, *, volume: bool = True) -> None:
     """Kill the node of a database: its pod cannot move, because its volume cannot; with the node, all data is back.

@@ -20,7 +20,7 @@ from kubedrill.api import (
 )
 
 
-@scenario(workers=2, shared=True, reuse=True)
+@scenario(workers=2, shared=True)
 def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s") -> None:
     """Drain a worker under load, within a PodDisruptionBudget: no request may fail, and the budget must hold.
 

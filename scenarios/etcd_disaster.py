@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
@@ -23,7 +22,9 @@ from kubedrill.api import (
     network,
     perform,
     recovery,
+    require_no_clash,
     scenario,
+    static_manifest,
     workload,
 )
 
@@ -39,7 +40,7 @@ JOINS = GONE + 10
 API_SERVER = 8
 
 
-@scenario(control_planes=3, workers=1)
+@scenario(control_planes=3, workers=1, reuse=False)
 def etcd_disaster(lab: Lab, *, stale: bool = False) -> None:
     """Destroy a member of etcd and replace it; then destroy two of three, and restore a snapshot that is too old.
 
@@ -47,8 +48,9 @@ def etcd_disaster(lab: Lab, *, stale: bool = False) -> None:
 
     In its negative control, the snapshot is older than its owner believes.
     """
-    workload.run_hello(lab, 1)
     members = etcd.etcd_nodes(lab.cluster.nodes)
+    require_no_clash(lab.cluster, *map(LoseMember, names(members)))
+    workload.run_hello(lab, 1)
     lab.baseline(8)
     _member_lost(lab, members[-1])
     one_lost = lab.span()
@@ -96,9 +98,10 @@ def _member_lost(lab: Lab, victim: Node) -> None:
 
 def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
     survivor, others = members[0], members[1:]
-    lab.command(f"etcdctl snapshot save {etcd_faults.SNAPSHOT}     (on {survivor.name})")
+    data, snapshot = etcd_faults.data_of(survivor).on_node, etcd_faults.snapshot_of(survivor)
+    lab.command(f"etcdctl snapshot save {snapshot}     (on {survivor.name})")
     with lab.fault(EtcdSnapshot(survivor.name)):
-        saved = json.loads(_etcd(survivor, etcd.ETCDUTL, f"snapshot status {etcd_faults.SNAPSHOT} -w json"))
+        saved = etcd_faults.snapshot_status(survivor)
         revision = int(saved["revision"])
         lab.say(f"the snapshot holds revision {revision}; {saved['totalSize'] / 1e6:.1f} MB")
         lab.hold(5)
@@ -111,14 +114,14 @@ def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
             lab.expect("writes stop", _silent(lab, "api-write"), _at_least(3), within=30, predicted=3)
             lab.say(f"{survivor.name} has all data, but alone it has no quorum: nothing can be read or written")
             lab.command(
-                f"etcdutl snapshot restore {etcd_faults.SNAPSHOT} --data-dir /var/lib/etcd/new --name {survivor.name} "
+                f"etcdutl snapshot restore {snapshot} --data-dir {data}/new --name {survivor.name} "
                 f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} --bump-revision {BUMP} "
                 "--mark-compacted"
             )
-            lab.command(f"mv /var/lib/etcd/new/member /var/lib/etcd/     (on {survivor.name}, with etcd stopped)")
+            lab.command(f"mv {data}/new/member {data}/     (on {survivor.name}, with etcd stopped)")
             restored = Restored(revision, lab.from_now())
-            for action in etcd_faults.restore(lab.cluster, survivor.name, names(others)):
-                perform.mend(lab.cluster, action)
+            for command in etcd_faults.restore(lab.cluster, survivor.name, names(others)):
+                perform.mend(lab.cluster, command)
             recovery.await_answer(
                 lab,
                 f"writes succeed: {survivor.name} is a cluster with one member",
@@ -162,8 +165,8 @@ def members_in(manifest: str) -> set[str]:
 
     A member that had not started when the manifest was written is listed by its ID.
     """
-    found = re.search(r"--initial-cluster=(\S+)", manifest)
-    return {part.partition("=")[0] for part in found[1].split(",")} if found else set()
+    listed = static_manifest.Manifest("etcd", manifest).flag("initial-cluster")
+    return {part.partition("=")[0] for part in listed.split(",") if part}
 
 
 def _etcd(node: Node, program: str, arguments: str) -> str:

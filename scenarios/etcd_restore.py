@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-
 from kubedrill.api import (
     CheckResult,
     EtcdSnapshot,
@@ -16,6 +14,7 @@ from kubedrill.api import (
     etcd_faults,
     names,
     recovery,
+    require_no_clash,
     scenario,
 )
 
@@ -29,9 +28,10 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
     What was written in these seconds is lost. Its negative control restores without a higher revision.
     """
     first, *others = etcd.etcd_nodes(lab.cluster.nodes)
+    restore = RestoreSnapshot(first.name, tuple(names(others)), bump)
+    require_no_clash(lab.cluster, restore)
     with check_controllers(lab) as controllers, lab.fault(EtcdSnapshot(first.name)):
-        status = first.run(["sh", "-c", f"{etcd.ETCDUTL} snapshot status {etcd_faults.SNAPSHOT} -w json"], show=False)
-        revision = int(json.loads(status.stdout)["revision"])
+        revision = int(etcd_faults.snapshot_status(first)["revision"])
 
         def resolve() -> dict[str, str]:
             return controllers.built_in.resolve(FORGOTTEN)
@@ -50,8 +50,8 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
             lambda answers: (bool(answers) and all(answers.values()), str(answers)),
         )
         flags = f" --bump-revision {etcd_faults.BUMP} --mark-compacted" if bump else ""
-        lab.command(f"etcdutl snapshot restore {etcd_faults.SNAPSHOT}{flags}     (on {first.name})")
-        with lab.fault(RestoreSnapshot(first.name, tuple(names(others)), bump), role="has the snapshot"):
+        lab.command(f"etcdutl snapshot restore {etcd_faults.snapshot_of(first)}{flags}     (on {first.name})")
+        with lab.fault(restore, role="has the snapshot"):
             restored = lab.now()  # the restore is the undo, so it is finished even after Ctrl-C
         recovery.await_api(lab, within=120, predicted=10)
         forgets = Reaction("a Service that the snapshot lacks stops resolving", lambda _: None, is_forgotten)

@@ -4,13 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.api import CheckResult, Fault, FillDisk, Lab, LeftOut, PodSnapshot, checks, scenario, workload
-
-# etcd's file has holes, and etcd exits if a write into a hole finds no free block. An external etcd has its file on
-# another node.
-ALLOCATE = (
-    'file=/var/lib/etcd/member/snap/db; [ ! -e "$file" ] || fallocate --length "$(stat --format %s "$file")" "$file"'
+from kubedrill.api import (
+    CheckResult,
+    Fault,
+    FillDisk,
+    Lab,
+    LeftOut,
+    PodSnapshot,
+    checks,
+    etcd,
+    scenario,
+    static_manifest,
+    workload,
 )
+
+# etcd's file has holes, and etcd exits if a write into a hole finds no free block.
+ALLOCATE = 'fallocate --length "$(stat --format %s "$1")" "$1"'
 
 
 @scenario(workers=0, provider="vagrant")
@@ -28,7 +37,9 @@ def full_disk(lab: Lab, *, healed: bool = True) -> None:
     # No pod samples from inside: it would write its log to the disk that is going to be full.
     lab.baseline(4, inside=None)
     fill: Fault = FillDisk(leader.name)
-    leader.run(["sh", "-c", ALLOCATE], timeout=60)
+    if manifest := static_manifest.find(leader, "etcd"):  # an external etcd has its file on another node
+        file = f"{etcd.DataDirectory.of(manifest).on_node}/member/snap/db"
+        leader.run(["sh", "-c", ALLOCATE, "sh", file], timeout=60)
     with lab.fault(fill if healed else LeftOut(fill)):
         left = leader.run(["df", "--output=avail", "/var/lib"], timeout=60).stdout.split()[-1]
         lab.require("the disk is full", left == "0", f"{left} KiB available")

@@ -39,7 +39,7 @@ DEAD_SERVER = (
 DEAD_MEMBER = f"fare no better here: for {GIVE_UP} s, each API server sends every third request to the dead member"
 
 
-@scenario(control_planes=3, workers=2, reuse=True)
+@scenario(control_planes=3, workers=2)
 def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     """Kill the control-plane node that leads etcd, then two nodes at once: no acknowledged write may be lost.
 

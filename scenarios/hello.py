@@ -8,7 +8,7 @@ import json
 from kubedrill.api import Fault, Lab, PodSnapshot, scenario, workload
 
 
-@scenario(workers=1, shared=True, reuse=True)
+@scenario(workers=1, shared=True)
 def hello(lab: Lab, *, broken: Fault | None = None) -> None:
     """Deploy hello; its pods must reach each other across nodes, the API and the Service, and resolve names.
 

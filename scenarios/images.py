@@ -61,7 +61,7 @@ class Pod:
     ready: bool
 
 
-@scenario(workers=2, builds=[push.COMPONENT], reuse=True)
+@scenario(workers=2, builds=[push.COMPONENT])
 def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
     """Roll out a version whose image no node can pull; the old version must serve until the image is loaded.
 

@@ -29,7 +29,7 @@ TOLERATE = 5
 DEAD = 5
 
 
-@scenario(workers=1, hollow=1000, reuse=True)
+@scenario(workers=1, hollow=1000)
 def many_nodes(lab: Lab, *, tolerate: int = TOLERATE) -> None:
     """Run a thousand pods on a thousand hollow nodes, then let five nodes die: their pods are replaced on others.
 

@@ -48,7 +48,7 @@ TENANTS = (
 )
 
 
-@scenario(workers=2, nodes={"worker": {"memory": "1Gi"}}, prefers=["nodes"], reuse=True)
+@scenario(workers=2, nodes={"worker": {"memory": "1Gi"}}, prefers=["nodes"])
 def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
     """Fill the memory of a worker; the kubelet must evict its pods in the order of QoS and priority.
 

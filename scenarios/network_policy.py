@@ -13,7 +13,7 @@ _LOOK_UP = ["dig", "+time=2", "+tries=1", "kubernetes.default.svc.cluster.local"
 _DIG_TIMED_OUT = 9
 
 
-@scenario(workers=2, kernel=["nfqueue"], reuse=True)
+@scenario(workers=2, kernel=["nfqueue"])
 def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
     """Forbid all traffic in a namespace, then allow names and one kind of client: only that client gets a response.
 

@@ -29,13 +29,13 @@ TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
 DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{DEFAULT_GRACE}s"}}
 
 
-@scenario(workers=2, shared=True, extraArgs=TUNED, prefers=["extraArgs"], reuse=True)
+@scenario(workers=2, shared=True, extraArgs=TUNED, prefers=["extraArgs"])
 def node_failure(lab: Lab) -> None:
     """Kill a worker; its pods must be replaced on another node in the time that the settings predict."""
     run(lab, grace=recovery.node_grace(lab), tolerate=TOLERATE)
 
 
-@scenario(workers=2, slow=True, extraArgs=DEFAULTS, prefers=["extraArgs"], reuse=True)
+@scenario(workers=2, slow=True, extraArgs=DEFAULTS, prefers=["extraArgs"])
 def node_failure_default(lab: Lab) -> None:
     """Kill a worker of a cluster with Kubernetes' defaults: replacing its pods takes about six minutes."""
     run(lab, grace=recovery.node_grace(lab), tolerate=DEFAULT_TOLERATE)

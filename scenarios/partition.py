@@ -67,7 +67,7 @@ class Try:
 # that is cut off. The connections to that member work, so etcd's client neither leaves it nor repeats a write
 # elsewhere: it takes the members in turn, and knows nothing of leaders (https://github.com/etcd-io/etcd/issues/8673).
 # Such a cluster does not go on as this one must.
-@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["nft_rt"], reuse=True)
+@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["nft_rt"])
 def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     """Cut etcd's leader off from the other two, in three ways; the minority must acknowledge nothing.
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from kubedrill.api import DropForward, Fault, Lab, names, scenario, workload
 
 
-@scenario(workers=2, kernel=["iptables"], reuse=True)
+@scenario(workers=2, kernel=["iptables"])
 def pod_network(lab: Lab) -> None:
     """Let the workers' FORWARD chain drop packets: pods on different nodes lose contact, while all nodes stay Ready."""
     run(lab, DropForward(tuple(names(lab.workers()))))

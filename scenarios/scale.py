@@ -41,7 +41,7 @@ EVERY = 0.2
 WORKER, PLANE, BALANCER, LEAVES = 6, 25, 15, 10
 
 
-@scenario(control_planes=1, workers=1)
+@scenario(control_planes=1, workers=1, reuse=False)
 def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     """Grow to three control planes and three workers and shrink back: no failed request, no lost write.
 

@@ -21,6 +21,7 @@ from kubedrill.api import (
     loadbalancer,
     names,
     recovery,
+    require_no_clash,
     retry,
     scenario,
     to_yaml,
@@ -44,13 +45,13 @@ LOOK_EACH = 1.0
 LOOK_API = 0.5
 
 
-@scenario(control_planes=3, workers=1)
+@scenario(control_planes=3, workers=1, reuse=False)
 def selfhosting(lab: Lab) -> None:
     """Move the control plane to DaemonSets, restart it, boot it cold, move it back; only that boot stops the API."""
     run(lab)
 
 
-@scenario(control_planes=1, workers=1)
+@scenario(control_planes=1, workers=1, reuse=False)
 def selfhosting_single(lab: Lab) -> None:
     """Like selfhosting, with a single control plane: its API is down only while its one API server restarts."""
     run(lab)
@@ -58,12 +59,14 @@ def selfhosting_single(lab: Lab) -> None:
 
 def run(lab: Lab, *, checkpoint: bool = True) -> None:
     """Run the drill. Its negative control removes the checkpoint before the cold boot."""
-    workload.run_hello(lab, 2, spread=False)
     planes = names(lab.control_planes())
     several = len(planes) > 1
+    move = SelfHosted(tuple(planes), "load-balancer" if several else "")
+    require_no_clash(lab.cluster, move)
+    workload.run_hello(lab, 2, spread=False)
     # Ten requests a second on each probe would take half of the CPU time that starting components have on two cores.
     lab.baseline(5, every=0.5)
-    with lab.fault(SelfHosted(tuple(planes), "load-balancer" if several else "")):
+    with lab.fault(move):
         began = lab.from_now()
         lab.say(
             f"switch on the checkpoint, which starts components when the API is down: systemctl enable --now {TIMER}"
@@ -299,7 +302,7 @@ def _static_again(lab: Lab, planes: Sequence[str]) -> None:
 
 def _without_checkpoints(lab: Lab, planes: Sequence[str], *, within: float) -> None:
     """Check that no component runs from a checkpoint: the DaemonSets' pods have taken over."""
-    find = f"ls {MANIFESTS} | grep -v -x etcd.yaml"
+    find = f"ls {MANIFESTS} | grep -x -E '({'|'.join(hosted.COMPONENTS)})[.]yaml'"
     lab.expect(
         "no component runs from a checkpoint any more",
         lambda: [lab.node(name).run(["sh", "-c", find], check=False, show=False).stdout.split() for name in planes],

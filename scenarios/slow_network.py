@@ -33,7 +33,7 @@ LASTS = 6
 _PINGS = 50
 
 
-@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["delay"], reuse=True)
+@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["delay"])
 def slow_network(lab: Lab, *, healed: bool = True) -> None:
     """Delay packets between nodes, to a Service, and from etcd's leader, ever longer until etcd elects another.
 

@@ -74,7 +74,7 @@ class Cutting(Console):
             yield
 
 
-@scenario(control_planes=1, workers=1, kubernetes=versions.PREVIOUS)
+@scenario(control_planes=1, workers=1, kubernetes=versions.PREVIOUS, reuse=False)
 def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     """Upgrade all nodes to the next Kubernetes version, interrupted half-way and resumed: no failed request.
 

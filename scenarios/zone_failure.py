@@ -35,7 +35,6 @@ REPLICAS = 3
     extraArgs=TUNED,
     prefers=["extraArgs", "zones", "workers"],
     kernel=["nft_rt"],
-    reuse=True,
 )
 def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     """Cut a zone off, then cut its power; an application that is spread over zones must survive both.

@@ -53,7 +53,7 @@ class Scenario:
     prefers: tuple[str, ...] = ()
     controllers: bool = False
     kernel: tuple[str, ...] = ()
-    reuse: bool = False
+    reuse: bool = True
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
@@ -119,7 +119,7 @@ def scenario(
     prefers: Sequence[str] = (),
     controllers: bool = False,
     kernel: Sequence[str] = (),
-    reuse: bool = False,
+    reuse: bool = True,
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Declare a drill.
@@ -134,18 +134,16 @@ def scenario(
         prefers: keys of `settings` that a new cluster gets, but that the drill can do without on the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.
         kernel: what its faults need of the nodes' kernel. Without that, the drill does not start.
-        reuse: whether the drill may take a running cluster that the user has not named. It must
-            neither lose writes nor change the control plane's settings then.
+        reuse: whether the drill may take a running cluster that the user has not named. False if it
+            can lose writes, or changes the control plane's settings, as drills of controllers do.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
 
     Raises:
-        ValueError: `kernel` names an unknown need, or a drill of controllers has `reuse`.
+        ValueError: `kernel` names an unknown need.
     """
     from kubedrill.faults.needs import declared  # slow to import, and pytest always loads this module
 
     of_kernel = declared(kernel)
-    if reuse and controllers:
-        raise ValueError("a drill of controllers changes the API server's flags: leave out `reuse`")
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
         title, _, text = (body.__doc__ or "").strip().partition("\n")
@@ -163,7 +161,7 @@ def scenario(
             prefers=tuple(prefers),
             controllers=controllers,
             kernel=of_kernel,
-            reuse=reuse,
+            reuse=reuse and not controllers,
         )
 
     return declare

@@ -276,7 +276,7 @@ class Lab:
                     self.rollbacks.prepare(fault)
                     start = self.now()
                     with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
-                        entry = stack.enter_context(inject(fault, self.computers, self._journal))
+                        entry = stack.enter_context(inject(fault, self.computers, self._journal, note=self.note))
                     began.append((fault, entry, start))
                     self._narrator.step(f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault")
                 self._reference = self.now()
@@ -295,6 +295,7 @@ class Lab:
 
         If this process is killed, `invoke heal` runs the same undo from `whole`.
         """
+        self.rollbacks.require_consent(whole)
         with going_back(whole, self._journal, back), self.rollbacks.watching(whole):
             yield
 

@@ -86,7 +86,7 @@ class DrillItem(pytest.Item):
 
     def _run(self) -> None:
         from kubedrill.faults.errors import Unsupported
-        from kubedrill.scenario import runner
+        from kubedrill.scenario import consent, runner
         from kubedrill.scenario import settings as words
 
         pool: Pool = self.session.stash[_POOL]
@@ -120,7 +120,8 @@ class DrillItem(pytest.Item):
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
         try:
             slow = self.config.getoption("--drill-slow")
-            run, folder = runner.run(self.drill, cluster, pool.console, slow=slow, watching=self._watching())
+            drill = self.drill if self.config.getoption("--drill-cluster") else consent.guarded(self.drill)
+            run, folder = runner.run(drill, cluster, pool.console, slow=slow, watching=self._watching())
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error
         except KubedrillError as error:  # not from the drill itself: `runner.run` turns those into a verdict

@@ -61,6 +61,8 @@ class Rollbacks:
 
     def __init__(self, lab: _RestoringLab) -> None:
         self._lab = lab
+        # Raises if the user has not allowed such a change of this cluster: see consent.py.
+        self.require_consent: Callable[[Fault | ClusterUndo], None] = lambda _: None
         self._at_snapshot: Inventory | None = None
         self._rollbacks: list[_Rollback] = []
 
@@ -68,6 +70,7 @@ class Rollbacks:
         """Record the user's objects if the next fault saves or restores etcd."""
         if isinstance(fault, LeftOut):
             fault = fault.fault
+        self.require_consent(fault)
         if self._lab.shared:  # such a cluster refuses these faults
             return
         if isinstance(fault, EtcdSnapshot):

@@ -64,7 +64,7 @@ def _explain_event() -> str:
         "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
         "list": "list the drills and what they need",
-        "name": "cluster to run on (default: $KUBEDRILL_NAME, else a new one; some drills reuse one that fits)",
+        "name": "cluster to run on (default: $KUBEDRILL_NAME, else one that fits and may be reused, else a new one)",
         "from_checkpoint": "restore the cluster of --name to this checkpoint before each drill",
         "fresh": "create a new cluster, even if an existing one fits",
         "keep": "keep the cluster that was created for the drills",

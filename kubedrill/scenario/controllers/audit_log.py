@@ -16,7 +16,7 @@ from urllib.parse import parse_qs, urlsplit
 from kubedrill.application.omissions import join_some
 from kubedrill.errors import TimedOut
 from kubedrill.faults import api_server, perform
-from kubedrill.faults.injection import inject
+from kubedrill.faults.injection import inject, require_no_clash
 from kubedrill.faults.journal import Journal
 from kubedrill.kube import namespaces
 from kubedrill.kube.network import API_PORT
@@ -29,8 +29,13 @@ from kubedrill.system.wait import CheckResult
 KUBELET = "kubelet"
 _PURPOSE = "watches"
 _LOG = f"{api_server.name_directory(_PURPOSE)}/audit.log"
-_HAS_POLICY = "--audit-policy-file"
-_FLAGS = (f"{_HAS_POLICY}={api_server.name_directory(_PURPOSE)}/file", f"--audit-log-path={_LOG}")
+_FLAGS = (
+    f"--audit-policy-file={api_server.name_directory(_PURPOSE)}/file",
+    f"--audit-log-path={_LOG}",
+    # A killed drill leaves the log on. It then takes at most twice this size, in megabytes.
+    "--audit-log-maxsize=100",
+    "--audit-log-maxbackup=1",
+)
 # The log has no content of any object: https://kubernetes.io/docs/tasks/debug/debug-cluster/audit/
 _POLICY = {
     "apiVersion": "audit.k8s.io/v1",
@@ -163,14 +168,14 @@ def switch_on(lab: Lab) -> Iterator[None]:
         yield
         return
     nodes = tuple(names(lab.control_planes()))
+    change = api_server.ApiServerFlags(nodes, _PURPOSE, _FLAGS, json.dumps(_POLICY), "audit-")
+    lab.rollbacks.require_consent(change)
+    require_no_clash(lab.cluster, change)
     before = lab.read(partial(_count_watches, lab))
     lab.say("restarting the API server with an audit log, which tells who watches what")
     with contextlib.ExitStack() as undoing, contextlib.ExitStack() as stack:
         journal = Journal.of(lab.cluster.spec.name)
-        change = api_server.ApiServerFlags(
-            nodes, _PURPOSE, _FLAGS, json.dumps(_POLICY), _HAS_POLICY
-        )
-        stack.enter_context(inject(change, lab.cluster, journal))
+        stack.enter_context(inject(change, lab.cluster, journal, note=lab.note))
         try:
             with live_line.running("the API server to restart"):
                 for node in nodes:

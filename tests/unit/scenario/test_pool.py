@@ -23,11 +23,9 @@ from kubedrill.system.locks import only_one
 TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
 # Not names of this module: nothing may ever take them for drills to be run.
 DRILLS = SimpleNamespace(
-    small=Scenario("small", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2}, reuse=True),
-    large=Scenario("large", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2}, reuse=True),
-    special=Scenario(
-        "special", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, "extraArgs": TUNED}, reuse=True
-    ),
+    small=Scenario("small", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2}),
+    large=Scenario("large", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2}),
+    special=Scenario("special", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, "extraArgs": TUNED}),
 )
 
 
@@ -95,11 +93,11 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
 
 
 class TestUnasked:
-    def test_a_drill_that_declares_nothing_leaves_running_clusters_alone(
+    def test_a_drill_without_reuse_leaves_running_clusters_alone(
         self, machine: Machine, capsys: pytest.CaptureFixture[str]
     ) -> None:
         machine.has("lab")
-        drill = scenario()(lambda _: None)
+        drill = scenario(reuse=False)(lambda _: None)
         clusters = Pool()
         clusters.cluster(DRILLS.small)
         taken = [clusters.cluster(drill).spec.name for _ in range(2)]
@@ -108,15 +106,13 @@ class TestUnasked:
         assert Pool(name="lab").cluster(drill).spec.name == "lab"
 
     def test_a_drill_of_controllers_cannot_reuse_a_cluster(self) -> None:
-        with pytest.raises(ValueError, match="changes the API server's flags"):
-            scenario(controllers=True, reuse=True)
+        assert not scenario(controllers=True)(lambda _: None).reuse
 
-    def test_the_manual_lists_the_drills_that_reuse_a_cluster(self) -> None:
-        reusing = {drill.name for drill in discovery.drills(discovery.own()) if drill.reuse}
+    def test_the_manual_lists_the_drills_that_create_their_cluster(self) -> None:
+        creating = {drill.name for drill in discovery.drills(discovery.own()) if not drill.reuse}
         manual = (paths.repository() / "docs" / "drill-reference.md").read_text()
-        listed = manual.partition("reuse a running cluster that fits:\n")[2].splitlines()[0]
-        assert set(re.findall("`(.*?)`", listed)) == reusing
-        assert reusing.isdisjoint({"etcd-restore", "etcd-disaster", "upgrade", "access"})
+        listed = manual.partition("unless you name one:\n")[2].splitlines()[0]
+        assert set(re.findall("`(.*?)`", listed)) == creating
 
 
 class TestWhich:

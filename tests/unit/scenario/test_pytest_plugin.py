@@ -301,7 +301,7 @@ class TestPool:
     def test_services_of_the_user_need_a_named_cluster(
         self, pytester: pytest.Pytester, fakes: Fakes, flags: list[str]
     ) -> None:
-        write(pytester, scenarios__a=drills(one="passed"))
+        write(pytester, scenarios__a=drills(one="passed").replace("@scenario(", "@scenario(reuse=False, "))
         watching = Watching((own_service.of_service("shop/web:80/", "", (), ""),))
         result = pytester.runpytest("scenarios", f"--drill-watching={watching.dumps()}", *flags)
         assert fakes.clusters == (["one"] if flags else [])

@@ -22,7 +22,7 @@ from kubedrill.scenario.pool import Pool
 from kubedrill.system.shell import Result
 
 ALL = ("NF_TABLES", "NFT_CT", "NETFILTER_XT_TARGET_NFQUEUE", "INET_DIAG_DESTROY")
-DRILL = Scenario("closing", "", "", lambda _: None, kernel=("close_sockets",), reuse=True)
+DRILL = Scenario("closing", "", "", lambda _: None, kernel=("close_sockets",))
 
 
 class Host:

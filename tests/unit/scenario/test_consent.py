@@ -1,0 +1,50 @@
+"""A drill that has not declared `reuse=False` cannot roll back or reconfigure a cluster that nobody named."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from kubedrill import api
+from kubedrill.faults.model import PutBack
+from kubedrill.scenario import consent, discovery, scenario
+from kubedrill.scenario.rollbacks import Rollbacks
+
+RESTORE = api.RestoreSnapshot("control-plane-1", ())
+
+
+def play(cluster: str, change: Any) -> None:
+    lab: Any = SimpleNamespace(cluster=SimpleNamespace(spec=SimpleNamespace(name=cluster)), shared=True)
+    lab.rollbacks = Rollbacks(lab)
+
+    def body(lab: Any) -> None:
+        if isinstance(change, PutBack):
+            lab.rollbacks.require_consent(change)
+        else:
+            lab.rollbacks.prepare(change)
+
+    consent.guarded(scenario()(body)).body(lab)
+
+
+@pytest.mark.parametrize("change", [RESTORE, api.LeftOut(RESTORE), api.SelfHosted(("a",)), PutBack("before")], ids=str)
+def test_it_is_refused_on_a_cluster_of_the_user(change: Any) -> None:
+    with pytest.raises(api.FaultRefused, match=r"(?s)--name lab.*--fresh"):
+        play("lab", change)
+    play("drill-4711-1", change)
+
+
+def test_other_faults_run_there_as_before() -> None:
+    play("lab", api.KillNode("worker-1"))
+
+
+def test_our_own_drills_get_a_cluster_instead() -> None:
+    names = "|".join(kind.__name__ for kind in (*consent.NEED_A_NAME, api.RestoreSnapshot, api.check_controllers))
+    for drill in discovery.drills(discovery.own()):
+        source = Path(inspect.getfile(drill.body)).read_text()
+        changes = re.search(rf"\b({names}|manager\.change)\(", source)
+        assert drill.reuse == (not changes), drill.name
