@@ -33,6 +33,7 @@ class ManageAddOns(HasWays):
         managed: False applies the manifests once and starts no manager: for a negative control.
     """
 
+    needs_consent = True
     control_planes: tuple[Place, ...]
     files: tuple[tuple[str, str], ...]
     found: str

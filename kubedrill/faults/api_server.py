@@ -39,6 +39,7 @@ class ApiServerFlags(OnNodes):
             'audit-', since those would change what `flags` do.
     """
 
+    needs_consent = True
     name = Text("restart the API for {self.purpose}")
     sentence = Text("restart the API server of {self.subject} with flags for {self.purpose}")
     safe_fields = ("purpose",)

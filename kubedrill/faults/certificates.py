@@ -42,12 +42,14 @@ _LONG = f"""long() {{
 # Takes from the archive $1 each certificate that expires soon, after its key. All other files may be newer on purpose.
 _RESTORE_SHORT = f"""restore_short() {{
     for f in $(tar -tf "$1" | grep -E '[.](crt|conf)$'); do
-        case $f in
-        *.crt) openssl x509 -checkend {_SOON} -noout -in {_HOME}/$f >/dev/null && continue
-            if tar -tf "$1" "${{f%.crt}}.key" >/dev/null 2>&1; then tar -C {_HOME} -xpf "$1" "${{f%.crt}}.key"; fi;;
-        *) sed -n 's/^ *client-certificate-data: //p' {_HOME}/$f | base64 -d |
-            openssl x509 -checkend {_SOON} -noout >/dev/null && continue;;
-        esac
+        key=${{f%.crt}}.key
+        if [ "${{f%.conf}}" != "$f" ]; then
+            sed -n 's/^ *client-certificate-data: //p' {_HOME}/$f | base64 -d |
+                openssl x509 -checkend {_SOON} -noout >/dev/null && continue
+        else
+            openssl x509 -checkend {_SOON} -noout -in {_HOME}/$f >/dev/null && continue
+            if tar -tf "$1" "$key" >/dev/null 2>&1; then tar -C {_HOME} -xpf "$1" "$key"; fi
+        fi
         tar -C {_HOME} -xpf "$1" "$f"
     done
 }}"""
@@ -68,6 +70,7 @@ class RenewCertificates(OnNode):
             so in any case.
     """
 
+    needs_consent = True
     name = "renew certificates"
     sentence = Text("renew the certificates of {self.node}")
     config: str

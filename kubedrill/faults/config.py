@@ -126,6 +126,7 @@ class Reconfigure(OnNode):
             the undo does so in any case.
     """
 
+    needs_consent = True
     name = Text("reconfigure {self.component}")
     sentence = Text("rewrite the manifest of {self.component} on {self.node}")
     component: str

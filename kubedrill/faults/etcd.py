@@ -109,6 +109,7 @@ class EtcdSnapshot(OnNode):
 class LoseMember(OnNode):
     """A member of etcd whose data is destroyed. The undo replaces it with a new member."""
 
+    needs_consent = True
     name = "lose etcd member"
     sentence = Text("destroy the data of etcd on {self.node}")
 
@@ -135,6 +136,7 @@ class LoseQuorum(Described):
         bump: whether the restored store gets a higher revision, as it should.
     """
 
+    needs_consent = True
     name = "lose etcd quorum"
     sentence = Text("destroy the data of etcd on {self.subject}: {self.survivor} alone has no quorum")
     survivor: Place

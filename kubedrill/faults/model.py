@@ -95,6 +95,7 @@ Check = StateIs | Command | RunsAsWritten
 class PutBack:
     """Undo of a whole cluster: restore a checkpoint, then remove the checkpoint."""
 
+    needs_consent = True
     checkpoint: str
 
     def __str__(self) -> str:
@@ -105,6 +106,7 @@ class PutBack:
 class ShrinkBack:
     """Undo of a whole cluster: remove nodes until the cluster has its old size."""
 
+    needs_consent = True
     control_planes: int
     workers: int
 

@@ -89,6 +89,7 @@ class SelfHosted(OnNodes):
             API server. A kubelet that must first start its own API server has to reach another one.
     """
 
+    needs_consent = True
     name = "selfhosting"
     sentence = Text("move the control plane of {self.subject} to DaemonSets")
     load_balancer: str = ""

@@ -58,8 +58,9 @@ def held(path: Path) -> Iterator[None]:
             except filelock.Timeout:
                 return lock
             except PermissionError:
-                # kubectl's lock has no permissions at all, so only root can read whose it is.
-                if not os.path.lexists(lock.lock_file):
+                # kubectl's lock has no permissions at all, so only root can read whose it is. It may be gone by now.
+                directory = Path(lock.lock_file).parent
+                if not os.path.lexists(lock.lock_file) and not os.access(directory, os.W_OK | os.X_OK):
                     raise
                 return lock
         return None

@@ -25,7 +25,7 @@ def box(tmp_path: Path) -> Iterator[Path]:
     """Name of a box file for this test alone. Vagrant's and libvirt's copies of the box are removed afterwards."""
     file = tmp_path / f"kubedrill-test-{os.getpid()}.box"
     yield file
-    shell.run(["vagrant", "box", "remove", "--force", file.stem], check=False)
+    shell.run(["vagrant", "box", "remove", "--force", file.stem], cwd=tmp_path, check=False)
     for volume in libvirtd.IMAGES.glob(f"{file.stem}_*"):
         volume.unlink()
     Virsh().refresh()

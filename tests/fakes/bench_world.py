@@ -10,6 +10,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import kubeadm_manifests
 import pytest
 
 from kubedrill.bench import application, measure, user_commands
@@ -17,6 +18,7 @@ from kubedrill.bench.user_commands import Fresh
 from kubedrill.errors import CommandFailed
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
+from kubedrill.providers import text_files
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
@@ -74,6 +76,8 @@ class Place:
         if argv[0] == "ps":
             name = argv[2]
             return Result(1, "", "") if name in self.silent else Result(0, f"{1024 * len(name)}\n", "")
+        if text_files.READ in argv:
+            return kubeadm_manifests.as_read(kubeadm_manifests.of("a", "172.28.0.11"))
         if argv[0] == "du":
             return Result(0, "40\t/var/lib/etcd/member/snap/db\n", "")
         if "disk" in self.silent:

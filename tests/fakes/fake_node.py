@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import io
 import re
 import tarfile
@@ -150,7 +149,7 @@ class FakeNode:
         """A control plane without manifests has those of kubeadm."""
         files = {path: stored.content for path, stored in self.disk.items()}
         if self.role in ("control-plane", "etcd") and not any("/manifests/" in path for path in files):
-            files |= kubeadm_manifests.of(self.name, self.address)
+            files |= kubeadm_manifests.of(self.name, self.address, self.provider.static_pods)
         return files
 
     def command_line(self, call: Call) -> Result | None:
@@ -167,8 +166,7 @@ class FakeNode:
             return None
         files = self._files()
         wanted = [path for path in files if {path, str(PurePosixPath(path).parent)} & set(call.argv[4:])]
-        pairs = (b" ".join(map(base64.b64encode, (path.encode(), files[path]))) for path in wanted)
-        return Result(0, b"\n".join(pairs).decode(), "")
+        return kubeadm_manifests.as_read({path: files[path] for path in wanted})
 
     def write(self, files: Sequence[File]) -> None:
         """Write files, on a stopped node too."""

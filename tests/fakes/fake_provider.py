@@ -15,6 +15,7 @@ from fake_node import FakeNode, Script, Stored, succeeds
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
+from kubedrill.kube.static_pods import STATIC_PODS
 from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import STORES
@@ -45,6 +46,8 @@ class FakeProvider:
         each_for_itself: of the events the commands that ran while nobody did.
     """
 
+    # The manifests that a control plane has, unless a test writes others.
+    static_pods = STATIC_PODS
     script: Script = succeeds
     observer: Callable[[str, Sequence[str], str | None], None] = lambda *_: None
     before_create: Callable[[NodeSpec], None] = lambda _: None

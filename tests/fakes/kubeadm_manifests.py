@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import base64
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+
+from kubedrill.kube.static_pods import STATIC_PODS
+from kubedrill.system.shell import Result
 
 _DATA = Path(__file__).parent.parent / "data" / "static_pods"
 ETCD = """\
@@ -31,7 +36,13 @@ spec:
 TEXTS = {file.stem: file.read_text() for file in _DATA.glob("kube-*.yaml")}
 
 
-def of(name: str, address: str) -> dict[str, bytes]:
+def of(name: str, address: str, components: Sequence[str] = STATIC_PODS) -> dict[str, bytes]:
     """Return the content of each manifest by its path."""
     texts = {**TEXTS, "etcd": ETCD.format(name=name, address=address)}
-    return {f"/etc/kubernetes/manifests/{component}.yaml": text.encode() for component, text in texts.items()}
+    return {f"/etc/kubernetes/manifests/{key}.yaml": texts[key].encode() for key in components}
+
+
+def as_read(files: Mapping[str, bytes]) -> Result:
+    """Return what the command of `text_files.read` prints of these files."""
+    pairs = (b" ".join(map(base64.b64encode, (path.encode(), content))) for path, content in files.items())
+    return Result(0, b"\n".join(pairs).decode(), "")

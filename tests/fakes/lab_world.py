@@ -164,6 +164,9 @@ class FakeKube:
         self.timeout = timeout
         self.asked: list[tuple[str, str]] = []
 
+    def list_resources(self) -> dict[str, str]:
+        return {}
+
     def readyz(self) -> str:
         """Refuse as often as the test says."""
         self.questions.append(self.server)

@@ -41,16 +41,19 @@ class World:
     def __init__(self) -> None:
         self.kubernetes = FakeKubernetes(answers=self.answer)
         self.provider = FakeProvider(script=self.kubernetes.script)
+        self.provider.static_pods = ("etcd",)  # no flags of controllers must change
         self.place = Platform(FakeEngine(self.provider), self.provider, frozenset())
         self.fails = ""
         self.process, self.reloading = 54, 0
         self.majority = True
 
-    def answer(self, _node: FakeNode, call: Call) -> Result | None:
+    def answer(self, node: FakeNode, call: Call) -> Result | None:
         """What the fake cluster does not know: kubectl and kubeadm of an entrance that moves."""
         if self.fails and self.fails in call.line:
             return Result(1, "", "it broke")
-        if "change '/--force-new-cluster/d'" in call.line:
+        if running := node.command_line(call):
+            return running
+        if "change normal" in call.line:
             self.majority = True
             return OK
         if not self.majority and ("etcdctl" in call.line or call.argv[0] == "kubectl"):

@@ -37,6 +37,8 @@ def _guess_lab(lab: catalogue.Repair) -> float:
     return 60 + lab.settles / 2
 
 
+_SHORT_DRILLS = ("hello", "drain", "ha-failover", "cold-restart", "images", "network-policy", "pod-network")
+
 # For each test that was never measured. The first pattern that means a test counts.
 TESTS: dict[str, float] = {
     "browser/": 3,
@@ -104,6 +106,10 @@ TESTS: dict[str, float] = {
     "test_transcripts.py": 180,
     "test_upgrade_behind_balancer.py": 900,
     "test_upgrade_drill.py": 180,
+    "test_used_cluster.py*a_clash": 25,
+    "test_used_cluster.py*kill_9": 150,
+    **{f"test_used_cluster.py*passes[{name}]": 100 for name in _SHORT_DRILLS},
+    "test_used_cluster.py": 360,
 }
 # For all others: most are drills.
 USUAL = 120

@@ -64,12 +64,26 @@ _APPLICATION = "test_rehearse_applications.py*[{}-"
 _CONTROLLERS = "test_controller_drills.py*[{}]"
 _HELM = "test_rehearse_charts.py*the_chart_itself"
 _KOPF = "test_rehearse_operators.py*kopf"
+_USED = "test_used_cluster.py*passes[{}]"
+# Drills on a cluster that somebody has been using. Each group shares a cluster.
+_USED_GROUPS = (
+    ("etcd-disaster", "etcd-restore"),
+    ("access", "configuration-change"),
+    ("api-outage", "silent-connections"),
+    ("control-plane-lost", "frozen-leader"),
+    ("selfhosting", "addon-manager"),
+    ("certificates", "dns"),
+    ("static-pods", "scale"),
+    ("hello", "drain", "ha-failover", "cold-restart", "images"),
+    ("network-policy", "partition", "pod-network", "slow-network"),
+)
 _LOST = "test_controller_drills.py*control_plane_lost"
 
 # The start of a changed path, and the tests that it asks for; the most important first. A changed
 # test file asks for its own tests, after all these.
 CHANGES: dict[str, tuple[str, ...]] = {
-    "kubedrill/faults/": ("test_faults_on_nodes.py",),
+    "kubedrill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
+    "kubedrill/kube/static_manifest.py": ("test_used_cluster.py*kill_9",),
     "kubedrill/clusters/load": ("test_loaded_images.py",),
     "kubedrill/clusters/shared_images.py": ("test_loaded_images.py",),
     "kubedrill/images/plain_layers.py": ("test_loaded_images.py",),
@@ -202,6 +216,7 @@ PARTS: dict[str, tuple[str, ...]] = {
         "logs",
         "down",
     ),
+    **{f"{group[0]} on a used cluster": tuple(map(_USED.format, group)) for group in _USED_GROUPS},
     **{f"application {name}": (_APPLICATION.format(name),) for name in TRUTH},
     **{f"lab {lab}": (_LAB.format(lab),) for lab in _LABS},
 }

@@ -262,7 +262,8 @@ def _chosen(jobs: Sequence[Job], shard: str, job: str) -> Sequence[Job]:
     if job:
         found = [one for one in jobs if one.name == job]
         if not found:
-            raise NotFound(f"there is no job '{job}'{nearest(job, [one.name for one in jobs])}", todo=["invoke matrix"])
+            todo = ["invoke matrix", "each night has jobs of its own: invoke matrix --night N"]
+            raise NotFound(f"there is no job '{job}'{nearest(job, [one.name for one in jobs])}", todo=todo)
         jobs = found
     if not shard:
         return jobs

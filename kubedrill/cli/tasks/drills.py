@@ -424,7 +424,7 @@ def matrix(
     shard: str = "",
     job: str = "",
     plan: str = "",
-    night: str = "",
+    night: str | None = None,
 ) -> int:
     """Show what the nightly run covers, or run it.
 
@@ -440,6 +440,9 @@ def matrix(
     if (plan and not run) or (json and run):
         what = "--json and --run cannot be combined" if run else "--plan needs --run"
         raise InvalidSpec(what, todo=["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"])
+    if night == "":  # an unset variable must not start every job
+        raise InvalidSpec("'' is not a night", todo=["write a number, such as --night 1, or --night all"])
+    night = night or ""
     if plan and night:
         todo = ["invoke matrix --night N --json >FILE, and: invoke matrix --run --plan FILE"]
         raise InvalidSpec("--night and --plan cannot be combined", todo=todo)

@@ -311,8 +311,8 @@ class TestRoles:
         assert [action.node for action in plan.undo if isinstance(action, Command)][:2] == [one, CONTROL_PLANES]
         assert rejoin(there_are, two)[1].node == ANY_MEMBER  # type: ignore[arg-type]
         world.provider.script = lambda *_: Result(0, "", "")
-        world.provider.events.clear()
         _, elsewhere = restore(there_are, one, (two, three))  # type: ignore[arg-type]
+        world.provider.events.clear()
         perform.perform(there_are, elsewhere)  # type: ignore[arg-type]
         assert [event[1] for event in world.provider.events if event[0] == "run"] == PLANES
 

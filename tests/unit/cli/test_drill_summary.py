@@ -28,6 +28,8 @@ STAND_INS = """
 import time
 from pathlib import Path
 
+from types import SimpleNamespace
+
 from kubedrill.console import Console
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.results.run import Run
@@ -50,7 +52,7 @@ def run(drill, cluster, console, *, slow, watching):
     if drill.title == "ctrl-c":
         raise KeyboardInterrupt
     if drill.title == "bug":
-        drill.body(None)
+        drill.body(SimpleNamespace(rollbacks=SimpleNamespace()))
     run = Run(drill.name, "", drill.title, f"why {drill.name}", "", 12.3, {}, "", "")
     return run, Path("/runs") / drill.name
 

@@ -260,7 +260,7 @@ class Dying:
 
     def control_planes(self) -> list[Any]:
         """One, that tells nothing of itself."""
-        return [SimpleNamespace(run=lambda *_, **__: Result(1, "", ""))]
+        return [SimpleNamespace(name="a", run=lambda *_, **__: Result(1, "", ""))]
 
     def __getattr__(self, name: str) -> Any:
         if name in (

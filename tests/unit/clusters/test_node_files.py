@@ -194,6 +194,8 @@ class TestLargeVolume:
 
     def test_of_a_vm_is_streamed(self, large: Path, tmp_path: Path) -> None:
         def run(argv: Sequence[str], **_settings: object) -> Result:
+            if argv[0] == "qemu-img":
+                Path(argv[-1]).touch()
             if argv[0] == "debugfs":
                 target = argv[2].split('"')[3]
                 shutil.copytree(tmp_path / "root/volumes", f"{target}/volumes")

@@ -201,7 +201,7 @@ class TestControlPlanes:
         world.majority = False
         left = world.remove("control-plane-2")
         steps = [
-            "change '/--force-new-cluster/d'",
+            "change normal",
             "6443/readyz",
             "upload-config",
             "member remove",
@@ -217,7 +217,7 @@ class TestControlPlanes:
         world.provider.node("lab-control-plane-2").kill()
         world.provider.events.clear()
         world.remove("control-plane-2")
-        assert world.order("change '/--force-new-cluster/d'") == []
+        assert world.order("change normal") == []
 
     def test_a_dead_one_of_three_leaves_a_majority(self, world: World) -> None:
         world.up(control_planes=3, workers=1)

@@ -78,6 +78,8 @@ def test_a_cluster_like_any_other(world: World, monkeypatch: pytest.MonkeyPatch)
     spec = ClusterSpec(control_planes=3, workers=1)
     there = world.up(spec, bare=True)
     for node in there.nodes:
+        if node.role != "load-balancer":
+            node.write([File("/etc/kubernetes/kubelet.conf", "of the learner's kubeadm")])
         if node.role == "control-plane":
             node.write([File("/etc/kubernetes/admin.conf", ADMIN)])
     world.kubernetes.answers = lambda _node, call: Result(0, "", "") if call.argv[0] in ("cp", "kubeadm") else None

@@ -71,6 +71,7 @@ def test_an_audit_log_is_all_that_is_changed(drill: ModuleType) -> None:
     flags = {one["name"]: one["value"] for one in after["apiServer"].pop("extraArgs")}
     (volume,) = after["apiServer"].pop("extraVolumes")
     assert flags.pop("v") == "4"
+    assert (flags.pop("audit-log-maxsize"), flags.pop("audit-log-maxbackup")) == ("100", "1")
     assert set(flags) == {"audit-policy-file", "audit-log-path"}
     assert all(path.startswith(volume["mountPath"] + "/") for path in flags.values())
     assert not volume.get("readOnly"), "the log is written there"

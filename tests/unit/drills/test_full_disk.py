@@ -8,8 +8,6 @@ import loading
 
 from kubedrill.system import shell
 
-ETCD = "/var/lib/etcd/member/snap/db"
-
 
 def test_etcds_file_gets_the_blocks_that_it_lacks(tmp_path: Path) -> None:
     file, size = tmp_path / "db", 4 << 20
@@ -17,6 +15,6 @@ def test_etcds_file_gets_the_blocks_that_it_lacks(tmp_path: Path) -> None:
         opened.write(b"pages")
         opened.truncate(size)
     assert file.stat().st_blocks * 512 < size
-    shell.run(["sh", "-c", loading.drill("full_disk").ALLOCATE.replace(ETCD, str(file))])
+    shell.run(["sh", "-c", loading.drill("full_disk").ALLOCATE, "sh", str(file)])
     assert file.stat().st_blocks * 512 >= size
     assert file.read_bytes() == b"pages".ljust(size, b"\0")

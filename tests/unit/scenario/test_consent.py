@@ -43,7 +43,8 @@ def test_other_faults_run_there_as_before() -> None:
 
 
 def test_our_own_drills_get_a_cluster_instead() -> None:
-    names = "|".join(kind.__name__ for kind in (*consent.NEED_A_NAME, api.RestoreSnapshot, api.check_controllers))
+    harmful = [name for name in api.__all__ if getattr(getattr(api, name), "needs_consent", False)]
+    names = "|".join([*harmful, "check_controllers"])
     for drill in discovery.drills(discovery.own()):
         source = Path(inspect.getfile(drill.body)).read_text()
         changes = re.search(rf"\b({names}|manager\.change)\(", source)

@@ -91,7 +91,7 @@ class Api:
 def api(world: World, monkeypatch: pytest.MonkeyPatch) -> Api:
     made = Api(world)
     entry = SimpleNamespace(fault="a fault", means="")
-    monkeypatch.setattr(lab_module, "inject", lambda *_: contextlib.nullcontext(entry))
+    monkeypatch.setattr(lab_module, "inject", lambda *_, **__: contextlib.nullcontext(entry))
     monkeypatch.setattr(Lab, "_ended", lambda *_: None)
     monkeypatch.setattr(
         rollbacks.node_files,
