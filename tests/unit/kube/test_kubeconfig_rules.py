@@ -224,7 +224,10 @@ def test_a_lock_that_may_not_be_read_is_a_lock(config: Path, monkeypatch: pytest
         raise PermissionError(errno.EACCES, "Permission denied")
 
     monkeypatch.setattr(filelock.SoftFileLock, "acquire", refused)
-    with pytest.raises(KubedrillError, match="cannot write"):  # the folder may not be written
+    with pytest.raises(Busy, match="removed just now"):  # kubectl was done before the lock was examined
+        kubeconfig.require_writable(config)
+    monkeypatch.setattr(os, "access", lambda *_: False)  # root may write every directory
+    with pytest.raises(KubedrillError, match="cannot write"):
         kubeconfig.require_writable(config)
     config.with_name("config.lock").touch(0)
     with pytest.raises(Busy, match="locked by another process"):
