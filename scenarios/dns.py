@@ -15,6 +15,7 @@ from kubedrill.api import (
     PodSnapshot,
     Scale,
     checks,
+    recovery,
     scenario,
     workload,
 )
@@ -156,7 +157,7 @@ def _one_dies(lab: Lab) -> tuple[float, float]:
                 within=90,
                 predicted=wait + DIED + READY,
             )
-    lab.hold(PROXY + 1)
+            recovery.await_requests(lab)
     return began, lab.now()
 
 
@@ -292,6 +293,7 @@ def _judge_crash(lab: Lab, crash: tuple[float, float]) -> None:
 
 def _require_crash(lab: Lab, crash: tuple[float, float]) -> None:
     lab.require_downtime("pod-dns", DIED + PROXY, between=crash, when="one pod died")
+    lab.require_recovery("pod-dns", DIED + PROXY + READY, between=crash, when="one pod died")
 
 
 def _gap(lab: Lab, part: tuple[float, float]) -> float:

@@ -58,6 +58,7 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
     lab.verify()
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
+    lab.summary = "the drill's Service lost no request while its node was drained"
     # Sampling has ended: these pods take the CPU as they start, and a late response then says nothing about the drain.
     if not lab.shared:  # a taint evicts the pods of others, too
         with lab.folded("checking with the drill's own pods what each kind of taint does"):

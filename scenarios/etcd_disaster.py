@@ -38,6 +38,8 @@ GONE = 3
 JOINS = GONE + 10
 # Seconds until the API server is ready, which restarts to read the restored store.
 API_SERVER = 8
+# Seconds until the load balancer drops an API server without etcd: 2 s to its next check, and two checks of 2 s.
+DROPPED = 6.5
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
@@ -52,7 +54,7 @@ def etcd_disaster(lab: Lab, *, stale: bool = False) -> None:
     require_no_clash(lab.cluster, *map(LoseMember, names(members)))
     workload.run_hello(lab, 1)
     lab.baseline(8)
-    _member_lost(lab, members[-1])
+    repair = _member_lost(lab, members[-1])
     one_lost = lab.span()
     restored = _quorum_lost(lab, members, stale)
     lab.hold(3)
@@ -68,14 +70,16 @@ def etcd_disaster(lab: Lab, *, stale: bool = False) -> None:
     lab.fact("RTO: from the last write to the first one after the restore", f"{back - before:.1f} s")
     lab.require("writes after the snapshot are lost, and reported as lost", bool(gone), f"{len(gone)} writes")
     lab.require_within("after the disaster writes are acknowledged again", before, back, 60)
-    lab.require_downtime("api-read", 3, between=one_lost, when="one member lost")
-    lab.require_downtime("api-write", 6, between=one_lost, when="one member lost")
+    for probe, limit in (("api-read", 3), ("api-write", 6)):
+        lab.require_downtime(probe, limit, between=one_lost, when="one member lost")
+        lab.require_recovery(probe, GONE + DROPPED + limit, between=(one_lost[0], repair), when="one member lost")
     lab.require_downtime("service", 2)
     lab.require_writes(restored)
     lab.require_linearizable(restored)
 
 
-def _member_lost(lab: Lab, victim: Node) -> None:
+def _member_lost(lab: Lab, victim: Node) -> float:
+    """Destroy a member and replace it. Return when its replacement began."""
     lab.say(f"the data of etcd on {victim.name} is lost; the other two members go on")
     with lab.fault(LoseMember(victim.name), role="one of three members"):
         lab.expect(
@@ -84,16 +88,19 @@ def _member_lost(lab: Lab, victim: Node) -> None:
             lambda seen: (seen[0] == 2 and seen[1] < 1, f"{seen[0]} healthy, silent for {seen[1]:.1f} s"),
             within=60,
         )
+        lab.hold(DROPPED)
+        recovery.await_requests(lab)
         lab.say("a member without its data cannot return under its old ID: remove it, and add a new member")
         lab.command(
             f"etcdctl member remove ID; etcdctl member add {victim.name} "
             f"--peer-urls={network.etcd_peer(victim.address)}"
         )
         lab.command(_start(victim))
-        lab.from_now()
+        repair = lab.from_now()
         for action in etcd_faults.rejoin(lab.cluster, victim.name):
             perform.mend(lab.cluster, action)
         _whole(lab, JOINS)
+    return repair
 
 
 def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:

@@ -29,10 +29,12 @@ ELECTION, LEASE, RETRY, BALANCER = 1.5, 15, 2, 1.5
 # members in turn, and gives a connection up only after this time without an acknowledgement. No flag changes that
 # (keepaliveTimeout in k8s.io/apiserver/pkg/storage/storagebackend/factory).
 GIVE_UP = 10
+# Seconds that a recovery may take beyond an outage: the kill itself, and a request that waits for its timeout.
+KILL = 2
 # The controller manager comes first: etcd's leadership is moved to the node that holds its lease.
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
 # The part of the run for which the limits hold. Without quorum, the API must be down.
-ONE_DOWN = "while one of three etcd members is down"
+ONE_DOWN = "while one etcd member is down"
 DEAD_SERVER = (
     "nothing closes their connections to a dead node: client-go pings after 30 s of silence, and gives up 15 s later"
 )
@@ -87,6 +89,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
         )
         if balanced:  # a node that is back would reset the old connections, and so help their clients
             controllers.await_resumed(predicted=None if apart else controllers.NOTICED)
+            recovery.await_requests(lab)
     one_down = lab.span()
     _whole_again(lab)
     if not balanced:
@@ -109,16 +112,31 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     lab.hold(1)
 
     lab.verify()
-    unreliable = GIVE_UP if apart else 0
-    lab.require_downtime("api-read", unreliable + 3, between=one_down, when=ONE_DOWN)
-    lab.require_downtime("api-write", unreliable + 6, between=one_down, when=ONE_DOWN)
-    lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
-    controllers.require_resumed(between=one_down, when=ONE_DOWN)
+    _require_failover(lab, controllers, one_down, GIVE_UP if apart else 0)
     controllers.require_ready_workers()
     controllers.explain(DEAD_MEMBER if apart else DEAD_SERVER)
     lab.require("without a quorum no write is acknowledged", silent > 5, f"none for {silent:.1f} s")
     lab.require_writes()
     lab.require_linearizable()
+
+
+def _require_failover(
+    lab: Lab, controllers: ControllerProbes, one_down: tuple[float, float], unreliable: float
+) -> None:
+    """Limit what clients saw while one member was down, and sum it up."""
+    api = 0.0
+    for probe, limit in (("api-read", unreliable + 3), ("api-write", unreliable + 6)):
+        api = max(api, lab.require_recovery(probe, limit + KILL, between=one_down, when=ONE_DOWN))
+        lab.require_downtime(probe, limit, between=one_down, when=ONE_DOWN)
+    lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
+    pods = controllers.require_connections(between=one_down, when=ONE_DOWN)
+    controllers.require_resumed(between=one_down, when=ONE_DOWN)
+    parts = [f"the API worked again {api:.1f} s after the node died" if api else "the API outlived the node"]
+    if pods is not None:
+        parts.append(f"new connections from pods after {pods:.0f} s" if pods else "pods lost no request")
+        watches = controllers.resumed_after()
+        parts.append(f"controllers after {watches:.0f} s" if watches else "controllers missed nothing")
+    lab.summary = f"{', '.join(parts)}, and no write was lost"
 
 
 def _leader_with_the_lease(lab: Lab, holder: str) -> Target:

@@ -24,6 +24,8 @@ from kubedrill.api import (
 # the last renewal is older than the grace period (https://kubernetes.io/docs/concepts/architecture/nodes/#heartbeats).
 LEASE, MONITOR = 10, 5
 GRACE, TOLERATE = 20, 5
+# Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
+PROXY = 5
 DEFAULT_GRACE, DEFAULT_TOLERATE = NODE_GRACE, 300
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
 DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{DEFAULT_GRACE}s"}}
@@ -104,6 +106,7 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
             predicted=detect + tolerate + 3,
         )
         recovered = lab.now()
+        recovery.await_requests(lab)
     lab.expect(
         f"{victim.node} is Ready again",
         lab.api.nodes,
@@ -119,11 +122,27 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
     # but there is no long gap in which nothing succeeds.
     part, when = (killed, recovered), "from the kill until the pods are replaced"
     lab.require_downtime("pod-service" if lab.shared else "service", 5, between=part, when=when, by_chance=True)
+    dropped, dead = grace + MONITOR + PROXY, "while the node is dead"
+    took = lab.require_recovery("pod-service", dropped, between=lab.span(), when=dead)
     if announcer:
-        speakers = len(workers) + len(lab.control_planes())  # one on each node
-        lab.require_downtime("address", metallb.longest_move(speakers), between=part, when=when)
+        move = metallb.longest_move(len(workers) + len(lab.control_planes()))  # a speaker on each node
+        lab.require_downtime("address", move, between=part, when=when)
+        lab.require_recovery("address", max(move, dropped), between=lab.span(), when=dead)
     limit = detect + LEASE / 2 + MONITOR + tolerate + 15
     lab.require_within("the pods were replaced", killed, recovered, limit)
+    lab.summary = _sum_up(lab, took, recovered - killed)
+
+
+def _sum_up(lab: Lab, took: float, replaced: float) -> str:
+    summary = f"the drill's Service worked again {took:.1f} s after the node died"
+    if not took:
+        summary = "the drill's Service outlived the node"
+    summary += f", and its pods were replaced after {replaced:.0f} s"
+    # This probe calls each worker in turn, the dead one too, as a client without health checks does.
+    ports = lab.figures("service").recoveries[0] if lab.has_lane("service") else None
+    if ports and ports.seconds is None:
+        summary += f"; its node ports kept failing while the node was dead ({ports.failed} of {ports.samples} requests)"
+    return summary
 
 
 def _gone(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:

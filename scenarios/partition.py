@@ -36,6 +36,9 @@ REPEAT = 0.21
 # Seconds until a cut-off API server ends its watches. Its etcd reports the loss of the leader after about 5 s, and it
 # then hopes 30 s for a new one (MaxInternalErrorRetryDuration in k8s.io/apiserver/pkg/storage/cacher).
 WATCHES_END = 35
+# Seconds until the load balancer drops a cut-off API server: 2 s to its next check, and two checks that each wait 2 s
+# for etcd.
+DROPPED = 6.5
 TRIES = 3
 PEER_PORT = 2380
 STALE_SERVER = "a cut-off API server responds to their pings, but reports no change until it gives up on etcd"
@@ -98,6 +101,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
             # One long cut is enough to see watches resume without the help of a repair.
             if not cuts:
                 controllers.await_resumed(predicted=WATCHES_END)
+            recovery.await_requests(lab)
         cuts.append((words, lab.span()))
         _whole(lab)
     lab.hold(3)
@@ -136,9 +140,11 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         told,
     )
     for words, between in cuts:
-        lab.require_downtime("api-read", 4, between=between, when=words)
-        lab.require_downtime("api-write", 8, between=between, when=words)
+        for probe, limit in (("api-read", 4), ("api-write", 8)):
+            lab.require_downtime(probe, limit, between=between, when=words)
+            lab.require_recovery(probe, DROPPED + limit, between=between, when=words)
         controllers.require_resumed(between=between, when=words)
+    controllers.require_connections(between=cuts[0][1], when=cuts[0][0])
     lab.require_downtime("service", 1)
     controllers.require_ready_workers()
     controllers.explain(STALE_SERVER)

@@ -103,14 +103,20 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     # With several control planes, another one always responds. But three API servers that start at once on one computer
     # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
     # after its pod is deleted, and for the return to a static pod.
-    limit = 10 if several else SINGLE_RESTART
+    limit, longest = 10 if several else SINGLE_RESTART, 0.0
     for lane in ("api-read", "api-write"):
         lab.require_downtime(lane, limit, between=(began, rolled), when="pivot, rollouts, deletion, changed flag")
         lab.require_downtime(lane, limit, between=(recovered, lab.now()), when="return to static pods")
         bad = [end - start for start, end in lab.figures(lane).windows if began <= start < rolled or start >= recovered]
         lab.fact(f"{lane}: moments without a response, but for the boots", f"{len(bad)}, {sum(bad):.1f} s in all")
+        longest = max([longest, *bad])
     lab.fact("the way back took", f"{back - recovered:.0f} s")
     lab.require_writes()
+    down = f"down for {longest:.1f} s at worst" if longest else "never down"
+    lab.summary = (
+        f"the control plane hosted itself and survived a cold boot; but for boots, the API was {down}, "
+        "and no write was lost"
+    )
 
 
 def _share_ports(lab: Lab, planes: Sequence[str]) -> None:

@@ -27,6 +27,8 @@ from kubedrill.api import (
 GRACE, TOLERATE = 20, 5
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
 REPLICAS = 3
+# Seconds beyond the grace period: the controller manager checks every 5 s, and kube-proxy must drop the lost pods.
+NOTICED = 10
 
 
 @scenario(
@@ -46,6 +48,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     """
     zone, victim, lost = _choose(lab)
     names_fail = _allow_for_dns(lab, zone, lost)
+    dropped = recovery.node_grace(lab) + NOTICED
     others = [node.name for node in lab.cluster.nodes if node.name not in lost]
     for name in lost:
         bystanders.assume_killable(lab, name, TOLERATE + 60)
@@ -70,6 +73,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
         # Until its nodes are NotReady, kube-proxy sends every third connection to the lost zone. Those fail.
         limit = 5 + names_fail if probe == "pod-service" else 5
         lab.require_downtime(probe, limit, between=between, when=when, by_chance=True)
+        lab.require_recovery("pod-service", dropped, between=between, when=when)
         start, end = between
         down = max((to - at for at, to in lab.figures(unspread).windows if at < end and to > start), default=0)
         lab.require(f"the application in one zone is down {when}", down > 5, f"for {down:.1f} s")
@@ -157,7 +161,7 @@ def _lose(lab: Lab, zone: str, lost: Sequence[str], faults: Sequence[Fault], how
                 within=90,
                 predicted=detect + TOLERATE + 5,
             )
-        lab.hold(2)
+        recovery.await_requests(lab)
     recovery.await_nodes(lab, within=120, predicted=10)
     lab.expect(
         f"{zone} takes pods again",

@@ -135,6 +135,8 @@ class EventPart:
         blocked: why a drain could not be carried out.
         lost_nodes: those that were dead or cut off.
         evidence: by row, what its pods logged when its requests failed.
+        acted: when the fault began, if `start` is a moment earlier; else 0.
+        budgets: the PodDisruptionBudgets that allowed no eviction when the drain was blocked.
     """
 
     situation: str
@@ -148,6 +150,8 @@ class EventPart:
     dependency: Dependency | None = None
     evidence: dict[str, str] = field(default_factory=dict)
     lost_nodes: tuple[str, ...] = ()
+    acted: float = 0.0
+    budgets: tuple[str, ...] = ()
 
     @property
     def window(self) -> Window:
@@ -184,6 +188,7 @@ class PlayedEvent:
         failing_rows: those that went on failing.
         verify_problem: why `--verify` failed; '' if it passed; None if it gave no result.
         verify_failure: the kind of that failure: 'status 1', or 'timeout'.
+        harms: each object of the setback, with what happened to it: 'Secret a/b: key changed'.
     """
 
     kind: EventKind
@@ -193,6 +198,7 @@ class PlayedEvent:
     setback: Setback = Setback.NOT_READY
     failing_rows: tuple[str, ...] = ()
     verify_failure: str = ""
+    harms: tuple[str, ...] = ()
 
     @property
     def window(self) -> Window:
@@ -314,7 +320,7 @@ class Played:
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """The verdict and the cells of one run. `by_cells` and `left_out` are those of a `Run`."""
+    """The verdict and the cells of one run. The other values are those of a `Run`."""
 
     verdict: Verdict
     cause: Cause
@@ -322,6 +328,7 @@ class RunOutcome:
     cells: tuple[Cell, ...]
     by_cells: bool = False
     left_out: Mapping[str, str] = field(default_factory=dict)
+    by_requirements: bool = False
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from kubedrill.report import junit
 from kubedrill.report.index import index
 from kubedrill.report.page import render
 from kubedrill.report.publish import share
+from kubedrill.results import recoveries
 from kubedrill.results.run import Run, Sample
 
 __all__ = ["index", "render", "share", "write"]
@@ -26,6 +27,8 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
         folder: the run's own folder; created if it is missing.
     """
     folder.mkdir(parents=True, exist_ok=True)
+    if not any(figures.recoveries for figures in run.figures):  # older versions measured none
+        run = recoveries.add_to_run(run, samples)
     (folder / "junit.xml").write_bytes(junit.xml(run))
     page = folder / "index.html"
     # Write bytes, with lone surrogates replaced: a broken character in a pod's message must not prevent the report.

@@ -70,7 +70,8 @@ def is_shallow_pass(cell: Cell) -> bool:
 
 def shows_share(cell: Cell) -> bool:
     """Return whether the figure of a cell is the share of requests that a crash took."""
-    return cell.state == "ok" and bool(cell.failed and cell.crash_share)
+    is_timed = cell_sentences.main_limit(cell) == cell_sentences.RECOVERY_TIME
+    return cell.state == "ok" and bool(cell.failed and cell.crash_share) and not is_timed
 
 
 def _deciding_figure(cell: Cell) -> str:
@@ -80,6 +81,8 @@ def _deciding_figure(cell: Cell) -> str:
         return f"p99 {milliseconds(cell.p99)}"
     if cell.missed == (cell_sentences.RECOVERY,):
         return "no recovery"
+    if cell.failed and cell_sentences.main_limit(cell) == cell_sentences.RECOVERY_TIME:
+        return f"back in {cell.recovery:.1f} s" if cell.has_recovered else "no recovery"
     if cell.missed == (cell_sentences.CONTAINERS,):
         return failures.KILLED if failures.KILLED in cell.failures else failures.CRASHED
     if not cell.failed:
@@ -88,7 +91,7 @@ def _deciding_figure(cell: Cell) -> str:
         return f"{cell.crash_share:.0f}% for {cell.crash_seconds:.0f} s"
     if cell.downtime >= 1 or cell.kind == "pods":
         digits = 0 if cell.downtime >= 10 else 1  # five events must fit 100 columns
-        return f"down {cell.downtime:.{digits}f} s"
+        return f"down {'' if cell.has_recovered else '>'}{cell.downtime:.{digits}f} s"
     return f"{cell.failed} lost"
 
 
@@ -149,11 +152,18 @@ def lines(cell: Cell | None) -> list[str]:
     return [
         f"{word} down {cell.downtime:.1f} s",
         f"({cell.at_least:.1f} to {cell.at_most:.1f} s)",
+        *_recovery(cell),
         f"{cell.failed} of {cell.requests} failed",
         *filter(None, [failures.describe(cell.failures)]),
         *([p99] if cell.p99 is not None else []),
         *cell.rules,
     ]
+
+
+def _recovery(cell: Cell) -> list[str]:
+    if cell.recovery is None or cell.kind == "slow":
+        return []
+    return [f"{'recovery after' if cell.has_recovered else 'no recovery in'} {cell.recovery:.1f} s"]
 
 
 def change(run: Run) -> str:

@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from kubedrill.report.formatting import NOTHING, bounded, milliseconds, moment, percent, seconds
-from kubedrill.results.run import Lane, LaneFigures, Run
+from kubedrill.results.availability import is_unfinished
+from kubedrill.results.requirement_sentences import describe_recovery
+from kubedrill.results.run import Lane, LaneFigures, Recovery, Run
 
 STATES = ("not met", "undecided", "met")
 PERIODS = ("before", "during", "after")
@@ -16,6 +18,7 @@ COLUMNS = (
     "without response",
     "down in total",
     "longest outage",
+    "recovery",
     *(f"p50 / p95 {period}" for period in PERIODS),
     "sampler stalled",
     "sampler overhead",
@@ -30,6 +33,7 @@ class Row:
         note: how often the request was sent, and over which kind of connection.
         cells: a text for each of COLUMNS.
         windows: start, end and duration of each time without a success, and of each time in which no request was sent.
+        recoveries: a line for each fault and undo after which requests failed.
     """
 
     name: str
@@ -38,6 +42,7 @@ class Row:
     cells: tuple[str, ...]
     windows: tuple[tuple[str, str, str], ...]
     suffered: bool
+    recoveries: tuple[str, ...] = ()
 
 
 def table(run: Run) -> tuple[Row, ...]:
@@ -90,19 +95,42 @@ def _row(name: str, lane: Lane | None, figures: LaneFigures | None) -> Row:
         f"{figures.failed + figures.unknown:,}",
         f"{figures.unknown:,}",
         seconds(figures.downtime),
-        bounded(figures.longest, figures.at_most),
+        _longest(figures),
+        describe_recovery(figures) or NOTHING,
         *(_latency(figures, period) for period in PERIODS),
         seconds(figures.stalled),
         percent(figures.overhead),
     )
-    return Row(name, title, note, cells, tuple(_windows(figures)), bool(figures.downtime))
+    recoveries = tuple(_recovery(recovery) for recovery in figures.recoveries if recovery.failed)
+    return Row(name, title, note, cells, tuple(_windows(figures)), bool(figures.downtime), recoveries)
+
+
+def _longest(figures: LaneFigures) -> str:
+    start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    if end > start and is_unfinished(figures, end):
+        return f"over {seconds(figures.longest)}"
+    return bounded(figures.longest, figures.at_most)
+
+
+def _recovery(recovery: Recovery) -> str:
+    since = {"fault": f"F{recovery.fault}", "undo": f"the undo of F{recovery.fault}", "failure": "a failure"}
+    failed = f"{recovery.failed:,} of {recovery.samples:,} requests failed"
+    if recovery.stray:
+        failed += f", of which {recovery.stray} timed out later and do not count"
+    took = f"still failing after {seconds(recovery.lasted)}"
+    if recovery.seconds is not None:
+        most = "" if recovery.at_most is None else f", at most {seconds(recovery.at_most)}"
+        took = f"{seconds(recovery.seconds)} (at least {seconds(recovery.at_least)}{most})"
+    return f"After {since[recovery.after]} at {moment(recovery.start)}: {took}; {failed}"
 
 
 def _windows(figures: LaneFigures) -> Iterator[tuple[str, str, str]]:
     if not figures.gaps:  # reports of older versions have no bounds
         yield from ((moment(start), moment(end), seconds(end - start)) for start, end in figures.windows)
     for gap in figures.gaps:
-        if gap.bad:
+        if gap.bad and is_unfinished(figures, gap.end):
+            yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"
+        elif gap.bad:
             yield moment(gap.start), moment(gap.end), bounded(gap.measured, gap.longest)
         elif gap.silent:
             yield (

@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from kubedrill.results import ruling_words
+
 NOTHING = "–"
 VERDICTS = {
     "passed": "Passed: everything that the drill requires was measured and met.",
@@ -45,7 +47,7 @@ def milliseconds(value: float | None) -> str:
     """Format a latency that is given in seconds: '3.2 ms', '412 ms'."""
     if value is None or not math.isfinite(value):
         return NOTHING
-    return f"{value * 1000:.1f} ms" if value < 0.0995 else f"{value * 1000:,.0f} ms"
+    return ruling_words.milliseconds(value)
 
 
 def percent(share: float) -> str:

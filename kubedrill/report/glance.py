@@ -2,24 +2,22 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.report import figures
-from kubedrill.report.formatting import count
+from kubedrill.report.formatting import count, milliseconds
 from kubedrill.results import controllers
+from kubedrill.results.old_requirements import read_found
 from kubedrill.results.requirement_sentences import allowed, outage, seconds, subject, when
+from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import OWN, Cell, Gap, LaneFigures, Requirement, Run
 
 MOST = 4
 _TONES = {"met": "passed", "not met": "failed", "undecided": "inconclusive"}
-_LIMITS = ("gap", "no-failure", "failures", "latency")
+_LIMITS = ("gap", "no-failure", "failures", "latency", RECOVERY_TIME)
 # States of cells that a limit has judged.
 _JUDGED = {"ok": "passed", "failed": "failed", "undecided": "undecided", "known": "passed"}
-# How the measured texts of requirements begin. Reports store these numbers only as text.
-_REQUESTS = re.compile(r"(?:p99 )?(\d+ of \d+|\S+ ms)")
-_WRITES = re.compile(r"(\d+) acknowledged, (\d+) lost")
 
 
 @dataclass(frozen=True)
@@ -116,15 +114,22 @@ def _limits(run: Run) -> list[Figure]:
     for probe in run.figures:
         limits = _limits_of(run, probe)
         if limits and probe.samples:
-            limits.sort(key=lambda limit: (_rank(limit), -outage(run, limit)))
+            limits.sort(key=lambda limit: (_rank(limit), -_seconds(run, limit)))
             deciding.append((probe, limits[0]))
-    deciding.sort(key=lambda pair: (_rank(pair[1]), not pair[0].lane.startswith(OWN), -outage(run, pair[1])))
+    deciding.sort(key=lambda pair: (_rank(pair[1]), not pair[0].lane.startswith(OWN), -_seconds(run, pair[1])))
     return [_limit(run, probe, limit) for probe, limit in deciding]
 
 
 def _limits_of(run: Run, probe: LaneFigures) -> list[Requirement]:
     of_probes = [limit for limit in run.requirements if limit.kind in _LIMITS]
     return [limit for limit in of_probes if limit.rule.get("lane") == probe.lane]
+
+
+def _seconds(run: Run, limit: Requirement) -> float:
+    """Return the recovery or the longest outage that a limit is about."""
+    if limit.kind != RECOVERY_TIME:
+        return outage(run, limit)
+    return float(limit.found["at_least"] if limit.found["measured"] is None else limit.found["measured"])
 
 
 def _rank(limit: Requirement) -> int:
@@ -141,9 +146,15 @@ def _limit(run: Run, probe: LaneFigures, limit: Requirement) -> Figure:
     if limit.kind == "gap":
         value = _length(outage(run, limit), limit.rule["at_most"])
         return Figure(value, "outage", title, note, tone)
-    found = _REQUESTS.match(limit.measured)
-    label = "requests failed" if limit.kind == "failures" else "p99 latency"
-    return Figure(found[1] if found else "unknown", label, title, note, tone)
+    found = read_found(limit)
+    measured = found.get("measured")
+    if limit.kind == RECOVERY_TIME:
+        note = f"allowed: {limit.rule['at_most']:g} s{when(limit)}"
+        return Figure("none" if measured is None else _length(measured), "recovery", title, note, tone)
+    if limit.kind == "failures":
+        value = f"{found['failed']:.0f} of {found['sent']:.0f}" if found else "unknown"
+        return Figure(value, "requests failed", title, note, tone)
+    return Figure("unknown" if measured is None else milliseconds(measured), "p99 latency", title, note, tone)
 
 
 def _outages_without_limit(run: Run) -> list[Figure]:
@@ -200,12 +211,12 @@ def _lost_writes(run: Run) -> list[Figure]:
         # A restore loses newer writes on purpose, which one number cannot say.
         if requirement.kind != "writes" or "restored" in requirement.rule:
             continue
-        if found := _WRITES.match(requirement.measured):
-            among = f"of {int(found[1]):,} that the API acknowledged"
+        if found := read_found(requirement):
+            among = f"of {found['acknowledged']:,.0f} that the API acknowledged"
             tone = "passed" if requirement.ok else ""
-            if int(found[2]):
+            if found["lost"]:
                 tone = "failed"
-            return [Figure(found[2], "writes lost", among, "allowed: none", tone)]
+            return [Figure(f"{found['lost']:.0f}", "writes lost", among, "allowed: none", tone)]
     return []
 
 

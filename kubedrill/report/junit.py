@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain
-from kubedrill.results.run import Run, Step
+from kubedrill.results.run import LaneFigures, Run, Step
 from kubedrill.terminal.program_name import hinted
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
@@ -92,6 +92,7 @@ def _properties(run: Run) -> Iterator[tuple[str, str]]:
             yield f"{item.lane}.{key}", str(getattr(item, key))
         for key in ("downtime", "longest", "at_most", "stalled", "overhead"):
             yield f"{item.lane}.{key}", f"{getattr(item, key):.3f}"
+        yield from _recoveries(item)
         for period in PERIODS:
             for key, value in item.latency.get(period, {}).items():
                 yield f"{item.lane}.latency.{period}.{key}", f"{value:.4f}"
@@ -100,6 +101,17 @@ def _properties(run: Run) -> Iterator[tuple[str, str]]:
     for prefix, values in (("target", run.targets), ("cluster", run.cluster), ("fact", run.facts)):
         for key, text in plain(values):
             yield f"{prefix}.{key}", text
+
+
+def _recoveries(figures: LaneFigures) -> Iterator[tuple[str, str]]:
+    """Yield the recoveries of a lane, such as `api-read.recovery.fault.1`, with their bounds."""
+    for number, recovery in enumerate(figures.recoveries, 1):
+        name = f"{figures.lane}.recovery.{recovery.after}.{recovery.fault or number}"
+        if recovery.samples:
+            yield name, "never" if recovery.seconds is None else f"{recovery.seconds:.3f}"
+            yield f"{name}.at_least", f"{recovery.at_least:.3f}"
+            yield f"{name}.at_most", "unknown" if recovery.at_most is None else f"{recovery.at_most:.3f}"
+            yield f"{name}.failed", str(recovery.failed)
 
 
 def _line(step: Step) -> str:

@@ -39,6 +39,9 @@ REFUSED = "connection refused"
 _NO_ADDRESS = "no such host"
 # The shortest limit for a gap that drills set, in seconds. A shorter gap that nobody saw decides nothing.
 SHORTEST_LIMIT = 1.0
+# Seconds for which requests may be late if none may fail. Drills that allow an outage at all allow 2 s or more on
+# nearly every probe. So an outage that goes unseen here is no longer than what others allow.
+UNSEEN = 2.0
 # Characters that are told of the first request without a good answer.
 _TOLD = 120
 
@@ -183,6 +186,18 @@ def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: floa
         if end - since >= SHORTEST_LIMIT and not any(gap.since <= since and end <= gap.end for gap in found):
             unseen.append(Gap(since, end, end, end, 0.0, silent(since, end)))
     return tuple(sorted([*found, *unseen], key=lambda gap: gap.since))
+
+
+def list_pauses(samples: Iterable[Sample], window: Window, longer: float) -> list[Window]:
+    """Return the times of a window in which no request was sent for more than `longer` seconds."""
+    start, end = window
+    moments = [start, *sorted(sample.start for sample in samples if start <= sample.start < end), end]
+    return [(earlier, later) for earlier, later in pairwise(moments) if later - earlier > longer]
+
+
+def is_unfinished(figures: LaneFigures, end: float) -> bool:
+    """Return whether an outage with this end still went on when sampling ended."""
+    return end == figures.until
 
 
 def error_share(figures: LaneFigures) -> float:
@@ -397,8 +412,13 @@ def counted(figures: LaneFigures, between: tuple[float, float] | None) -> tuple[
     """
     # Reports of older versions have only windows.
     found = figures.gaps or tuple(Gap(start, start, start, end, end - start, bad=1) for start, end in figures.windows)
+    return in_part(found, between)
+
+
+def in_part(found: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
+    """Return those of some gaps that count for a part of the run, as `counted` does."""
     if between is None:
-        return found
+        return tuple(found)
     start, end = between
     ours = []
     for one in found:

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from kubedrill.results import failures
-from kubedrill.results.requirement_sentences import seconds
+from kubedrill.results.requirement_sentences import is_lasting, seconds
+from kubedrill.results.rulings import DOWNTIME as DOWNTIME
+from kubedrill.results.rulings import FAILURES as FAILURES
+from kubedrill.results.rulings import LATENCY as LATENCY
+from kubedrill.results.rulings import RECOVERY as RECOVERY
+from kubedrill.results.rulings import RECOVERY_TIME as RECOVERY_TIME
 from kubedrill.results.run import Cell, Run
 
-# The kinds of limits, as `Cell.limits` and `Cell.missed` have them.
-DOWNTIME = "downtime"
-FAILURES = "failures"
-LATENCY = "latency"
-RECOVERY = "recovery"
+# Beside those on requests, `Cell.limits` and `Cell.missed` have these kinds of limits.
 # No container of a workload is killed or crashes.
 CONTAINERS = "containers"
 CHECK = "check"
@@ -50,9 +51,26 @@ def _passed(cells: Sequence[Cell]) -> str:
         return f"no request failed during {events}"
     limited = [cell for cell in harmed if cell.state in ("ok", "known") and cell.limits]
     worst = max(limited or harmed, key=lambda cell: (outage(cell), cell.failed))
+    lasting = _describe_lasting(worst, harmed)
     if worst.state == "known":
-        return f"{_harm(worst)}, which is not much worse than in the baseline"
-    return f"at worst, {_harm(worst)}{_limit(worst)}"
+        return f"{_harm(worst)}, which is not much worse than in the baseline{lasting}"
+    return f"at worst, {_harm(worst)}{_limit(worst)}{lasting}"
+
+
+def _describe_lasting(named: Cell, cells: Sequence[Cell]) -> str:
+    """Return a clause on the cell whose failures outlasted its longest outage most, or ''."""
+    lasting = []
+    for cell in cells:
+        if is_lasting(cell.failed, (cell.recovery or 0) - cell.first_failure, cell.downtime):
+            lasting.append(cell)
+    if not lasting:
+        return ""
+    cell = max(lasting, key=lambda cell: cell.recovery or 0)
+    if cell is named and main_limit(cell) == RECOVERY_TIME:
+        return ""
+    where = "" if cell is named else f" to {cell.service} during {cell.event}"
+    how = "kept failing until" if cell.has_recovered else "were still failing"
+    return f"; requests{where} {how} {seconds(cell.recovery or 0)} after the fault"
 
 
 def _has_lost_requests(cell: Cell) -> bool:
@@ -73,7 +91,7 @@ def _failed(cells: Sequence[Cell]) -> str:
     if not of_rows:
         return _failed_check(first[0], cells)
     worst = _worst(of_rows)
-    parts = [f"{_harm(worst)}{_limit(worst)}"]
+    parts = [f"{_harm(worst)}{_limit(worst)}{_describe_lasting(worst, [worst])}"]
     if worst.failures and worst.missed not in ((CONTAINERS,), (LATENCY,)):
         parts.append(failures.describe(worst.failures))
     if len(failed) > 1:
@@ -129,8 +147,11 @@ def _harm(cell: Cell) -> str:
         return f"the p99 latency of {cell.service} was {p99} {during}"
     if cell.missed == (RECOVERY,):
         return f"{cell.service} went on losing requests {during}"
+    unrecovered = "" if cell.has_recovered else ", and did not recover"
+    if main_limit(cell) == RECOVERY_TIME:
+        return f"{cell.service} kept failing for {seconds(cell.recovery or 0)} {during}{unrecovered}"
     if outage(cell):
-        return f"{cell.service} was down for {seconds(cell.downtime)} {during}"
+        return f"{cell.service} was down for {seconds(cell.downtime)} {during}{unrecovered}"
     return f"{cell.service} lost {cell.failed} of {cell.requests} requests {during}"
 
 
@@ -151,7 +172,7 @@ def _limit(cell: Cell) -> str:
 
 def main_limit(cell: Cell) -> str:
     """Return the kind of the limit on a cell's requests that matters most; '' if it has none."""
-    for kind in (*cell.missed, DOWNTIME, FAILURES, LATENCY, RECOVERY):
+    for kind in (*cell.missed, DOWNTIME, RECOVERY_TIME, FAILURES, LATENCY, RECOVERY):
         if kind in cell.limits and kind != CONTAINERS:
             return kind
     return ""
@@ -161,6 +182,8 @@ def describe_briefly(kind: str, limit: float) -> str:
     """Return a limit on requests in few words: '5 s'."""
     if kind == RECOVERY:
         return f"until {limit:g} s after the node is NotReady"
+    if kind == RECOVERY_TIME:
+        return f"recovery in {limit:g} s"
     if kind == LATENCY:
         return f"p99 of {1000 * limit:g} ms"
     return f"{limit:g} %" if kind == FAILURES and limit else f"{limit:g} s"
@@ -172,6 +195,8 @@ def describe_limits(limits: Mapping[str, float]) -> str:
     for kind, limit in limits.items():
         if kind == RECOVERY:
             words.append(f"recovery within {limit:g} s after the node is NotReady")
+        elif kind == RECOVERY_TIME:
+            words.append(f"requests stop failing within {limit:g} s")
         elif kind == FAILURES and limit:
             words.append(f"at most {limit:g} % of requests fail")
         elif kind == LATENCY:

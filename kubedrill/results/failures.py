@@ -1,4 +1,4 @@
-"""The ways in which a request of a rehearsal fails, and their words. Pure.
+"""The ways in which a request fails, and their words. Pure.
 
 Any other kind is an HTTP status, such as '404', or a status of gRPC, such as 'grpc-14'. The probe
 in a pod has the same kinds (cmd/probe/answer.go).
@@ -6,7 +6,14 @@ in a pod has the same kinds (cmd/probe/answer.go).
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from kubedrill.results import stored_words
+
+if TYPE_CHECKING:
+    from kubedrill.results.run import Lane, Sample
 
 REFUSED = "refused"
 UNREACHABLE = "unreachable"
@@ -33,6 +40,49 @@ _WORDS = {
     KILLED: "killed",
     CRASHED: "crashed",
 }
+# Words of the probes' errors. The first that fits counts.
+_FAILURES = {
+    TIMEOUT: "[Tt]imeout|timed out|deadline exceeded|no result within|no time was left|busy with",
+    REFUSED: "connection refused|no such host",
+    UNREACHABLE: "no route to host|unreachable",
+    CUT_OFF: "EOF|reset|closed|broken pipe",
+    NOT_SERVING: "not SERVING",
+    OPERATION: "client's operation",
+    NO_POD: "no pod is ready",
+}
+
+
+def kind_of(sample: Sample) -> str:
+    """Return how a request failed. Only the probe in a pod says so itself, and only on newer nodes."""
+    if sample.failure:
+        return sample.failure
+    if status := re.fullmatch(r"returned (\d+)", stored_words.current(sample.detail)):
+        return status[1]
+    if status := re.fullmatch(r"gRPC status (\d+)", sample.detail):
+        return f"grpc-{status[1]}"
+    for kind, words in _FAILURES.items():
+        if re.search(words, sample.detail):
+            return kind
+    return CUT_OFF if sample.outcome == "unknown" else WRONG
+
+
+def is_of_control_plane(lane: Lane) -> bool:
+    """Return whether a probe calls the Kubernetes API."""
+    return lane.kind in ("read", "write", "watch")
+
+
+def is_timeout(lane: Lane, sample: Sample) -> bool:
+    """Return whether a request failed because something took too long.
+
+    The control plane has timeouts of its own: a load balancer closes the connections to a server
+    whose check is late, and a watch reports nothing while writes are slow.
+    """
+    if sample.outcome == "ok":
+        return False
+    kind = kind_of(sample)
+    if lane.kind == "watch":
+        return kind != REFUSED
+    return kind == TIMEOUT or (is_of_control_plane(lane) and kind in (CUT_OFF, "504"))
 
 
 def describe(counts: Mapping[str, int]) -> str:

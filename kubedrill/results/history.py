@@ -15,7 +15,8 @@ from typing import Any, BinaryIO, NamedTuple
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Taken
-from kubedrill.results.run import Run, Step
+from kubedrill.results.availability import is_unfinished
+from kubedrill.results.run import LaneFigures, Run, Step
 from kubedrill.system import paths
 
 SCHEMA = 1
@@ -117,7 +118,9 @@ def kept(source: Path | None = None) -> Kept:
 
 
 def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
-    """Return the record of a drill: its duration, each recovery that it waited for, and the longest gap of each lane.
+    """Return the record of a drill: its duration, each recovery that it waited for, and the figures of each lane.
+
+    These are the longest gap, and the recovery from each fault. What had not ended is left out.
 
     Args:
         made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
@@ -127,9 +130,11 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
     gaps: dict[str, float] = {}
     for one in run.figures:
         # Each control plane has a lane of its own. Of lanes of the same kind, the longest gap counts.
-        name = f"longest gap: {_lasting(titles.get(one.lane, one.lane), spec.name)}"
+        title = _lasting(titles.get(one.lane, one.lane), spec.name)
         if one.samples and not any(gap.silent > _UNMEASURED for gap in one.gaps):
-            gaps[name] = max(one.longest, gaps.get(name, 0.0))
+            for name, seconds in _of_lane(one):
+                gaps[f"{name}: {title}"] = max(seconds, gaps.get(f"{name}: {title}", 0.0))
+    gaps = {name: seconds for name, seconds in gaps.items() if math.isfinite(seconds)}
     return Record(
         at=run.started,
         name=run.drill,
@@ -140,6 +145,16 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
         figures={"took": run.duration, **_recoveries(run.steps, spec.name), **gaps},
         **_shares(taken),
     )
+
+
+def _of_lane(figures: LaneFigures) -> Iterator[tuple[str, float]]:
+    """Yield the figures of a lane by name. One that had not ended is infinite."""
+    _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    yield "longest gap", math.inf if figures.windows and is_unfinished(figures, end) else figures.longest
+    for recovery in figures.recoveries:
+        if recovery.after != "undo" and recovery.samples:
+            name = f"recovery from fault {recovery.fault}" if recovery.fault else "longest recovery"
+            yield name, math.inf if recovery.seconds is None else round(recovery.seconds, 2)
 
 
 def of_bring_up(

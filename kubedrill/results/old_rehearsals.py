@@ -1,4 +1,4 @@
-"""Add the values that rehearsals up to e8bfc682 stored only in words. Pure.
+"""Add the values that rehearsals up to 8726b058 stored only in words. Pure.
 
 This is the only code that reads the sentences of a rehearsal's result.
 """
@@ -8,8 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from typing import Any
-
-from kubedrill.results import failures, stored_words
 
 _COUNTS = re.compile(r"(\d+ [a-z ]+, )*\d+ [a-z ]+ of \d+ cells")
 # By the beginning of a row's request.
@@ -32,20 +30,14 @@ _LIMITS = {
 }
 _MEASURED = re.compile(r"longest outage |\d+ of |p99 |no request was|it was already down")
 _BLOCKED = re.compile(r"the drain of |.*(PodDisruptionBudget|budget|cannot be drained)")
-# Words of the probes' errors. The first that fits counts.
-_FAILURES = {
-    failures.TIMEOUT: "timeout|timed out|deadline exceeded|no result within",
-    failures.REFUSED: "connection refused|no such host",
-    failures.UNREACHABLE: "no route to host|unreachable",
-    failures.CUT_OFF: "EOF|reset|closed|broken pipe",
-    failures.NOT_SERVING: "not SERVING",
-    failures.OPERATION: "client's operation",
-    failures.NO_POD: "no pod is ready",
-}
+_LOST = re.compile(r"the (\w+ \S+) (?:is gone|was made anew), and")
+_CHANGED = re.compile(r"(?:^|; )([^;]+?) of the (Secret \S+) changed, while")
 
 
 def upgrade_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
     """Return a saved cell with all values of today's."""
+    if cell.get("problem") == "harmed" and "harms" not in cell:
+        return {**cell, "harms": read_harms("".join(cell.get("notes", ())[:1]))}
     if "kind" in cell:
         return dict(cell)
     notes = list(cell.get("notes", ()))
@@ -95,6 +87,8 @@ def upgrade_evidence(saved: dict[str, Any]) -> None:
         if "setback" not in event:
             event["setback"] = _read_problem("the event ends", event["problem"])
             event["verify_failure"] = _read_problem("--verify", event["verify_problem"] or "")
+        if event["setback"] == "harmed" and "harms" not in event:
+            event["harms"] = read_harms(event["problem"])
 
 
 def is_decided_by_cells(saved: Mapping[str, Any]) -> bool:
@@ -107,13 +101,9 @@ def is_decided_by_cells(saved: Mapping[str, Any]) -> bool:
     return "undecided" in states and bool(_COUNTS.match(reason) or reason.startswith((*of_cells,)))
 
 
-def read_failure(outcome: str, detail: str) -> str:
-    """Return the kind of failure of a sample that has none. The probes of older nodes give none."""
-    if status := re.fullmatch(r"returned (\d+)", stored_words.current(detail)):
-        return status[1]
-    if status := re.fullmatch(r"gRPC status (\d+)", detail):
-        return f"grpc-{status[1]}"
-    for kind, words in _FAILURES.items():
-        if re.search(words, detail):
-            return kind
-    return failures.CUT_OFF if outcome == "unknown" else failures.WRONG
+def read_harms(problem: str) -> list[str]:
+    """Return `Cell.harms` for the words in which 8726b058 told of a harmful release."""
+    harms = [f"{name}: lost" for name in _LOST.findall(problem)]
+    for keys, name in _CHANGED.findall(problem):
+        harms += [f"{name}: {key} changed" for key in keys.split(", ")]
+    return harms

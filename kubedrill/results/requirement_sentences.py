@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
+from typing import Any
 
-from kubedrill.results import availability, controllers, plain_reasons, stored_words
-from kubedrill.results.run import OWN, Gap, LaneFigures, Requirement, Run
+from kubedrill.results import availability, controllers, plain_reasons, recoveries, stored_words
+from kubedrill.results.old_requirements import read_doubt, read_found
+from kubedrill.results.ruling_words import milliseconds
+from kubedrill.results.rulings import RECOVERY_TIME
+from kubedrill.results.run import OWN, Gap, LaneFigures, Recovery, Requirement, Run
 
 _SUBJECTS = {
     "api-read": "API reads",
@@ -23,15 +28,11 @@ _SUBJECTS = {
 _PLURAL = ("api-read", "api-read-kept", "api-write", "watch", "pod-api", "pod-watch", "pod-watch-plain")
 # Parts of a run whose names can follow a verb as they are.
 _ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
-# Where the measured text of an undecided requirement says why it is undecided.
-_DOUBTS = (
-    r", but (.+?); \S+ s are allowed",
-    r"(no request was sent then)",
-    r"; (\d+ samples, \d+ are needed)",
-    r"; (\d+ requests are needed)",
-)
 _PAST = {"is": "was", "are": "were", "has": "had"}
-_WRITES = re.compile(r"(\d+) acknowledged, (\d+) lost, (\d+) out of order")
+# Failures went on for much longer than the longest outage beyond this factor, plus these seconds.
+_FACTOR, _MARGIN = 2, 3
+# A few failed requests are no lasting failure, however far apart they are.
+_MANY = 5
 
 
 def subject(run: Run, lane: str) -> str:
@@ -68,27 +69,19 @@ def seconds(value: float, limit: float | None = None) -> str:
 def requirement(run: Run, item: Requirement) -> str:
     """Return what was measured and what was allowed. If that is undecided, also say why."""
     figures = _figures(run, item)
-    is_downtime = item.kind in ("gap", "no-failure")
-    measured = _downtime(run, item, figures) if figures and is_downtime else _of_kind(run, item)
-    if item.state != "undecided":
-        return measured
-    doubt = _doubt(item)
+    if figures and item.kind in ("gap", "no-failure"):
+        measured, count = _downtime(run, item, figures)
+    elif item.kind == RECOVERY_TIME:
+        measured, count = _recovery(run, item)
+    else:
+        measured, count = _of_kind(run, item), ""
+    doubt = plain_reasons.reworded(read_doubt(item)) if item.state == "undecided" else ""
     if not doubt or doubt in measured:
-        return measured
-    if doubt == "no request was sent then" and figures:
+        return f"{measured}{count}"
+    between = item.rule.get("between")
+    if figures and between and figures.until is not None and between[0] >= figures.until:
         return f"no request was sent to {subject(run, figures.lane)}{when(item)}"
-    without_count = re.sub(r"; \d+ (of \d+ )?requests? failed( then)?$", "", measured)
-    return f"{without_count}, but {doubt}"
-
-
-def _doubt(item: Requirement) -> str:
-    if item.excuse:
-        return plain_reasons.reworded(item.excuse)
-    for pattern in _DOUBTS:
-        found = re.search(pattern, item.measured)
-        if found:
-            return found[1]
-    return ""
+    return f"{measured}, but {doubt}"
 
 
 def _figures(run: Run, item: Requirement) -> LaneFigures | None:
@@ -127,23 +120,87 @@ def allowed(item: Requirement) -> str:
     limit = item.rule.get("at_most", 0)
     if item.kind == "failures":
         return f"{limit:g} % failed"
+    if item.kind == RECOVERY_TIME:
+        return f"recovery {limit:g} s"
     if item.kind == "latency":
         return f"p99 of {limit * 1000:g} ms"
     return f"{limit:g} s"
 
 
-def _downtime(run: Run, item: Requirement, figures: LaneFigures) -> str:
+def _downtime(run: Run, item: Requirement, figures: LaneFigures) -> tuple[str, str]:
+    """Return a sentence on the longest outage, and the failed requests that can follow it."""
     found = outages(run, item)
-    if not found and item.rule.get("between"):
-        return f"{_who_was(run, figures.lane)} never down{when(item)}"
+    between = item.rule.get("between")
     if not found:
-        return without_limit(run, figures)
-    longest = seconds(outage(run, item), item.rule.get("at_most"))
-    down = f"{_who_was(run, figures.lane)} down for {longest}{when(item)} (allowed: {allowed(item)})"
-    if item.rule.get("between") and figures.gaps:
+        count = "" if between else f"; {_failed(figures)}"
+        return f"{_who_was(run, figures.lane)} never down{when(item)}", count
+    longest = max(found, key=lambda gap: gap.measured)
+    length = _length(figures, longest.start, longest.end, item.rule.get("at_most"))
+    down = f"{_who_was(run, figures.lane)} {length}{when(item)} (allowed: {allowed(item)})"
+    lasting = describe_lasting(recoveries_in(figures, between), longest.measured)
+    if between and figures.gaps:
         failed = sum(gap.bad for gap in found)
-        return f"{down}; {failed} request{'' if failed == 1 else 's'} failed then"
-    return f"{down}; {_failed(figures)}"
+        return down, f"{lasting}; {failed} request{'' if failed == 1 else 's'} failed then"
+    return down, f"{lasting}; {_failed(figures)}"
+
+
+def _length(figures: LaneFigures, start: float, end: float, limit: float | None = None) -> str:
+    if availability.is_unfinished(figures, end):
+        return f"still down at the end, after {seconds(end - start, limit)}"
+    return f"down for {seconds(end - start, limit)}"
+
+
+def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
+    """Return a sentence on a recovery, and the failed requests that can follow it."""
+    who, found = subject(run, item.rule["lane"]), item.found
+    limit = f"(allowed: {item.rule['at_most']:g} s)"
+    count = f"; {found['failed']} of {found['sent']} requests failed then"
+    if found["measured"] is None:
+        failing = f"{seconds(found['at_least'])}{when(item)}"
+        return f"{who} kept failing for {failing}, and did not recover {limit}", count
+    if not found["measured"]:
+        return f"{who} needed no recovery{when(item)}", count
+    failing = seconds(found["measured"], item.rule["at_most"])
+    return f"{who} kept failing for {failing}{when(item)} {limit}", count
+
+
+def recoveries_in(figures: LaneFigures, between: Sequence[float] | None) -> list[Recovery]:
+    """Return the recoveries of a probe from the faults in a part of the run; None is all of it."""
+    found = [recovery for recovery in figures.recoveries if recovery.after != "undo"]
+    if between is None:
+        return found
+    return [recovery for recovery in found if between[0] <= recovery.start < between[1]]
+
+
+def describe_recovery(figures: LaneFigures, between: Sequence[float] | None = None) -> str:
+    """Return the longest recovery of a probe in few words; '' if an older version measured none."""
+    worst = recoveries.worst(recoveries_in(figures, between))
+    if worst is None:
+        return "" if figures.failed or figures.unknown else "0 s"
+    if worst.seconds is not None:
+        return seconds(worst.seconds) if worst.seconds else "0 s"
+    later = [item for item in figures.recoveries if item.start >= worst.end and item.samples]
+    return "after undo" if later and later[0].seconds is not None else "never"
+
+
+def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:
+    """Return whether requests failed for much longer than their longest outage. Times are seconds."""
+    return failed >= _MANY and failing > _FACTOR * longest_outage + _MARGIN
+
+
+def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
+    """Return a clause on failures that went on for much longer than the longest outage, or ''."""
+    lasting = []
+    for recovery in found:
+        failed = recovery.failed - recovery.stray
+        if is_lasting(failed, recovery.lasted - recovery.first, longest_outage):
+            lasting.append(recovery)
+    worst = recoveries.worst(lasting)
+    if worst is None:
+        return ""
+    how = "were still failing" if worst.seconds is None else "kept failing until"
+    since = "the fault" if worst.fault else "the first one"
+    return f", but requests {how} {seconds(worst.lasted)} after {since}"
 
 
 def without_limit(run: Run, figures: LaneFigures) -> str:
@@ -151,7 +208,9 @@ def without_limit(run: Run, figures: LaneFigures) -> str:
     who_was = _who_was(run, figures.lane)
     if not figures.failed + figures.unknown:
         return f"{who_was} never down; {_failed(figures)}"
-    return f"{who_was} down for {seconds(figures.longest)} (no limit was set); {_failed(figures)}"
+    start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    lasting = describe_lasting(recoveries_in(figures, None), figures.longest)
+    return f"{who_was} {_length(figures, start, end)} (no limit was set){lasting}; {_failed(figures)}"
 
 
 def _who_was(run: Run, lane: str) -> str:
@@ -167,32 +226,35 @@ def _of_kind(run: Run, item: Requirement) -> str:
     """Word a requirement that is not about downtime. One of an unknown kind gets two labels."""
     for observation in controllers.read([item]):
         return observation.describe()
-    who = subject(run, item.rule.get("lane", ""))
-    measured = " ".join(stored_words.current(item.measured).split()) if item.kind else item.measured
-    share = re.match(r"(\d+) of (\d+) \((\S+) %\)", measured)
-    if item.kind == "failures" and share:
-        lost = f"{who} lost {share[1]} of {share[2]} requests{when(item)}, which is {share[3]} %"
-        return f"{lost} (allowed: {item.rule['at_most']:g} %)"
-    latency = re.match(r"p99 (\S+ ms|unknown, since (\d+))", measured)
-    if item.kind == "latency" and latency:
-        limit = f"(allowed: {allowed(item)})"
-        if latency[2]:
-            return f"{latency[2]} of the requests to {who} got no response{when(item)} {limit}"
-        return f"the p99 latency of {who} was {latency[1]}{when(item)} {limit}"
-    state, _, limit = item.text.rpartition(" within ")
-    if item.kind == "within" and state:
-        occasion, colon, what = state.rpartition(": ")
-        return f"{occasion}{colon}it took {measured.partition(', but ')[0]} until {_past(what)} (allowed: {limit})"
-    writes = _WRITES.match(measured)
-    if item.kind == "writes" and writes and writes[2] != "0":
-        return f"etcd lost {writes[2]} of {writes[1]} acknowledged writes (allowed: 0)"
-    if item.kind == "together" and item.proven:
-        pair, _, length = measured.partition("; ")[0].rpartition(" for ")
-        return f"{pair} were down together for {length} (allowed: one at a time)"
-    if item.kind == "awake":
-        return measured.replace("it slept", "your machine slept")
-    if item.kind == "answered":
-        return f"no request ever succeeded for: {measured.partition(': ')[2]}"
-    if item.ok:
-        return item.text
+    found = read_found(item)
+    sentence = _of_values(run, item, found) if found else ""
+    if sentence or item.ok:
+        return sentence or item.text
+    measured = stored_words.current(item.measured) if item.kind else item.measured
     return f"expected: {item.text}; saw: {' '.join(measured.split())}"
+
+
+def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
+    who = subject(run, item.rule.get("lane", ""))
+    if item.kind == "failures":
+        lost = f"{who} lost {found['failed']:.0f} of {found['sent']:.0f} requests{when(item)}"
+        return f"{lost}, which is {found['measured']:.1f} % (allowed: {item.rule['at_most']:g} %)"
+    if item.kind == "latency":
+        limit = f"{when(item)} (allowed: {allowed(item)})"
+        if found["measured"] is None:
+            return f"{found['failed']:.0f} of the requests to {who} got no good response{limit}"
+        return f"the p99 latency of {who} was {milliseconds(found['measured'])}{limit}"
+    if item.kind == "within":
+        occasion, colon, what = found["what"].rpartition(": ")
+        took = f"it took {seconds(found['measured'], found['limit'])} until {_past(what)}"
+        return f"{occasion}{colon}{took} (allowed: {found['limit']:g} s)"
+    if item.kind == "writes" and found["lost"]:
+        return f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes (allowed: 0)"
+    if item.kind == "together" and item.proven:
+        together = f"{' and '.join(found['lanes'])} were down together for {found['measured']:.2f} s"
+        return f"{together} (allowed: one at a time)"
+    if item.kind == "awake":
+        return f"your machine {'; it '.join(found['sleeps'])}"
+    if item.kind == "answered":
+        return f"no request ever succeeded for: {', '.join(found['titles'])}"
+    return ""

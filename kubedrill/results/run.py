@@ -28,7 +28,7 @@ OWN = "own-"
 # Keys that only the report of a rehearsal has.
 _TABLES = ("cells", "with_fixes")
 # Keys that are left out of a report if they are empty.
-_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out")
+_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out", "summary")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -143,6 +143,7 @@ class Requirement:
         undecided: if nobody can tell whether the requirement is met, the kind of reason, as in `Run.cause`.
         excuse: why something else than the cluster may have missed the limit.
         proven: whether the requirement is certainly not met: no busy computer and no late samples can explain it.
+        found: the values that `measured` puts into words. Read them with `old_requirements.read_found`.
     """
 
     text: str
@@ -152,6 +153,7 @@ class Requirement:
     undecided: Cause = ""
     excuse: str = ""
     proven: bool = False
+    found: Mapping[str, Any] = field(default_factory=dict)
 
     @property
     def state(self) -> Literal["met", "not met", "undecided"]:
@@ -200,6 +202,38 @@ class Gap:
 
 
 @dataclass(frozen=True)
+class Recovery:
+    """How long the requests of a lane kept failing after a fault or its undo (recoveries.py).
+
+    Args:
+        after: what the seconds count from; 'failure' is a failed request, in a run without faults.
+        fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
+        start: when that was, in seconds of the run. Requests count until `end`.
+        stray: those of the `failed` requests that are late timeouts, and no part of the recovery.
+        first: seconds until the first failed request.
+        seconds: until requests stopped failing; None if they had not by `end`.
+        at_most: None if too few good requests followed to bound the recovery.
+    """
+
+    after: Literal["fault", "undo", "failure"]
+    fault: int
+    start: float
+    end: float
+    samples: int
+    failed: int
+    stray: int
+    first: float
+    seconds: float | None
+    at_least: float
+    at_most: float | None
+
+    @property
+    def lasted(self) -> float:
+        """The seconds until the recovery, or until the end if there was none."""
+        return self.end - self.start if self.seconds is None else self.seconds
+
+
+@dataclass(frozen=True)
 class LaneFigures:
     """Figures that follow from the samples of a lane, in seconds and counts.
 
@@ -218,6 +252,7 @@ class LaneFigures:
         interval: planned seconds between two requests; 0 in reports of older versions.
         first_bad: when the first request without a good answer was sent, and why it got none. Empty if all got one, and
             in reports of older versions.
+        recoveries: one after each fault and each undo, in order. Empty in reports of older versions.
     """
 
     lane: str
@@ -235,6 +270,7 @@ class LaneFigures:
     until: float | None = None
     interval: float = 0.0
     first_bad: str = ""
+    recoveries: tuple[Recovery, ...] = ()
 
     @property
     def at_most(self) -> float:
@@ -266,6 +302,10 @@ class Cell:
         causes: those of the `notes` that may explain the failures.
         warnings: those of the `notes` that name a container that failed without failing the cell.
         doubt: why the cell is undecided.
+        recovery: the longest time from a fault until requests stopped failing; None in older reports.
+        first_failure: the seconds of that time before the first failed request.
+        has_recovered: False if requests still failed after that time.
+        harms: each object that made a check fail, with what happened to it.
     """
 
     service: str
@@ -293,6 +333,10 @@ class Cell:
     causes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     doubt: str = ""
+    recovery: float | None = None
+    first_failure: float = 0.0
+    has_recovered: bool = True
+    harms: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -311,6 +355,8 @@ class Run:
         cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
         by_cells: whether the cells explain the verdict. A drill or a broken probe may decide instead.
         left_out: by name, why a rehearsal could not play a default event. Such an event has no cells.
+        by_requirements: whether requirements alone explain a verdict other than passed; None in older reports.
+        summary: what the drill has found out, in its own words. A pass begins with it.
     """
 
     drill: str
@@ -342,6 +388,8 @@ class Run:
     lanes_in_reason: tuple[str, ...] = ()
     by_cells: bool = False
     left_out: Mapping[str, str] = field(default_factory=dict)
+    by_requirements: bool | None = None
+    summary: str = ""
 
 
 def save(run: Run, folder: Path) -> Path:
@@ -385,6 +433,7 @@ def load(folder: Path) -> Run:
             **item
             | {key: tuple((start, end) for start, end in item.get(key, ())) for key in ("windows", "refused")}
             | {"gaps": tuple(Gap(**gap) for gap in item.get("gaps", ()))}
+            | {"recoveries": tuple(Recovery(**recovery) for recovery in item.get("recoveries", ()))}
         )
         for item in content["figures"]
     )
@@ -415,7 +464,7 @@ def cells(saved: Iterable[Mapping[str, Any]]) -> tuple[Cell, ...]:
     """Return the cells of a saved table."""
     found = []
     for cell in map(old_rehearsals.upgrade_cell, saved):
-        for key in ("missed", "rules", "notes", "causes", "warnings"):
+        for key in ("missed", "rules", "notes", "causes", "warnings", "harms"):
             cell[key] = tuple(cell.get(key, ()))
         found.append(Cell(**cell))
     return tuple(found)

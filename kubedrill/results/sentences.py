@@ -5,11 +5,17 @@ Pure. The sentence is derived from what a report stores, so older reports get on
 
 from __future__ import annotations
 
-from kubedrill.results import cell_sentences, controllers, notes, plain_reasons
+from functools import partial
+
+from kubedrill.results import cell_sentences, controllers, notes, old_requirements, plain_reasons
 from kubedrill.results import requirement_sentences as words
 from kubedrill.results.requirement_sentences import requirement as requirement
 from kubedrill.results.requirement_sentences import subject as subject
+from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import Requirement, Run
+
+# Kinds of requirements about the run itself.
+_OF_THE_RUN = ("awake", "answered")
 
 
 def headline(run: Run) -> str:
@@ -37,39 +43,32 @@ def _lines(run: Run) -> list[str]:
         return [cell_sentences.verdict(run)]
     if run.verdict == "passed":
         return [_passed(run)]
+    missed = sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
+    if missed and old_requirements.is_decided_by_requirements(run):
+        first, *others = (requirement(run, item) for item in missed)
+        return [first, *(f"also: {other}" for other in others)]
     reason = notes.bare(run)
-    missed = [item for item in run.requirements if not item.ok]
-    missed.sort(key=lambda item: not words.is_users(run, item.rule.get("lane", "")))
-    named = [item for item in missed if f"{item.text}: {item.measured}" in reason]
-    others = [f"also: {requirement(run, item)}" for item in missed if item not in named]
+    # The reason names what the run itself lacks.
+    others = [f"also: {requirement(run, item)}" for item in missed if item.kind not in _OF_THE_RUN]
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         return [f"this precondition does not hold: {reason}", *others]  # of `Lab.assume_true`
-    if not named or _rest(reason, named):
-        return [*plain_reasons.reworded(reason).splitlines(), *others] or ["no reason was recorded"]
-    # A requirement that is not met decides, even if the reason begins with an undecided one.
-    first, *more = sorted(named, key=lambda item: item.state != "not met")
-    return [requirement(run, first), *(f"also: {requirement(run, item)}" for item in more), *others]
+    return [*plain_reasons.reworded(reason).splitlines(), *others] or ["no reason was recorded"]
 
 
-def _rest(reason: str, named: list[Requirement]) -> str:
-    """Return what a reason says besides these requirements."""
-    for item in named:
-        reason = reason.replace(f"{item.text}: {item.measured}", "")
-        reason = reason.replace(f" ({item.excuse})", "")
-    return reason.replace("not met:", "").strip("; ")
+def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
+    """Order requirements: first those that decide the verdict, and of these the user's."""
+    is_others = not words.is_users(run, item.rule.get("lane", ""))
+    if run.verdict == "failed":
+        return item.state != "not met", not item.proven, is_others
+    return item.state != "undecided", item.kind not in _OF_THE_RUN, is_others
 
 
 def _passed(run: Run) -> str:
-    """Name the user's own Service, else the longest outage that had a limit."""
+    """Give the drill's own answer, and name the user's Service. Else name the longest limited outage."""
     limits = [item for item in run.requirements if "lane" in item.rule]
-    own_limits = [item for item in limits if words.is_users(run, item.rule["lane"])]
-    if own_limits:
-        return requirement(run, _worst(run, own_limits))
-    watched = [figures for figures in run.figures if words.is_users(run, figures.lane)]
-    if not watched and run.drill == notes.MEASURE:
-        watched = list(run.figures)
-    if watched:
-        return words.without_limit(run, max(watched, key=lambda figures: figures.longest))
+    own = _describe_own(run, limits)
+    if run.summary or own:
+        return "; ".join(filter(None, [run.summary, *own]))
     if not limits:
         return _all_met(run)
     worst = _worst(run, limits)
@@ -83,8 +82,31 @@ def _passed(run: Run) -> str:
     return sentence
 
 
+def _describe_own(run: Run, limits: list[Requirement]) -> list[str]:
+    """Return a sentence on the user's worst Service, and one on another whose failures lasted."""
+    watched = [figures for figures in run.figures if words.is_users(run, figures.lane)]
+    if not watched and run.drill == notes.MEASURE:
+        watched = list(run.figures)
+    if not watched:
+        return []
+    own_limits = [item for item in limits if words.is_users(run, item.rule["lane"])]
+    if own_limits:
+        worst = _worst(run, own_limits)
+        sentences = [requirement(run, worst)]
+        # A limit on a share or on latency does not tell how long requests failed.
+        told = worst.rule["lane"] if worst.kind in ("gap", RECOVERY_TIME) else ""
+    else:
+        longest = max(watched, key=lambda figures: figures.longest)
+        sentences, told = [words.without_limit(run, longest)], longest.lane
+    for figures in watched:
+        is_lasting = words.describe_lasting(words.recoveries_in(figures, None), figures.longest)
+        if is_lasting and figures.lane != told:
+            return [*sentences, words.without_limit(run, figures)]
+    return sentences
+
+
 def _worst(run: Run, limits: list[Requirement]) -> Requirement:
-    return max(limits, key=lambda item: words.outage(run, item))
+    return max(limits, key=lambda item: (words.outage(run, item), item.found.get("failed", 0)))
 
 
 def _all_met(run: Run) -> str:

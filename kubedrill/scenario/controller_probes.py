@@ -11,6 +11,10 @@ from kubedrill.system.wait import CheckResult
 
 # Seconds for a watch to find an API server that works, once it has given its connection up.
 _RECONNECT = 5
+# Seconds for which the Service default/kubernetes keeps a lost API server. Its lease lasts 15 s, an
+# election in etcd starts that time again, and the others remove expired ones every 10 s (--endpoint-
+# reconciler-type=lease). The rest is for that election, and for kube-proxy.
+_LISTED = 15 + 10 + 7
 # So many DNS samples take longer than the timeout of any request.
 _ENOUGH = 20
 
@@ -65,11 +69,24 @@ class ControllerProbes:
                 every=1,
             )
 
+    def require_connections(self, *, between: tuple[float, float], when: str) -> float | None:
+        """Require that a pod's new connections stop failing in the time that the settings predict.
+
+        Return the seconds that this took; None if the cluster's probe cannot measure it.
+        """
+        if not self._lab.monitor.api_servers:
+            return None
+        return self._lab.require_recovery(READS, _LISTED, between=between, when=when)
+
     def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
         limit = self.NOTICED + _RECONNECT
         if self._lab.monitor.api_servers:
             self._lab.require_downtime(PINGING, limit, between=between, when=when)
+
+    def resumed_after(self) -> float:
+        """Return the seconds from the first fault until all watches with pings worked again."""
+        return self._lab.figures(PINGING).recoveries[0].lasted
 
     def require_ready_workers(self) -> None:
         """Require that no worker has been NotReady since this object was created."""

@@ -10,7 +10,6 @@ from kubedrill.host.cpu import TOO_BUSY, CpuLog
 from kubedrill.kube import client
 from kubedrill.results.run import LaneFigures, Requirement
 from kubedrill.scenario.monitor import MAX_OVERHEAD, Monitor
-from kubedrill.scenario.requirement_rules import TIMED
 from kubedrill.scenario.run_verdict import Excuse, busy
 
 # A busy CPU does not excuse a delay beyond four times its limit: it was measured to slow the same drills down by two
@@ -40,16 +39,9 @@ def _is_lasting(error: BaseException | None) -> bool:
     return isinstance(error, client.ApiForbidden)
 
 
-def may_apply(requirement: Requirement, slow_nodes: Excuse | None, had_no_pod: Callable[[], bool]) -> bool:
-    """Return whether a requirement is a missed time limit that the host could have caused.
-
-    A busy host does not explain an outage of a Service without pods, but slow nodes explain all.
-    """
-    if requirement.ok or requirement.excuse or requirement.kind not in TIMED:
-        return False
-    if requirement.state == "not met" and "lane" in requirement.rule and not slow_nodes:
-        return not had_no_pod()
-    return True
+def may_apply(requirement: Requirement) -> bool:
+    """Return whether a requirement is a missed time of a wait. Limits on requests have their own judge."""
+    return requirement.kind == "within" and not requirement.ok
 
 
 def of_nodes(slow: float) -> Excuse | None:
@@ -66,12 +58,12 @@ def of_cpu(cores: CpuLog, moments: Sequence[tuple[float, float]], at_most: float
     return busy(cores.excuse(moments))
 
 
-def of_recovery(cores: CpuLog, kind: str, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
+def of_recovery(cores: CpuLog, moments: Sequence[tuple[float, float]], at_most: float) -> Excuse | None:
     """Return the excuse of cores that were full while the cluster recovered, however calm the rest of the run was.
 
     A recovery is work, such as the start of all pods. It is excused if it might have been in time on free cores.
     """
-    if kind != "within" or not moments:
+    if not moments:
         return None
     start, end = moments[0]
     full = cores.seconds_full(start, end)

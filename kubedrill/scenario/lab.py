@@ -24,7 +24,9 @@ from kubedrill.probes import own_service
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Computers, Node
 from kubedrill.providers.base import names as names
+from kubedrill.results import recoveries
 from kubedrill.results.availability import Restored
+from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, Doubt, RequestLimit
 from kubedrill.results.run import FaultSpan, LaneFigures, Requirement
 from kubedrill.scenario import baseline, excuses, fault_effects, workload
 from kubedrill.scenario import dns as resolving
@@ -33,7 +35,7 @@ from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.lab_services import Services
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator, describe_target
-from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
+from kubedrill.scenario.probe_limits import ProbeLimits
 from kubedrill.scenario.rollbacks import Rollbacks
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive, Unmet, busy
 from kubedrill.scenario.trial import SHORTEST
@@ -60,6 +62,7 @@ class Lab:
         now: returns seconds since the start of the run.
         shared: whether others use the cluster, too. A drill must leave their pods alone then.
         patience: how many times less often slow nodes are polled. For time limits, use `cluster.limit`.
+        summary: what the drill has found out, as a sentence. The line of a pass begins with it.
         doubts: reasons why the run says nothing about the cluster, whatever was measured.
         excuses: missed time limits for which the host may be at fault. Their requirements are undecided.
     """
@@ -82,6 +85,8 @@ class Lab:
         self.computers: Computers = cluster
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
+        self.probe_limits = ProbeLimits(self, self._periods, self.services.times_without_pod)
+        self.summary = ""
         self.rollbacks = Rollbacks(self)
         self.controllers = ControllerDemands()
         self.requirements: list[Requirement] = []
@@ -464,7 +469,12 @@ class Lab:
 
     def figures(self, lane: str) -> LaneFigures:
         """Return the figures of a lane. They are available once sampling has ended."""
-        return self.monitor.figures(lane, self.windows())
+        figures = self.monitor.figures(lane, self.windows())
+        samples = self.monitor.samples()[lane]
+        return recoveries.add_to_figures(figures, self.monitor.lane(lane), samples, self._periods())
+
+    def _periods(self) -> list[recoveries.Period]:
+        return recoveries.list_periods(self.spans, self._narrator.steps, self._narrator.phases)
 
     def span(self) -> tuple[float, float]:
         """Return the start and end of the newest fault: just before its injection, and once it was undone."""
@@ -475,13 +485,7 @@ class Lab:
         return [(span.injected, span.healed if span.healed is not None else self.now()) for span in self.spans]
 
     def require_downtime(
-        self,
-        lane: str,
-        at_most: float,
-        *,
-        between: tuple[float, float] | None = None,
-        when: str = "",
-        by_chance: bool = False,
+        self, lane: str, at_most: float, *, between: _Part = None, when: str = "", by_chance: bool = False
     ) -> None:
         """Require that a lane had no gap longer than a limit.
 
@@ -492,29 +496,27 @@ class Lab:
             by_chance: single requests fail by chance, as long as some of them still go to a dead pod. On a busy
                 computer requests are rare, and many in a row may fail without an outage.
         """
-        if not self.has_lane(lane):
-            return
-        figures = self.figures(lane)
-        moments = rules.gaps(figures, between, at_most)
-        title, in_a_row = self.monitor.lane(lane).title, rules.IN_A_ROW if by_chance else 0
-        self.add_requirement(
-            rules.gap(title, figures, at_most, between, when, self._unseen(), in_a_row), moments, at_most
-        )
+        limit = RequestLimit(DOWNTIME, at_most, between)
+        self.probe_limits.require(lane, limit, when, in_a_row=rules.IN_A_ROW if by_chance else 0)
+
+    def require_recovery(self, lane: str, at_most: float, *, between: _Part = None, when: str = "") -> float:
+        """Require that a probe's requests stop failing within `at_most` seconds of each fault, and before its undo.
+
+        `between` chooses the faults. Return the longest recovery in seconds; infinite if one never came.
+        """
+        return self.probe_limits.require_recovery(lane, at_most, between, when)
 
     def require_no_failure(self, lane: str) -> None:
         """Require that every request of a lane succeeded."""
-        if not self.has_lane(lane):
-            return
-        figures = self.figures(lane)
-        self.add_requirement(rules.no_failure(self.monitor.lane(lane).title, figures, self._unseen()), figures.windows)
+        self.probe_limits.require(lane, RequestLimit(DOWNTIME, 0), counts_failures=True)
 
     def require_failures(self, lane: str, percent: float, *, between: _Part = None, when: str = "") -> None:
         """Require that at most so many percent of a probe's requests failed. `between` limits when they were sent."""
-        self.services.require(RequestLimit(FAILURES, lane, percent, between, when))
+        self.probe_limits.require(lane, RequestLimit(FAILURES, percent, between), when)
 
     def require_latency(self, lane: str, p99: float, *, between: _Part = None, when: str = "") -> None:
         """Require that 99 % of a probe's requests took at most `p99` seconds. Refused ones do not count."""
-        self.services.require(RequestLimit(LATENCY, lane, p99, between, when))
+        self.probe_limits.require(lane, RequestLimit(LATENCY, p99, between, ignores_refusals=True), when)
 
     def require_within(self, text: str, began: float, ended: float, at_most: float, every: float = LOOKS) -> None:
         """Require that something, such as 'the API is back', took no longer than `at_most` seconds.
@@ -563,10 +565,6 @@ class Lab:
             if one is not None:
                 self.add_requirement(one)
 
-    def _unseen(self) -> float:
-        """Return for how many seconds requests may be late if none may fail. Slow nodes get fewer requests."""
-        return rules.UNSEEN * self.cluster.slow
-
     def too_slow(self) -> Excuse | None:
         """Return the excuse for a time limit that slow nodes missed; None if the nodes are not slow."""
         return excuses.of_nodes(self.cluster.slow)
@@ -584,12 +582,14 @@ class Lab:
             one = rules.excused(one, untested)
         if one.state == "undecided" and (why := self.monitor.unasked(lane)):
             one = rules.excused(one, why)
-        if excuses.may_apply(one, self.too_slow(), lambda: self.services.had_no_pod(lane, moments)) and (
+        if excuses.may_apply(one) and (
             excuse := self.excuse(moments, at_most)
-            or excuses.of_recovery(self.monitor.cores, one.kind, moments, at_most)
+            or excuses.of_recovery(self.monitor.cores, moments, at_most)
             or excuses.of_samplers(self.monitor, self.figures)
         ):
             self.excuses.append(f"{one.text}: {one.measured} ({excuse})")
             one = rules.excused(one, excuse.reason, excuse.cause)
+        elif one.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
+            self.excuses.append(f"{one.text}: {one.measured} ({one.excuse})")
         self.requirements.append(one)
         self._narrator.requirement(one)

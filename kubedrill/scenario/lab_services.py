@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Protocol
@@ -13,12 +14,13 @@ from kubedrill.faults.model import Target
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
+from kubedrill.results.rulings import DOWNTIME, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import LaneFigures, Requirement, Sample
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.diagnosis import Diagnoser, Diagnosis
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.observer import Observer
-from kubedrill.scenario.request_rules import LATENCY, RequestLimit
+from kubedrill.scenario.probe_limits import ProbeLimits
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.watched import Watched
 from kubedrill.system import live_line
@@ -36,20 +38,15 @@ class Reporter(Observer, Protocol):
     """The part of `Lab` that has the samples, and takes notes and requirements."""
 
     monitor: Monitor
+    probe_limits: ProbeLimits
 
     def context(self) -> str: ...
-
-    def has_lane(self, name: str) -> bool: ...
 
     def figures(self, lane: str) -> LaneFigures: ...
 
     def note(self, text: str) -> None: ...
 
-    def require_downtime(self, lane: str, at_most: float) -> None: ...
-
-    def add_requirement(
-        self, one: Requirement, moments: Sequence[tuple[float, float]] = ..., at_most: float = ...
-    ) -> None: ...
+    def add_requirement(self, one: Requirement) -> None: ...
 
 
 class Services:
@@ -125,14 +122,6 @@ class Services:
                     Requirement(f"{self._lab.monitor.lane(lane).title}: a pod is ready", "never", False)
                 )
 
-    def require(self, limit: RequestLimit) -> None:
-        """Require a limit for the requests of a probe, if the probe is sampled on this kind of cluster."""
-        if self._lab.has_lane(limit.lane):
-            self._lab.figures(limit.lane)  # raises if there are no samples
-            samples, title = self._lab.monitor.samples()[limit.lane], self._lab.monitor.lane(limit.lane).title
-            seconds = limit.at_most if limit.kind == LATENCY else 0
-            self._lab.add_requirement(limit.judge(title, samples), limit.offending(samples), seconds)
-
     def require_limit(self, lane: str, at_most: float, kind: str = "") -> None:
         """Require what `--within` says, after `conclude`. It is undecided if the run has not put it to the test.
 
@@ -143,18 +132,19 @@ class Services:
             self.untested[lane] = "the probe never got a good response"
         elif self.watched.missed(lane) and not self._lab.figures(lane).downtime:
             self.untested[lane] = rules.NOT_HIT
-        if kind:
-            self.require(RequestLimit(kind, lane, at_most))
+        if kind == RECOVERY_TIME:
+            self._lab.probe_limits.require_recovery(lane, at_most)
         else:
-            self._lab.require_downtime(lane, at_most)
+            self._lab.probe_limits.require(lane, RequestLimit(kind or DOWNTIME, at_most))
 
     def _ever(self, lane: str) -> bool:
         return any(one.outcome == "ok" for one in self._lab.monitor.samples()[lane])
 
-    def had_no_pod(self, lane: str, moments: Sequence[tuple[float, float]]) -> bool:
-        """Return whether the Service of a probe had no ready pod at these moments."""
-        never = lane in self._diagnoses and self._diagnoses[lane].down and not self._ever(lane)
-        return never or self.watched.was_down(lane, moments) or rules.refused(self._lab.figures(lane), moments)
+    def times_without_pod(self, lane: str) -> list[tuple[float, float]]:
+        """Return the times in which the Service of a probe is known to have had no ready pod."""
+        if lane in self._diagnoses and self._diagnoses[lane].down and not self._ever(lane):
+            return [(0, math.inf)]
+        return self.watched.down_times(lane)
 
     def require_responses(self) -> None:
         """Raise if pods get no good response from a Service of the user's even before any fault.

@@ -30,7 +30,7 @@ from kubedrill.results import availability, linearizability, porcupine
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Lane, LaneFigures, Sample, write_samples
-from kubedrill.scenario import engine_cores, pod_time, service_lanes, workload
+from kubedrill.scenario import engine_cores, pod_time, service_lanes, wait_log, workload
 from kubedrill.scenario.run_verdict import Inconclusive, busy
 from kubedrill.scenario.trial import REST, SHORTEST, Trial, come_to_rest, interval
 from kubedrill.system.wait import until
@@ -66,6 +66,7 @@ class Monitor:
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
         dense: whether `hello` is requested as often as the drill wants, even on a busy host. That costs little.
         comfort: of the pod that samples from inside.
+        waits: for how long the nodes waited for a core while they were sampled.
     """
 
     namespace = workload.NAMESPACE
@@ -104,6 +105,7 @@ class Monitor:
         self._lacking: list[str] = []
         self._off: list[tuple[float, float]] = []
         self.cores = engine_cores.log_of(cluster, now)
+        self.waits = wait_log.WaitLog((), now)
         self._noting: Sampler | None = None
 
     def names(self) -> list[str]:
@@ -142,6 +144,8 @@ class Monitor:
             self._sampler(probe)
         self._noting = Sampler(Cores(self.cores), RunPace(self._now))
         self._noting.start()
+        self.waits = wait_log.of_cluster(self._cluster, self._now)
+        self.waits.start()
         # Start the lanes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
@@ -218,6 +222,7 @@ class Monitor:
         self._recordings = {**stop_all(going_on), **self._early}
         if self._noting is not None:
             self._noting.stop()
+        self.waits.stop()
         for name, recording in self._recordings.items():
             self._doubts += [f"the probe of {name} broke: {what}" for what in recording.broken]
 

@@ -11,6 +11,7 @@ from kubedrill.faults import targets
 from kubedrill.faults.model import Target
 from kubedrill.kube import checks, etcd
 from kubedrill.kube.client import ApiUnavailable
+from kubedrill.results.recoveries import CALM
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
@@ -18,6 +19,8 @@ _LANES = ("api-read", "api-write")
 # A working API never leaves a lane without an answer for this many seconds. Slow nodes are sampled less often, so their
 # limit is longer.
 _SILENT = 2
+# Seconds for which the last requests before a recovery may still fail.
+_OPEN = 1
 _GRACE = "node-monitor-grace-period"
 _UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 
@@ -54,6 +57,12 @@ def await_answer(
         return seconds < recent, f"silent for {seconds:.1f} s"
 
     lab.expect(what, quiet, check, within=within, predicted=predicted)
+
+
+def await_requests(lab: Lab) -> None:
+    """Keep a fault in place until each probe has sent enough further requests to show that it has recovered."""
+    interval = max(lab.monitor.lane(name).interval for name in lab.monitor.names())
+    lab.hold((CALM + 1) * interval / lab.cluster.slow + _OPEN)
 
 
 def await_api(

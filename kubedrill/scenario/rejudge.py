@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -11,7 +12,7 @@ from kubedrill import report
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.probes.write import ledger, load_found
-from kubedrill.results import availability, linearizability, notes, porcupine, run
+from kubedrill.results import availability, linearizability, notes, porcupine, recoveries, run
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, Sample
@@ -44,9 +45,8 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     # The verdict of a rehearsal may be that of another run, whose requirements are not here.
     if not final and not saved.cells:
         judged = judge(Ending(saved.ended), now.requirements, [])
-        now = replace(
-            now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause, lanes_in_reason=judged.lanes
-        )
+        now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause)
+        now = replace(now, lanes_in_reason=judged.lanes, by_requirements=judged.by_requirements)
     now = notes.noted(now)
     run.save(now, folder)
     report.write(now, samples, folder)
@@ -98,14 +98,15 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], folder: Pat
         return porcupine.check(linearizability.load(folder), restored, folder, lambda _: None)
 
     titles = {lane.name: lane.title for lane in saved.lanes}
+    first_fault = min((start for start, _ in faults), default=math.inf)
     requirements = tuple(
-        rules.again(one, titles, figures, check, judge_order, samples)
+        rules.again(one, titles, figures, check, judge_order, samples, first_fault)
         for one in saved.requirements
         if one.kind != rules.ANSWERED
     )
     if dead := rules.answered({titles[name]: one for name, one in figures.items()}):
         requirements = (*requirements, dead)
-    return replace(saved, requirements=requirements, figures=tuple(figures.values()))
+    return recoveries.add_to_run(replace(saved, requirements=requirements, figures=tuple(figures.values())), samples)
 
 
 def _excused(saved: Run) -> tuple[Sequence[Requirement], bool]:

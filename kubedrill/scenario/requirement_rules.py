@@ -2,31 +2,31 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from itertools import combinations
 from typing import Any
 
+from kubedrill.results import ruling_words, rulings
+from kubedrill.results.availability import UNSEEN as UNSEEN
 from kubedrill.results.availability import Restored, WritesCheck, error_share, together
 from kubedrill.results.availability import counted as counted
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import OWN, Cause, Gap, LaneFigures, Requirement, Sample
-from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
+from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, Doubt, RequestLimit, Sampling
+from kubedrill.results.rulings import FEWEST as FEWEST
+from kubedrill.results.rulings import IN_A_ROW as IN_A_ROW
+from kubedrill.results.run import OWN, Cause, Lane, LaneFigures, Requirement, Sample
 from kubedrill.terminal.console import several
 
+# Kinds of requirements on the requests of one lane. results/rulings.py judges them.
+ON_REQUESTS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
 # Kinds of requirements whose limits are meant for real hardware. If slow nodes miss them, that says nothing.
-TIMED = ("gap", "no-failure", "within", FAILURES, LATENCY)
+TIMED = (*ON_REQUESTS, "within")
 # Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and the run cannot pass.
 AWAKE, ANSWERED = "awake", "answered"
-# Seconds for which the requests of a lane may be late if none may fail. Drills that allow an outage at all allow 2 s or
-# more on nearly every lane. So an outage that goes unseen here is no longer than what others allow.
-UNSEEN = 2.0
 # Seconds between two requests of a lane. The interval is longer only if the computer cannot bear as many requests.
 USUAL = 0.1
-# So many requests must fail in a row to prove an outage where single ones fail by chance: 5 s of the usual ones.
-IN_A_ROW = 50
-# Samples that a lane needs. With fewer, it began when everything was over, or never, and shows nothing.
-FEWEST = 5
 # Why a limit that was kept is undecided.
 NOT_HIT = "the drill hit none of its pods"
 
@@ -42,6 +42,47 @@ def gaps(
     return tuple((one.start, one.end) for one in counted(figures, between) if one.bad and one.measured > longer)
 
 
+def sampling_of(figures: LaneFigures, unseen: float = UNSEEN, in_a_row: int = 0) -> Sampling:
+    """Return the conditions that the figures of a lane tell.
+
+    Args:
+        unseen: seconds for which requests may have been late.
+        in_a_row: so many requests must fail in a row to prove an outage.
+    """
+    return Sampling(
+        Lane(figures.lane, figures.lane, figures.interval or USUAL, "service", "new"),
+        until=math.inf if figures.until is None else figures.until,
+        unseen=unseen,
+        by_chance=[(-math.inf, math.inf)],
+        in_a_row=in_a_row,
+        is_seldom=figures.interval > USUAL,
+    )
+
+
+def of_requests(
+    limit: RequestLimit, figures: LaneFigures, samples: Sequence[Sample] | None, sampling: Sampling, when: str = ""
+) -> Requirement:
+    """Return the requirement that the requests of a lane kept a limit, with all that `again` needs.
+
+    Args:
+        samples: None to judge an outage by the figures alone.
+        when: describes the limit's window, for the report; '' names its start and end.
+    """
+    if samples is None:
+        ruling = rulings.rule_on_figures(limit, figures, sampling)
+    else:
+        ruling = rulings.rule(limit, samples, sampling)
+    more: dict[str, Any] = {"unseen": sampling.unseen}
+    if sampling.in_a_row:
+        more["in_a_row"] = sampling.in_a_row
+    if limit.kind == LATENCY:
+        more["ignores_refusals"] = limit.ignores_refusals
+    if limit.kind == RECOVERY_TIME:
+        more |= {"fault_in_place": limit.fault_in_place, "probe": sampling.lane.kind}
+    one = ruling_words.as_requirement(ruling, figures.lane, sampling.lane.title, when, more)
+    return replace(one, measured=one.measured + _beside(figures, limit.window)) if limit.kind == DOWNTIME else one
+
+
 def gap(
     title: str,
     figures: LaneFigures,
@@ -51,22 +92,10 @@ def gap(
     unseen: float = UNSEEN,
     in_a_row: int = 0,
 ) -> Requirement:
-    """Return the requirement that a lane had no gap longer than a limit.
-
-    The requirement is met if the longest possible gap is within the limit. It is not met if the shortest possible gap
-    exceeds the limit. Otherwise it is undecided.
-
-    Args:
-        at_most: the limit in seconds; with 0, every request must have succeeded.
-        between: count only gaps that may have begun in this part of the run; None for all.
-        when: describes that part, for the report; '' names its start and end.
-        unseen: seconds for which requests may have been late if `at_most` is 0.
-        in_a_row: so many requests must fail in a row to prove an outage.
-    """
-    if between and not when:
-        when = f"from {between[0]:.0f} s to {between[1]:.0f} s of the run"
-    one = _gap(title, figures, at_most, between, when, unseen, in_a_row)
-    return replace(one, measured=one.measured + _beside(figures, between))
+    """Return the requirement that a lane had no gap longer than a limit, from its figures alone."""
+    sampling = sampling_of(figures, unseen, in_a_row)
+    sampling = replace(sampling, lane=replace(sampling.lane, title=title))
+    return of_requests(RequestLimit(DOWNTIME, at_most, between), figures, None, sampling, when)
 
 
 def _beside(figures: LaneFigures, between: tuple[float, float] | None) -> str:
@@ -82,99 +111,17 @@ def _beside(figures: LaneFigures, between: tuple[float, float] | None) -> str:
     return told
 
 
-def _gap(
-    title: str,
-    figures: LaneFigures,
-    at_most: float,
-    between: tuple[float, float] | None,
-    when: str,
-    unseen: float,
-    in_a_row: int,
-) -> Requirement:
-    found = counted(figures, between)
-    measured = max((one.measured for one in found), default=0.0)
-    shortest = max((one.shortest for one in found if one.bad >= in_a_row), default=0.0)
-    longest = max((one.longest for one in found), default=0.0)
-    rule = {
-        "kind": "gap",
-        "lane": figures.lane,
-        "at_most": at_most,
-        "between": list(between) if between else None,
-        "when": when,
-        **({"in_a_row": in_a_row} if in_a_row else {}),
-    }
-    what = f"no outage longer than {at_most:g} s" if at_most else "never down"
-    text, said = f"{title}: {what}{f' ({when})' if when else ''}", f"longest outage {measured:.2f} s"
-    if between and figures.until is not None and between[0] >= figures.until:
-        return _undecided(Requirement(text, "no request was sent then", False, rule), "other")
-    if not at_most:
-        rule["unseen"] = unseen
-        # An outage that began before this part is no failure of it, as long as it ends soon.
-        earlier = max((one.longest - one.silent for one in found), default=0.0)
-        if earlier > unseen and not any(one.bad for one in found):
-            said += f", but an outage from before went on for {earlier:.2f} s; {unseen:g} s are allowed"
-            return _undecided(Requirement(text, said, False, rule), "other")
-        return _without_failure(Requirement(text, said, not any(one.bad for one in found), rule), figures, found)
-    if shortest > at_most:
-        return Requirement(text, f"{said}, at least {shortest:.2f} s" if shortest < measured else said, False, rule)
-    if longest <= at_most:
-        said += f", at most {longest:.2f} s" if longest > measured else ""
-        return _enough(Requirement(text, said, True, rule), figures)
-    # Would punctual requests have shown for each of these gaps whether it is within the limit?
-    open_ones = [one for one in found if one.longest > at_most]
-    late = all(one.longest - one.silent <= at_most or one.shortest + one.silent > at_most for one in open_ones)
-    most, seldom = max(open_ones, key=lambda one: one.longest), figures.interval > USUAL
-    doubt = f", but it may have been {f'{longest:.2f}' if measured <= at_most else f'only {shortest:.2f}'} s"
-    if most.shortest > at_most:
-        said += f", but {most.bad} requests in a row may fail by chance, and {in_a_row} would prove it"
-    elif late:
-        said += f"{doubt}, since requests were {most.silent:.2f} s late"
-    else:
-        said += f"{doubt}, since requests were {figures.interval:g} s apart" if seldom else doubt
-    busy = (late or seldom) and not any(_ended_early(one, figures) for one in open_ones)
-    return _undecided(Requirement(text, f"{said}; {at_most:g} s are allowed", False, rule), "busy" if busy else "other")
-
-
 def no_failure(title: str, figures: LaneFigures, unseen: float = UNSEEN) -> Requirement:
-    """Return the requirement that every request of a lane succeeded.
+    """Return the requirement that every request of a lane succeeded, from its figures alone."""
+    return as_no_failure(gap(title, figures, 0, None, unseen=unseen), title, figures)
 
-    Args:
-        unseen: seconds for which requests may have been late.
-    """
-    bad = figures.failed + figures.unknown
-    measured = f"{bad} of {figures.samples} ({error_share(figures):.2%})"
+
+def as_no_failure(one: Requirement, title: str, figures: LaneFigures) -> Requirement:
+    """Return the requirement that a lane was never down, worded as a number of failed requests."""
+    measured = f"{figures.failed + figures.unknown} of {figures.samples} ({error_share(figures):.2%})"
     measured += f", the first at {figures.first_bad}" if figures.first_bad else ""
-    rule = {"kind": "no-failure", "lane": figures.lane, "unseen": unseen}
-    return _without_failure(Requirement(f"{title}: no failed request", measured, not bad, rule), figures, figures.gaps)
-
-
-def _without_failure(one: Requirement, figures: LaneFigures, found: Sequence[Gap]) -> Requirement:
-    """Return the requirement as undecided if no request failed, but none was sent for too long."""
-    if not one.ok:
-        return one
-    allowed = one.rule["unseen"]
-    late = [gap for gap in found if gap.silent > allowed]
-    if not late:
-        return _enough(one, figures)
-    silent = max(gap.silent for gap in late)
-    said = f"{one.measured}, but requests were {silent:.2f} s late: an outage of that length may have gone unseen"
-    cause: Cause = "other" if any(_ended_early(gap, figures) for gap in late) else "busy"
-    return _undecided(replace(one, measured=f"{said}; {allowed:g} s are allowed"), cause)
-
-
-def _ended_early(one: Gap, figures: LaneFigures) -> bool:
-    """Return whether requests stopped for good before sampling ended.
-
-    A busy computer does not cause that, but a probe that died does.
-    """
-    return not one.bad and one.end == figures.until
-
-
-def _enough(one: Requirement, figures: LaneFigures) -> Requirement:
-    """Return the requirement as undecided if the lane has too few samples."""
-    if figures.samples >= FEWEST:
-        return one
-    return _undecided(replace(one, measured=f"{one.measured}; {figures.samples} samples, {FEWEST} are needed"), "other")
+    rule = {"kind": "no-failure", "lane": figures.lane, "unseen": one.rule["unseen"]}
+    return replace(one, text=f"{title}: no failed request", measured=measured, rule=rule)
 
 
 def _undecided(one: Requirement, cause: Cause) -> Requirement:
@@ -205,11 +152,11 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
         every: seconds between two reads of the state. The event may have happened earlier by up to this time. 0 if
             `took` is exact.
     """
-    one = Requirement(f"{text} within {at_most:g} s", f"{took:.1f} s", took <= at_most, {"kind": "within"})
+    found = {"what": text, "measured": took, "limit": at_most}
+    one = Requirement(f"{text} within {at_most:g} s", f"{took:.1f} s", took <= at_most, {"kind": "within"}, found=found)
     if one.ok or took - every > at_most:
         return one
-    said = f"{took:.2f} s, but the state was read only every {every:g} s; {at_most:g} s are allowed"
-    return _undecided(replace(one, measured=said), "other")
+    return excused(replace(one, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s")
 
 
 def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
@@ -231,7 +178,8 @@ def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
     measured += f"; no requests on {', '.join(silent)}" if silent else ""
     rule = {"kind": "together", "what": what, "lanes": [one.lane for one in lanes]}
     ok = not length and not silent
-    one = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0)
+    found = {"lanes": list(pair), "measured": length}
+    one = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
     return one if len(lanes) > 1 else _undecided(replace(one, measured=f"only {len(lanes)} to compare"), "other")
 
 
@@ -251,7 +199,8 @@ def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
     ok = check.intact and check.acknowledged > 0
     which = " up to the snapshot, and since the restore," if restored else ""
     text = f"every acknowledged write{which} is stored, in order"
-    return Requirement(text, measured, ok, _rule("writes", restored), proven=not check.intact)
+    found = {"acknowledged": check.acknowledged, "lost": len(check.lost)}
+    return Requirement(text, measured, ok, _rule("writes", restored), proven=not check.intact, found=found)
 
 
 def linearizable(judged: Judgement, restored: Restored | None = None) -> Requirement:
@@ -285,8 +234,9 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
     """
     if not sleeps:
         return None
-    told = "; ".join(f"it slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps)
-    return _undecided(Requirement("the host stays awake", told, False, {"kind": AWAKE}), "other")
+    each = [f"slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps]
+    told = "; ".join(f"it {sleep}" for sleep in each)
+    return Requirement("the host stays awake", told, False, {"kind": AWAKE}, "other", found={"sleeps": each})
 
 
 def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
@@ -301,7 +251,7 @@ def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
     if not dead:
         return None
     told = f"never, from beginning to end: {', '.join(dead)}"
-    return _undecided(Requirement("every probe gets a response", told, False, {"kind": ANSWERED}), "other")
+    return Requirement("every probe gets a response", told, False, {"kind": ANSWERED}, "other", found={"titles": dead})
 
 
 def undecided(requirements: Iterable[Requirement]) -> list[str]:
@@ -325,6 +275,7 @@ def again(
     check: Callable[[Restored | None], WritesCheck],
     judge: Callable[[Restored | None], Judgement],
     samples: Mapping[str, Sequence[Sample]] | None = None,
+    first_fault: float = math.inf,
 ) -> Requirement:
     """Judge a saved requirement again. Return it unchanged if it does not follow from samples.
 
@@ -338,17 +289,11 @@ def again(
     lanes = [rule["lane"]] if "lane" in rule else rule.get("lanes", [])
     if not figures.keys() >= {*lanes}:  # nothing was recorded there
         return one
-    title, unseen = titles.get(rule.get("lane", ""), ""), rule.get("unseen", UNSEEN)
     restored = Restored(**rule["restored"]) if "restored" in rule else None
     match one.kind:
-        case "gap":
-            between = tuple(rule["between"]) if rule["between"] else None
-            when, in_a_row = rule.get("when", ""), rule.get("in_a_row", 0)
-            new = gap(title, figures[lanes[0]], rule["at_most"], between, when, unseen, in_a_row)
-        case "no-failure":
-            new = no_failure(title, figures[lanes[0]], unseen)
-        case "failures" | "latency" if samples is not None:
-            new = RequestLimit.of(one).judge(title, samples[lanes[0]])
+        case kind if kind in ON_REQUESTS and (samples is not None or kind in ("gap", "no-failure")):
+            of_lane = None if samples is None else samples[lanes[0]]
+            new = _requests_again(one, titles.get(lanes[0], ""), figures[lanes[0]], of_lane, first_fault)
         case "together":
             new = never_together(rule["what"], [figures[lane] for lane in lanes])
         case "writes":
@@ -357,9 +302,33 @@ def again(
             new = linearizable(judge(restored), restored)
         case _:
             return one
-    if one.undecided == "busy" and "lane" in rule and new.state == "not met":
+    doubt = one.found.get("doubt", "")
+    # Older versions let busy cores excuse refused connections.
+    if not doubt and one.undecided == "busy" and "lane" in rule and new.state == "not met":
         part = tuple(rule["between"]) if rule.get("between") else None
         if refused(figures[lanes[0]], gaps(figures[lanes[0]], part, rule.get("at_most", 0))):
             return new
-    stays = one.excuse and (not new.ok or one.excuse == NOT_HIT)
-    return excused(new, one.excuse, one.undecided) if stays else new
+    # The samples do not tell what the host and the nodes went through.
+    is_of_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
+    if one.excuse == NOT_HIT or (one.excuse and not new.ok and not is_of_samples):
+        found = {**new.found, "doubt": doubt} if doubt else new.found
+        return excused(replace(new, found=found), one.excuse, one.undecided)
+    return new
+
+
+def _requests_again(
+    one: Requirement, title: str, figures: LaneFigures, samples: Sequence[Sample] | None, first_fault: float
+) -> Requirement:
+    rule = one.rule
+    limit = RequestLimit(
+        DOWNTIME if one.kind in ("gap", "no-failure") else one.kind,
+        rule.get("at_most", 0),
+        tuple(rule["between"]) if rule.get("between") else None,
+        rule.get("fault_in_place"),
+        rule.get("ignores_refusals", True),
+    )
+    sampling = sampling_of(figures, rule.get("unseen", UNSEEN), rule.get("in_a_row", 0))
+    lane = replace(sampling.lane, title=title, kind=rule.get("probe", "service"))
+    sampling = replace(sampling, lane=lane, first_fault=first_fault)
+    new = of_requests(limit, figures, samples, sampling, rule.get("when", ""))
+    return as_no_failure(new, title, figures) if one.kind == "no-failure" else new

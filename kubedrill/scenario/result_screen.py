@@ -7,15 +7,16 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.results import controllers, sentences
+from kubedrill.results import availability, controllers, sentences
 from kubedrill.results import requirement_sentences as words
+from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import LaneFigures, Requirement, Run
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 
 # The file in a run's directory with every line that `--verbose` prints.
 LOG = "log.txt"
-_COLUMNS = ("what clients saw", "longest outage", "failed requests", "allowed")
+_COLUMNS = ("what clients saw", "longest outage", "recovery", "failed requests", "allowed")
 _ALL_COLUMNS = (
     *("probe", "samples", "failed", "without response"),
     *("down", "longest", "at most", "p50 before", "cost"),
@@ -104,23 +105,37 @@ def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
     failed = figures.failed + figures.unknown
     whole = (
         printable(words.subject(run, figures.lane)),
-        _outage(figures.longest),
+        _outage(figures, figures.windows),
+        words.describe_recovery(figures),
         f"{failed} of {figures.samples}",
         ", ".join(of_whole_run) or "no limit",
     )
-    of_parts = [item for item in limits if item.kind == "gap" and item.rule.get("between")]
+    of_parts = [item for item in limits if item.kind in ("gap", RECOVERY_TIME) and item.rule.get("between")]
     of_parts.sort(key=lambda item: (item.ok, -words.outage(run, item)))
-    return [whole, *(_part(run, item) for item in of_parts[:_PARTS])]
+    by_part: dict[str, list[Requirement]] = {}
+    for item in of_parts:
+        by_part.setdefault(words.when(item), []).append(item)
+    return [whole, *(_part(run, figures, of_part) for of_part in list(by_part.values())[:_PARTS])]
 
 
-def _part(run: Run, limit: Requirement) -> tuple[str, ...]:
-    failed = sum(gap.bad for gap in words.outages(run, limit))
-    outage = _outage(words.outage(run, limit))
-    return f" {words.when(limit)}", outage, str(failed), words.allowed(limit)
+def _part(run: Run, figures: LaneFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
+    """Return the row of a part of the run. The limit on its outage comes first."""
+    limits = sorted(limits, key=lambda item: item.kind)
+    outages = words.outages(run, limits[0])
+    return (
+        f" {words.when(limits[0])}",
+        _outage(figures, [(gap.start, gap.end) for gap in outages]),
+        words.describe_recovery(figures, limits[0].rule["between"]),
+        str(sum(gap.bad for gap in outages)),
+        ", ".join(dict.fromkeys(map(words.allowed, limits))),
+    )
 
 
-def _outage(seconds: float) -> str:
-    return words.seconds(seconds) if seconds else "none"
+def _outage(figures: LaneFigures, windows: Sequence[tuple[float, float]]) -> str:
+    start, end = max(windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    if start == end:
+        return "none"
+    return f"{'over ' if availability.is_unfinished(figures, end) else ''}{words.seconds(end - start)}"
 
 
 def _all_figures(figures: LaneFigures) -> tuple[str, ...]:

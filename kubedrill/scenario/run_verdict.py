@@ -66,12 +66,14 @@ class Judged:
     Args:
         cause: the kind of reason, as in `Run.cause`.
         lanes: those whose requirements the reason names, as in `Run.lanes_in_reason`.
+        by_requirements: whether the reason names nothing but requirements.
     """
 
     verdict: Verdict
     reason: str
     cause: Cause = ""
     lanes: tuple[str, ...] = ()
+    by_requirements: bool = False
 
 
 def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[str]) -> Judged:
@@ -91,17 +93,17 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
         return Judged("inconclusive", "; ".join([*lacks, *doubts]), "other")
     unmet = [one for one in requirements if one.state == "not met"]
     if facts := [one for one in unmet if proven(one)]:
-        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), lanes=_lanes_of(facts))
+        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), lanes=_lanes_of(facts), by_requirements=True)
     if any(one.kind == AWAKE for one in requirements):
-        return Judged("inconclusive", "; ".join(lacks), "other")
+        return Judged("inconclusive", "; ".join(lacks), "other", by_requirements=True)
     if ending.error:
         return Judged("failed", "; ".join([*lacks, ending.error]))
     if unmet:
-        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), lanes=_lanes_of(unmet))
+        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), lanes=_lanes_of(unmet), by_requirements=True)
     if open_ones := [one for one in requirements if one.state == "undecided"]:
         cause: Cause = "busy" if all(one.undecided == "busy" for one in open_ones) else "other"
         others = [one for one in undecided(open_ones) if one not in lacks]
-        return Judged("inconclusive", "; ".join([*lacks, *others]), cause, _lanes_of(open_ones))
+        return Judged("inconclusive", "; ".join([*lacks, *others]), cause, _lanes_of(open_ones), by_requirements=True)
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{len(requirements)} requirement{'s' if len(requirements) > 1 else ''} met")

@@ -239,7 +239,7 @@ def _run(
         faults=tuple(lab.spans),
         events=kept_secrets.without(_events(lab.api, clock), monitor.own),
         lanes=tuple(monitor.lanes()) if monitor.names() else (),
-        figures=tuple(monitor.figures(name, lab.windows()) for name in monitor.samples()),
+        figures=tuple(map(lab.figures, monitor.samples())),
         requirements=tuple(lab.requirements),
         ended=ending.error,
         targets=lab.targets,
@@ -247,6 +247,8 @@ def _run(
         cause=judged.cause,
         lanes_in_reason=judged.lanes,
         notes=tuple(lab.notes),
+        by_requirements=judged.by_requirements,
+        summary=lab.summary,
     )
 
     def keep(final: Run) -> None:

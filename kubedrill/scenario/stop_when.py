@@ -14,8 +14,8 @@ from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
 from kubedrill.probes.own_service import OwnService, shown
+from kubedrill.results.rulings import FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.scenario.measure import duration
-from kubedrill.scenario.request_rules import FAILURES, LATENCY
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.system import endings
 
@@ -37,16 +37,18 @@ class Limit:
 
     @classmethod
     def within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
-        """Return the limit of `--within`: as `of` does, or that of 'shop/cart 1%' or 'shop/cart p99 200ms'."""
+        """Return the limit of `--within`: as `of` does, or a name with '1%', 'p99 200ms' or 'recovery 10s'."""
         name, _, rest = text.strip().partition(" ")
         if latency := re.fullmatch(r"(?i)\s*p99[\s=<:]*(.*)", rest):
             return replace(cls.of(f"{name} {latency[1]}", services), kind=LATENCY)
+        if recovery := re.fullmatch(r"(?i)\s*recovery[\s=<:]*(.*)", rest):
+            return replace(cls.of(f"{name} {recovery[1]}", services), kind=RECOVERY_TIME)
         if share := re.fullmatch(r"\s*([0-9]{1,2}(?:\.[0-9]+)?)\s*%", rest):
             return replace(cls.of(f"{name} 0s", services), seconds=float(share[1]), kind=FAILURES)
         if "%" in rest or re.match(r"(?i)\s*p[0-9]", rest):
             raise InvalidSpec(
                 f"'{rest.strip()}' is not a limit",
-                todo=["write the longest outage (5s), the share of failed requests (below 100%), or p99 200ms"],
+                todo=["write the longest outage (5s), a share of failed requests (1%), recovery 10s, or p99 200ms"],
             )
         return cls.of(text, services)
 

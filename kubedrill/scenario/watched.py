@@ -126,10 +126,6 @@ class Watched:
         few = [one.name for one in self._seen.values() if one.pods and len(one.read(api) or ()) < len(one.pods)]
         return not few, ", ".join(dict.fromkeys(few))
 
-    def was_down(self, lane: str, moments: Sequence[tuple[float, float]]) -> bool:
-        """Return whether the nodes of all pods of a lane's Service were down during one of these times."""
-        return bool(overlap(moments, self.down_times(lane)))
-
     def down_times(self, lane: str) -> list[tuple[float, float]]:
         """Return the times in which the nodes of all pods of a lane's Service were down."""
         nodes = self._seen[lane].nodes if lane in self._seen else set()

@@ -19,13 +19,15 @@ from kubedrill.faults import StopUnit
 from kubedrill.faults.journal import Journal
 from kubedrill.kube import retry
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, PodSnapshot
+from kubedrill.results import availability
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures
+from kubedrill.results.run import Lane, LaneFigures, Sample
 from kubedrill.scenario import baseline, lab
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator
+from kubedrill.scenario.wait_log import WaitLog
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
@@ -60,6 +62,10 @@ class FakeCores:
         """How much of a period is in the part in which they were full."""
         return max(0.0, min(end, self.full_part[1]) - max(start, self.full_part[0]))
 
+    def notes(self) -> tuple[()]:
+        """The waits of the monitor stand for them."""
+        return ()
+
     def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
         """They were full all the time, or all of the moments are in that part."""
         return self.full or self.taken(moments)
@@ -83,13 +89,16 @@ class FakeMonitor:
         self.gaps: tuple[tuple[float, float], ...] = ()
         self.refused: dict[str, tuple[tuple[float, float], ...]] = {}
         self.bad = (0, 0)
-        self.count = 200
+        self.count = 400
         self.overhead = 0.0
         self.check = WritesCheck(9, (), (), 2, 1)
         self.judgement = Judgement("linearizable", "all of it", 20, 9)
         self.restored: list[Restored | None] = []
         self.faults: Sequence[tuple[float, float]] = ()
         self.cores = FakeCores()
+        self.waits = WaitLog((), float)
+        # How the requests in `gaps` fail.
+        self.failure = "timeout"
 
     def start(self, inside: str, _every: float) -> None:
         self.inside.append(inside)
@@ -112,7 +121,17 @@ class FakeMonitor:
         return ["api-read", "service"]
 
     def samples(self) -> dict[str, Any]:
-        return dict.fromkeys(self.names(), ())
+        """Ten requests a second. Those in `gaps` fail, and so do the first `bad` ones."""
+        samples = []
+        failed, unknown = self.bad
+        for number in range(self.count):
+            start = number / 10
+            if number < failed + unknown or any(since <= start < until for since, until in self.gaps):
+                outcome = "unknown" if failed <= number < failed + unknown else "failed"
+                samples.append(Sample(start, start + 0.05, outcome, "", self.failure))
+            else:
+                samples.append(Sample(start, start, "ok"))
+        return dict.fromkeys([*self.names(), "pod-dns", *(service.lane for service in self.own)], samples)
 
     def works(self, name: str) -> bool:
         return name not in self.silent
@@ -121,23 +140,12 @@ class FakeMonitor:
         return name not in self.dead
 
     def lane(self, name: str) -> Lane:
-        return Lane(name, f"The {name}", 0.1, "read", "new")
+        return Lane(name, f"The {name}", 0.1, "read" if name == "api-read" else "service", "new")
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> LaneFigures:
         self.faults = faults
-        failed, unknown = self.bad
-        longest = max((end - start for start, end in self.gaps), default=0)
-        return LaneFigures(
-            name,
-            self.count,
-            failed,
-            unknown,
-            0,
-            longest,
-            self.gaps,
-            overhead=self.overhead,
-            refused=self.refused.get(name, ()),
-        )
+        found = availability.figures(self.lane(name), self.samples()[name], faults, self.count / 10)
+        return replace(found, overhead=self.overhead, refused=self.refused.get(name, ()))
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
         return self.check

@@ -231,6 +231,7 @@ class ScriptedCluster:
             stop=lambda: self.stopped_after.append(len(self.removed)),
             unasked=lambda _: "",
             cores=CpuLog(self.now, lambda: None, 2),
+            waits=SimpleNamespace(totals=[]),
         )
 
     @contextlib.contextmanager

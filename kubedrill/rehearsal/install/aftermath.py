@@ -37,6 +37,18 @@ class Holdings:
     pods: Sequence[Object]
 
 
+@dataclass(frozen=True)
+class Harm:
+    """What a release did to one object.
+
+    Args:
+        keys: the object and its harm, without anything that differs from run to run.
+    """
+
+    text: str
+    keys: tuple[str, ...]
+
+
 def read(lab: Lab) -> Holdings:
     """Return what a cluster has now."""
 
@@ -54,7 +66,7 @@ def read(lab: Lab) -> Holdings:
     return Holdings(lasting, secrets, list_items("/api/v1/pods", "status.phase=Running"))
 
 
-def list_harms(original: Holdings, before: Holdings, after: Holdings) -> list[str]:
+def list_harms(original: Holdings, before: Holdings, after: Holdings) -> list[Harm]:
     """Return what a step has harmed. Pure.
 
     Args:
@@ -63,7 +75,7 @@ def list_harms(original: Holdings, before: Holdings, after: Holdings) -> list[st
     return [*_list_losses(original, before, after), *_list_changed_secrets(before, after)]
 
 
-def _list_losses(original: Holdings, before: Holdings, after: Holdings) -> Iterator[str]:
+def _list_losses(original: Holdings, before: Holdings, after: Holdings) -> Iterator[Harm]:
     for (kind, name), item in before.lasting.items():
         is_fleeting = list_hooks(item) or is_owned_by("Pod", item)
         is_accepted = "lost-data" in listed_rules(item, ACCEPT)
@@ -72,10 +84,11 @@ def _list_losses(original: Holdings, before: Holdings, after: Holdings) -> Itera
         now = after.lasting.get((kind, name))
         if now is None or now["metadata"]["uid"] != item["metadata"]["uid"]:
             fate = "is gone" if now is None else "was made anew"
-            yield f"the {kind} {name} {fate}, and {_LOSSES[kind]} is lost"
+            text = f"the {kind} {name} {fate}, and {_LOSSES[kind]} is lost"
+            yield Harm(text, (f"{kind} {name}: lost",))
 
 
-def _list_changed_secrets(before: Holdings, after: Holdings) -> Iterator[str]:
+def _list_changed_secrets(before: Holdings, after: Holdings) -> Iterator[Harm]:
     """The kubelet renews mounted files, so those count only if they hold a password."""
     old_data = {named(secret): secret.get("data") or {} for secret in before.secrets}
     old_pods = {pod["metadata"]["uid"] for pod in before.pods}
@@ -89,10 +102,11 @@ def _list_changed_secrets(before: Holdings, after: Holdings) -> Iterator[str]:
             uses = references.list_uses(pod["spec"]).get(("Secret", secret["metadata"]["name"]), {})
             keys = [key for key in changed if _is_stale(key, uses)]
             if keys and pod["metadata"]["namespace"] == secret["metadata"]["namespace"]:
-                yield (
+                text = (
                     f"{', '.join(keys[:3])} of the Secret {named(secret)} changed, while the pod "
                     f"{pod['metadata']['name']} stayed with the old value"
                 )
+                yield Harm(text, tuple(f"Secret {named(secret)}: {key} changed" for key in keys))
                 break
 
 

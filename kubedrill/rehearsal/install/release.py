@@ -105,8 +105,10 @@ class Release:
             raise
         self._application.await_old_pods()
         if harms := aftermath.list_harms(self._original, before, aftermath.read(lab)):
-            lab.say("; ".join(harms))
-            raise Unsettled("; ".join(harms[:3]), Setback.HARMED)
+            texts = [harm.text for harm in harms]
+            lab.say("; ".join(texts))
+            keys = [key for harm in harms for key in harm.keys]
+            raise Unsettled("; ".join(texts[:3]), Setback.HARMED, harms=keys)
 
         def list_awaited() -> list[str]:
             return [row for row in witness.look() if row not in retired]

@@ -5,18 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
-from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, RowKind, TableRow, UserLimits
+from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, RowKind, Setback, TableRow, UserLimits
 from kubedrill.results import failures
-from kubedrill.results.cell_sentences import CHECK, DOWNTIME, FAILURES, LATENCY, RECOVERY
+from kubedrill.results.cell_sentences import CHECK
+from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME
 from kubedrill.results.run import Cell
 
 # A figure is worse than the baseline's beyond this factor, plus seconds or percentage points.
 _FACTOR = 1.5
-_MARGINS = {DOWNTIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
+_MARGINS = {DOWNTIME: 3.0, RECOVERY_TIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
 # The time until a node is NotReady alone varies by this many seconds.
 _CRASH_MARGIN = 10.0
-# A recovery that need not happen at all.
-NEVER = 1e9
 
 # A pod that is gone fails a request in any of these ways, by chance.
 _GONE = (failures.REFUSED, failures.UNREACHABLE, failures.TIMEOUT, failures.CUT_OFF)
@@ -50,7 +49,7 @@ def list_wanted(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str
 
 def judges_failures(limits: Mapping[str, float]) -> bool:
     """Return whether one of a cell's limits is about failed requests, and not only latency."""
-    return not {DOWNTIME, FAILURES, RECOVERY}.isdisjoint(limits)
+    return not {DOWNTIME, FAILURES, RECOVERY, RECOVERY_TIME}.isdisjoint(limits)
 
 
 def find_baseline(limits: UserLimits, row: str, event: EventKind) -> Cell | None:
@@ -62,10 +61,18 @@ def find_baseline(limits: UserLimits, row: str, event: EventKind) -> Cell | None
     return None
 
 
-def excuses_check(limits: UserLimits, row: str, event: EventKind, problem: str) -> bool:
-    """Return whether a check failed in the baseline, too, and for the same kind of reason."""
+def excuses_check(
+    limits: UserLimits, row: str, event: EventKind, problem: str, harms: Collection[str]
+) -> bool:
+    """Return whether a check failed in the baseline, too, by the same harm to the same objects."""
     before = find_baseline(limits, row, event)
-    return before is not None and CHECK in before.missed and before.problem == problem
+    if before is None or CHECK not in before.missed or before.problem != problem:
+        return False
+    if problem == Setback.HARMED and not harms:
+        return False
+    # Older reports name objects only if a release has harmed them.
+    is_unknown = not before.harms and problem != Setback.HARMED
+    return is_unknown or set(harms) <= set(before.harms)
 
 
 def has_failed_alike(before: Cell, row: TableRow, kinds: Collection[str]) -> bool:
@@ -87,10 +94,12 @@ def widen(before: Cell, event: EventKind, kind: str, wanted: float) -> float:
     is_exceeded = before.failed > 0 if (kind, wanted) == (DOWNTIME, 0) else figure > wanted
     if kind not in before.missed or not is_exceeded:
         return wanted
-    if kind != DOWNTIME:
+    if kind not in (DOWNTIME, RECOVERY_TIME):
         return round(_FACTOR * figure + _MARGINS[kind], 2)
+    if kind == RECOVERY_TIME and not before.has_recovered:
+        return NEVER
     margin = _CRASH_MARGIN if event.nature is Nature.CRASH else _MARGINS[kind]
-    return round(_FACTOR * before.at_most + margin, 2)
+    return round(_FACTOR * (before.at_most if kind == DOWNTIME else figure) + margin, 2)
 
 
 def _widen_recovery(before: Cell, wanted: float) -> float:
@@ -107,5 +116,7 @@ def _figure(cell: Cell, kind: str) -> float:
         return cell.downtime
     if kind == LATENCY:
         return cell.p99 or 0
+    if kind == RECOVERY_TIME:
+        return cell.recovery or 0
     of_new = (cell.failed - cell.kept_failed) / max(cell.requests - cell.kept_requests, 1)
     return 100 * max(of_new, cell.kept_failed / max(cell.kept_requests, 1))

@@ -7,8 +7,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.rehearsal.evidence import Evidence, PodLife, RowKind, TableRow, Window
-from kubedrill.results import failures, old_rehearsals
+from kubedrill.results import failures
 from kubedrill.results.availability import percentile
+from kubedrill.results.recoveries import Period
 from kubedrill.results.run import Lane, Sample
 
 # Seconds by which kubedrill may learn of a pod's deletion later than its kubelet.
@@ -34,12 +35,14 @@ class MeasuredRow:
     Args:
         series: that of new connections, then that of kept ones if there is one.
         usual_latency: the median before the first event, in seconds.
+        faults: the time from each fault of the run to its undo.
     """
 
     row: TableRow
     series: Sequence[Series]
     pods: Sequence[PodLife]
     usual_latency: float
+    faults: Sequence[Period] = ()
 
     def sent_in(self, *windows: Window) -> list[Sample]:
         """Return the requests that count for some times, in the order of their starts."""
@@ -65,7 +68,10 @@ def count_failures(samples: Sequence[Sample]) -> dict[str, int]:
 
 
 def measure_rows(
-    lanes: Sequence[Lane], samples: Mapping[str, Sequence[Sample]], evidence: Evidence
+    lanes: Sequence[Lane],
+    samples: Mapping[str, Sequence[Sample]],
+    evidence: Evidence,
+    faults: Sequence[Period] = (),
 ) -> list[MeasuredRow]:
     """Return each row of a run with its evidence. A lane without samples has no requests."""
     by_name = {lane.name: lane for lane in lanes}
@@ -81,7 +87,7 @@ def measure_rows(
             lane = by_name.get(name) or Lane(name, row.name, 0.1, "service", "new")
             series.append(Series(lane, _prepare(row, samples.get(name, ()), pods)))
         usual = _find_usual_latency(series[0].samples, min(starts, default=0))
-        rows.append(MeasuredRow(row, series, pods, usual))
+        rows.append(MeasuredRow(row, series, pods, usual, faults))
     return rows
 
 
@@ -89,8 +95,7 @@ def _prepare(row: TableRow, samples: Sequence[Sample], pods: Sequence[PodLife]) 
     prepared = []
     for sample in sorted(samples, key=lambda sample: sample.start):
         if sample.outcome != "ok" and not sample.failure:
-            failure = old_rehearsals.read_failure(sample.outcome, sample.detail)
-            sample = replace(sample, failure=failure)
+            sample = replace(sample, failure=failures.kind_of(sample))
         # A pod that stops should say that it is not ready. That shows nothing about the others.
         says_not_ready = row.kind is RowKind.HEALTH and sample.failure in _NOT_READY
         if not (says_not_ready and any(_is_stopping(pod, sample.end) for pod in pods)):

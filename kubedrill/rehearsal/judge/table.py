@@ -14,12 +14,13 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.rehearsal.event_kinds import Nature
 from kubedrill.rehearsal.evidence import Evidence, PlayedEvent, RowKind, Setback
 from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits, wording
-from kubedrill.rehearsal.judge.busy import CoreWaits
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
-from kubedrill.rehearsal.judge.rulings import Doubt, Referee
-from kubedrill.results import cell_sentences, failures
+from kubedrill.rehearsal.judge.referee import Referee
+from kubedrill.results import cell_sentences, failures, recoveries, ruling_words
 from kubedrill.results.availability import percentile
 from kubedrill.results.cell_sentences import CHECK, COMPLETES, CONTAINERS, FAILURES, VERIFY
+from kubedrill.results.core_waits import CoreWaits
+from kubedrill.results.rulings import Doubt
 from kubedrill.results.run import Cause, Cell, CellState, Requirement, Sample
 
 # Seconds at the end of an event whose requests show why it did not complete.
@@ -55,7 +56,8 @@ class JudgedCell:
 
 def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> list[JudgedCell]:
     """Return the cells of each event: one for each row, then those of the checks."""
-    waits = CoreWaits(evidence.played.conditions)
+    conditions = evidence.played.conditions
+    waits = CoreWaits(conditions.cpu, conditions.waits)
     judged = []
     for event in evidence.played.events:
         judge = _EventJudge(event, rows, evidence, waits)
@@ -188,7 +190,7 @@ class _EventJudge:
         for kind, limit in wanted.items():
             for ruling in referee.rule(kind, limit, is_default=kind not in users):
                 requirement = wording.as_requirement(ruling, row, self._kind.name, self._conditions)
-                yield Claim(kind, requirement, ruling.state == "known")
+                yield Claim(kind, requirement, ruling.is_known)
 
     def _claim_containers(
         self, measured: MeasuredRow, failed: Sequence[containers.FailedContainer]
@@ -231,7 +233,7 @@ class _EventJudge:
         rule = {wording.EVENT: self._kind.name}
         requirement = Requirement(text, problem or "yes", is_known or not (problem or doubt), rule)
         if doubt and not is_known:
-            excuse = wording.describe_doubt(doubt)
+            excuse = ruling_words.describe_doubt(doubt)
             cause: Cause = "busy" if doubt is Doubt.BUSY else "other"
             requirement = replace(requirement, undecided=cause, excuse=excuse)
         return Claim(kind, requirement, is_known and bool(problem))
@@ -280,7 +282,11 @@ class _EventJudge:
         advice = self._evidence.advice
         if event.problem and event.parts is not None:
             found = [*self._describe_last_failures(), *causes.explain_setback(event, advice)]
-            yield self._check(COMPLETES, event.problem, event.setback, found, self._doubt_setback())
+            harms = event.harms
+            if event.setback is Setback.STILL_FAILING:
+                harms = tuple(f"{row}: requests fail" for row in event.failing_rows)
+            doubt = self._doubt_setback()
+            yield self._check(COMPLETES, event.problem, event.setback, found, doubt, harms)
         if event.verify_problem is not None:
             found = []
             if event.verify_problem and self._kind.disruption is Disruption.RELEASE:
@@ -288,15 +294,21 @@ class _EventJudge:
             yield self._check(VERIFY, event.verify_problem, event.verify_failure, found, None)
 
     def _check(
-        self, row: str, problem: str, kind: str, found: Sequence[str], doubt: Doubt | None
+        self,
+        row: str,
+        problem: str,
+        kind: str,
+        found: Sequence[str],
+        doubt: Doubt | None,
+        harms: tuple[str, ...] = (),
     ) -> JudgedCell:
-        is_known = limits.excuses_check(self._limits, row, self._kind, kind)
+        is_known = limits.excuses_check(self._limits, row, self._kind, kind, harms)
         claim = self._claim(CHECK, row, "it passes", problem, doubt, is_known=is_known)
         judged = _decide(Cell(row, self._kind.name, "ok", kind=CHECK), [claim])
         if not problem:
             return judged
         notes = tuple(filter(None, [problem, judged.cell.doubt, *found]))
-        cell = replace(judged.cell, problem=str(kind), notes=notes, causes=notes)
+        cell = replace(judged.cell, problem=str(kind), notes=notes, causes=notes, harms=harms)
         return replace(judged, cell=cell)
 
     def _list_last_failures(self) -> Iterator[tuple[MeasuredRow, list[Sample]]]:
@@ -338,8 +350,13 @@ def _add_figures(
     kept = replace(measured, series=measured.series[1:]).sent_in(*windows)
     latencies = [sample.end - sample.start for sample in requests if sample.outcome == "ok"]
     outages = [] if measured.row.kind is RowKind.SLOW else referee.list_outages()
+    found = [] if measured.row.kind is RowKind.SLOW else referee.list_recoveries()
+    recovery = recoveries.worst(found)
     return replace(
         cell,
+        recovery=round(recovery.lasted, 2) if recovery else 0.0,
+        first_failure=round(recovery.first, 2) if recovery else 0.0,
+        has_recovered=recovery is None or recovery.seconds is not None,
         requests=len(requests),
         failed=len(requests) - len(latencies),
         failures=count_failures(requests),

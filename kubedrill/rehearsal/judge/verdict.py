@@ -12,7 +12,7 @@ from dataclasses import replace
 from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
 from kubedrill.rehearsal.judge import containers, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
-from kubedrill.results import notes
+from kubedrill.results import notes, recoveries
 from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
 from kubedrill.scenario import run_verdict
 from kubedrill.scenario.requirement_rules import AWAKE
@@ -33,7 +33,9 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
 
     The run may have been judged before: its verdict and its table are replaced.
     """
-    rows = measure_rows(run.lanes, samples, evidence)
+    periods = recoveries.list_periods(run.faults, run.steps, run.phases)
+    faults = [period for period in periods if period.after == "fault"]
+    rows = measure_rows(run.lanes, samples, evidence, faults)
     judged = table.judge_table(rows, evidence)
     of_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
     of_cells = [claim.requirement for cell in judged for claim in cell.claims]
@@ -56,6 +58,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         requirements=(*of_drill, *of_cells),
         cells=cells,
         by_cells=worst.by_cells,
+        by_requirements=worst is own and own.by_requirements,
         left_out=left_out,
     )
     remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
@@ -84,7 +87,8 @@ def _judge_run(
     is_void = evidence.ending.untrustworthy or evidence.doubts or has_slept
     is_worse = WORST_FIRST.index(rest.verdict) < WORST_FIRST.index(by_table.verdict)
     if is_void or is_worse or evidence.ending.error or not cells:
-        return RunOutcome(rest.verdict, rest.cause, rest.reason, cells)
+        outcome = RunOutcome(rest.verdict, rest.cause, rest.reason, cells)
+        return replace(outcome, by_requirements=rest.by_requirements)
     return by_table
 
 

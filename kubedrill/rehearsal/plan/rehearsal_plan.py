@@ -23,9 +23,9 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS, Event
+from kubedrill.results.rulings import FAILURES, LATENCY
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
-from kubedrill.scenario.request_rules import FAILURES, LATENCY
 
 # The name of the run that plays the events.
 NAME = "rehearse"

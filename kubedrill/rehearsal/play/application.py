@@ -24,7 +24,7 @@ from kubedrill.rehearsal.play import probe_log, readiness
 from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
-from kubedrill.results.old_rehearsals import read_failure
+from kubedrill.results.failures import kind_of
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.system.wait import CheckResult
@@ -211,7 +211,7 @@ class Application:
         for samples in probe_log.read_newest(self._lab).values() if is_sampled else ():
             for sample in samples[-_GOOD_IN_A_ROW:]:
                 if sample.outcome != "ok":
-                    kinds.append(sample.failure or read_failure(sample.outcome, sample.detail))
+                    kinds.append(kind_of(sample))
         return Counter(kinds)
 
     def await_slow_requests(self) -> list[str]:
@@ -268,12 +268,14 @@ class Application:
         except BrokenSource:
             raise
         except (Inconclusive, Unmet) as error:
-            pods = [pod for pod in self._lab.read(self.inventory).pods if not is_deleting(pod)]
+            inventory = self._lab.read(self.inventory)
+            pods = [pod for pod in inventory.pods if not is_deleting(pod)]
             setback = Setback.STILL_FAILING if failing else Setback.NOT_READY
             if any(objects.find_obstacle(pod).lacks in ("node", "image") for pod in pods):
                 setback = Setback.NO_ROOM
             text = f"after {self.timeout:g} s, {seen[0]}" if seen[0] else str(error)
-            raise Unsettled(text, setback, failing or self.failing_rows()) from error
+            harms = [f"{workload}: not ready" for workload in readiness.list_unready(inventory)]
+            raise Unsettled(text, setback, failing or self.failing_rows(), harms) from error
 
     def _is_whole(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))

@@ -24,11 +24,12 @@ from kubedrill.api import (
     SlowService,
     names,
 )
-from kubedrill.application.metadata import is_owned_by
+from kubedrill.application.metadata import is_owned_by, named, selects_pod
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.drain import require_drainable
 from kubedrill.faults import needs
+from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.event_kinds import EventKind, Nature
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.rehearsal.play import node_loss, readiness
@@ -149,10 +150,26 @@ def _has_room_for(workload: Workload, unready: Sequence[Workload]) -> bool:
     return not unready or starting <= _PODS_AT_ONCE
 
 
+def _read_budgets(lab: Lab) -> Sequence[Object]:
+    return lab.read(lambda: lab.api.items("/apis/policy/v1/poddisruptionbudgets"))
+
+
+def _list_blocking(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
+    """Return the PodDisruptionBudgets that allow the eviction of none of these pods."""
+    blocking = []
+    for budget in _read_budgets(lab):
+        namespace, selector = budget["metadata"]["namespace"], budget["spec"].get("selector")
+        if selector is None or budget.get("status", {}).get("disruptionsAllowed"):
+            continue
+        if any(selects_pod(namespace, selector, pod) for pod in pods):
+            blocking.append(f"PodDisruptionBudget {named(budget)}")
+    return tuple(blocking)
+
+
 @event("drain", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Drain each worker in turn, as an upgrade does."""
-    budgets = lab.read(lambda: lab.api.items("/apis/policy/v1/poddisruptionbudgets"))
+    budgets = _read_budgets(lab)
     # Pods that can move leave the last worker for good, which spares the crashes a node.
     for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
         evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
@@ -166,6 +183,7 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         except KubedrillError as error:
             part.hit = ()
             part.blocked = error.what
+            part.budgets = _list_blocking(lab, evicted)
             lab.say(part.blocked)
             continue
         try:
@@ -174,6 +192,7 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         except CommandFailed as error:
             last_line = error.output.strip().rpartition("\n")[2]
             part.blocked = f"the drain of {node} did not end: {last_line}"
+            part.budgets = _list_blocking(lab, app.pods_on([node]))
             lab.say(part.blocked)
         app.await_normal("all pods are ready again")
 

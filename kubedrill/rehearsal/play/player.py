@@ -31,7 +31,7 @@ from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.installation import Installed
 from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play import core_waits, pod_history, probe_log
+from kubedrill.rehearsal.play import pod_history, probe_log
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import Unplayable, Unsettled
@@ -70,8 +70,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     application = installed.application
     settings = installed.plan.settings
     left_out: dict[str, str] = {}
-    watching = pod_history.record_pods(lab, application.selector, application.history)
-    with watching, core_waits.record_waits(lab) as waits:
+    with pod_history.record_pods(lab, application.selector, application.history):
         try:
             if drill is None:
                 _take_baseline(lab, installed)
@@ -91,7 +90,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         lab.figures(probe.lane)  # raises if the probe has no samples
     lab.services.has_table = True
     conditions = _read_conditions(lab, application, has_drill=drill is not None)
-    conditions = replace(conditions, waits=tuple(waits.totals), unwatched=unwatched)
+    conditions = replace(conditions, waits=tuple(lab.monitor.waits.totals), unwatched=unwatched)
     if drill is None:  # a drill sets its own pace
         conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
     return Played(tuple(events), conditions, pods, left_out), more_samples
@@ -228,13 +227,17 @@ def _play_parts(
     played = PlayedEvent(event.kind, tuple(parts))
     if isinstance(failure, Unsettled):
         played = replace(played, setback=failure.setback, failing_rows=failure.rows)
+        played = replace(played, harms=failure.harms)
         # A rollback may cure a release whose pods are ready.
         is_curable = event.needs_old_version and failure.setback is Setback.STILL_FAILING
         return replace(played, problem=str(failure)), is_curable
     if failure:
         return replace(played, problem=str(failure)), False
     blocked = [part.blocked for part in parts if part.blocked]
-    return replace(played, problem=blocked[0], setback=Setback.BLOCKED) if blocked else played, True
+    if not blocked:
+        return played, True
+    harms = tuple(f"{budget}: blocks the drain" for part in parts for budget in part.budgets)
+    return replace(played, problem=blocked[0], setback=Setback.BLOCKED, harms=harms), True
 
 
 def _require_kernel(lab: Lab, event: Event) -> None:
@@ -255,6 +258,7 @@ def _lead_in(lab: Lab, part: EventPart, calm_since: float) -> None:
     slowdown = lab.cluster.slow
     part.start = min(part.start, max(calm_since, lab.now() - _LEAD * slowdown))
     lab.hold(max(0, _LEAD - (lab.now() - part.start) / slowdown))
+    part.acted = lab.now()
 
 
 def _play_drill(

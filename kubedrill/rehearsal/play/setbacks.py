@@ -13,12 +13,16 @@ class Unsettled(Unmet):
 
     Args:
         rows: those whose requests went on failing.
+        harms: as in `PlayedEvent`.
     """
 
-    def __init__(self, text: str, setback: Setback, rows: Sequence[str] = ()) -> None:
+    def __init__(
+        self, text: str, setback: Setback, rows: Sequence[str] = (), harms: Sequence[str] = ()
+    ) -> None:
         super().__init__(text)
         self.setback = setback
         self.rows = tuple(rows)
+        self.harms = tuple(harms)
 
 
 class Unplayable(Exception):

@@ -27,7 +27,9 @@ class FakeLab(DrillLab):
     def __init__(self, *, metallb: bool, aimed: str = "") -> None:
         super().__init__(FakeProvider().lab(planes=1, workers=2))
         self.api = SimpleNamespace(nodes=self._nodes, has_namespace=lambda _: metallb, items=self._items)
-        self.monitor = SimpleNamespace(address="")
+        self.monitor = SimpleNamespace(address="", names=lambda: ["service"])
+        self.monitor.lane = lambda _: SimpleNamespace(interval=0.1)
+        self.recoveries: dict[str, float] = {}
         self.applied: list[dict[str, Any]] = []
         self.aimed = aimed
         self.downtimes: dict[str, float] = {}
@@ -62,6 +64,19 @@ class FakeLab(DrillLab):
 
     def require_downtime(self, lane: str, at_most: float, **_: Any) -> None:
         self.downtimes[lane] = at_most
+
+    def require_recovery(self, lane: str, at_most: float, **_: Any) -> float:
+        self.recoveries[lane] = at_most
+        return 17.2
+
+    def has_lane(self, _name: str) -> bool:
+        return True
+
+    def span(self) -> tuple[float, float]:
+        return 0, 25
+
+    def figures(self, _lane: str) -> SimpleNamespace:
+        return SimpleNamespace(recoveries=[SimpleNamespace(seconds=None, failed=184, samples=322)])
 
     def require_within(self, text: str, began: float, ended: float, at_most: float) -> None:
         """No time passes."""
@@ -112,3 +127,11 @@ def test_a_cluster_without_load_balancer_has_no_such_lane(drill: ModuleType) -> 
     assert [one["kind"] for one in lab.applied] == ["Deployment", "Service"]
     assert lab.monitor.address == ""
     assert lab.downtimes == {"service": 5}
+
+
+def test_the_recovery_is_limited_by_the_grace_period_and_the_last_line_hides_no_failure(drill: ModuleType) -> None:
+    lab = FakeLab(metallb=False)
+    drill.run(lab, grace=20, tolerate=5)
+    assert lab.recoveries == {"pod-service": 30}
+    assert lab.summary.startswith("the drill's Service worked again 17.2 s after the node died")
+    assert lab.summary.endswith("kept failing while the node was dead (184 of 322 requests)")

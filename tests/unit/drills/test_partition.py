@@ -65,6 +65,8 @@ class FakeLab(DrillLab):
         self.etcd = Etcd()
         super().__init__(FakeProvider(script=self.etcd.answer).lab(planes=3))
         self.monitor = SimpleNamespace(silent_for=lambda lane: 0.1, names=lambda: ["api-read", "cp-1", "cp-2", "cp-3"])
+        self.monitor.lane = lambda _: SimpleNamespace(interval=0.1)
+        self.recoveries: list[tuple[str, float, object]] = []
         self.api = SimpleNamespace(nodes=lambda: [])
         self.downtimes: list[tuple[str, float, object]] = []
         self.facts: dict[str, str] = {}
@@ -85,6 +87,9 @@ class FakeLab(DrillLab):
 
     def require_downtime(self, lane: str, at_most: float, *, between: object = None, when: str = "") -> None:
         self.downtimes.append((lane, at_most, between))
+
+    def require_recovery(self, lane: str, at_most: float, *, between: object = None, when: str = "") -> None:
+        self.recoveries.append((lane, at_most, between))
 
     def pods(self, name: str) -> list[object]:
         """None: that they are ready is not what is tested."""
@@ -166,6 +171,7 @@ def test_each_cut_has_its_own_budget(drill: ModuleType, lab: FakeLab) -> None:
     spans = [(10.0, 15.0), (20.0, 25.0), (30.0, 35.0)]
     for lane in ("api-read", "api-write"):
         assert [between for name, _, between in lab.downtimes if name == lane] == spans
+        assert [between for name, _, between in lab.recoveries if name == lane] == spans
 
 
 @pytest.mark.parametrize(

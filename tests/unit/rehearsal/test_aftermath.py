@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import asdict
 from typing import Any
 
 import pytest
-from kubedrill.rehearsal.install.aftermath import Holdings, list_harms
+from kubedrill.rehearsal.evidence import Setback
+from kubedrill.rehearsal.install.aftermath import Harm, Holdings, list_harms
+from kubedrill.results import old_rehearsals
+from kubedrill.results.run import Cell, Run, cells
+from rehearsed import event, judge, requests
 
 CLAIM = ("PersistentVolumeClaim", "shop/data")
 VARIABLE = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
@@ -27,9 +33,44 @@ def with_secret(key: str, value: str, spec: dict[str, Any], pod: str = "web-1") 
 def test_a_claim_must_stay_the_same(uid: str, fate: str) -> None:
     old = with_claim("1")
     assert list_harms(old, old, old) == []
-    assert list_harms(old, old, with_claim(uid)) == [
-        f"the PersistentVolumeClaim shop/data {fate}, and its data is lost"
-    ]
+    (harm,) = list_harms(old, old, with_claim(uid))
+    assert harm.text == f"the PersistentVolumeClaim shop/data {fate}, and its data is lost"
+    assert tuple(old_rehearsals.read_harms(harm.text)) == harm.keys
+
+
+def judge_harms(harms: list[Harm], baseline: Sequence[Cell] = ()) -> Run:
+    text = "; ".join(harm.text for harm in harms)
+    keys = tuple(key for harm in harms for key in harm.keys)
+    release = event("release", problem=text, setback=Setback.HARMED, harms=keys)
+    return judge(requests(), release, baseline=baseline)
+
+
+def change_secret(key: str, pod: str) -> list[Harm]:
+    spec = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
+    old = with_secret(key, "a", spec, pod)
+    return list_harms(old, old, with_secret(key, "b", spec, pod))
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_a_baseline_excuses_only_the_same_harm_to_the_same_object(is_old: bool) -> None:
+    saved = [asdict(cell) for cell in judge_harms(change_secret("password", "web-1")).cells]
+    for cell in saved if is_old else ():
+        del cell["harms"]
+    baseline = cells(saved)
+    again = change_secret("password", "web-2")
+    lost = list_harms(with_claim("1"), with_claim("1"), with_claim(""))
+    assert judge_harms(again, baseline).verdict == "passed"
+    for harms in (lost, [*again, *lost], change_secret("token", "web-1")):
+        assert judge_harms(harms, baseline).verdict == "failed"
+
+
+@pytest.mark.parametrize(("name", "verdict"), [("a", "passed"), ("b", "failed")])
+def test_a_blocked_drain_excuses_only_its_own_budget(name: str, verdict: str) -> None:
+    def block(budget: str, baseline: Sequence[Cell] = ()) -> Run:
+        drain = event("drain", problem="blocked", setback=Setback.BLOCKED, harms=(budget,))
+        return judge(requests(), drain, baseline=baseline)
+
+    assert block(name, block("a").cells).verdict == verdict
 
 
 def test_a_rollback_may_remove_what_the_release_has_added() -> None:

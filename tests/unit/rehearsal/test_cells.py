@@ -15,9 +15,9 @@ from kubedrill.rehearsal.evidence import (
     Setback,
 )
 from kubedrill.rehearsal.judge import causes
-from kubedrill.rehearsal.judge.busy import CoreWaits
 from kubedrill.report import cells
 from kubedrill.results import sentences
+from kubedrill.results.core_waits import CoreWaits
 from kubedrill.results.run import Cell
 from rehearsed import (
     CART,
@@ -58,7 +58,7 @@ BUSY = waiting(0.6)
 def test_a_wait_explains_a_timeout_if_it_took_half_of_the_time(
     share: float, seconds: float, *, is_explained: bool
 ) -> None:
-    assert CoreWaits(waiting(share)).explains((0, seconds)) == is_explained
+    assert CoreWaits(waits=waiting(share).waits).explains((0, seconds)) == is_explained
 
 
 class TestFigures:
@@ -81,7 +81,9 @@ class TestFigures:
 
     def test_a_cell_without_failures_has_only_a_latency(self) -> None:
         limit = {"allowed": "no failed request", "limits": {"downtime": 0}}
-        assert cell(requests(), "drain") == Cell(CART, "drain", "ok", 400, p99=0.01, **limit)
+        assert cell(requests(), "drain") == Cell(
+            CART, "drain", "ok", 400, p99=0.01, recovery=0, **limit
+        )
 
     def test_without_any_response_there_is_no_latency(self) -> None:
         assert cell(requests(range(100, 500)), "drain").p99 is None
@@ -169,7 +171,7 @@ class TestLimits:
         run = judge(requests(), event("drain"), event("node-failure"), within=["drain all 1%"])
         assert [requirement.text for requirement in run.requirements] == [
             "shop/cart: at most 1 % of requests fail (drain)",
-            "shop/cart: no outage over 5 s (node-failure)",
+            "shop/cart: no outage longer than 5 s (node-failure)",
         ]
         first = run.requirements[0].rule
         assert (first["lane"], first["event"]) == ("own-shop-cart-80", "drain")
@@ -330,7 +332,7 @@ class TestDependencies:
         assert run.cells[0].state == "failed"
         assert run.cells[0].causes == ("while shop/db is down, 50 of 50 requests fail",)
         first = run.requirements[0]
-        assert first.text == "shop/cart: no outage over 1 s (while shop/db is down)"
+        assert first.text == "shop/cart: no outage longer than 1 s (while shop/db is down)"
         assert [requirement.ok for requirement in run.requirements] == [False, True]
 
     @pytest.mark.parametrize(

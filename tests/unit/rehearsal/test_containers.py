@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 from kubedrill.rehearsal.evidence import Conditions, ContainerEnd, PodLife, RowKind
-from kubedrill.rehearsal.play import core_waits
 from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.report import cells
 from kubedrill.results import sentences
+from kubedrill.scenario import wait_log
 from rehearsed import CART, HIT, cell, event, judge, requests
 
 KILL = ContainerEnd(30, "main", "killed", 137)
@@ -158,11 +158,11 @@ def test_a_stopping_pod_may_say_that_it_is_not_ready(
 
 def test_the_most_starved_node_counts_and_may_restart(tmp_path: Path) -> None:
     files = [tmp_path / place / "cpu.pressure" for place in ("unified/docker/a", "docker/b")]
-    log = core_waits.WaitLog(files, lambda: len(log.totals))
+    log = wait_log.WaitLog(files, lambda: len(log.totals))
     for seconds in ((1, 5), (1.25, 5.5), (2, 0)):
         for file, total in zip(files, seconds, strict=True):
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(f"some avg10=9.00 total={total * 1e6:.0f}\nfull avg10=0.00 total=7\n")
         log.note()
     assert log.totals == [(0, 0), (1, 0.5), (2, 1.25)]
-    assert core_waits.find_files(["a", "b", "c"], tmp_path) == files
+    assert wait_log.find_files(["a", "b", "c"], tmp_path) == files

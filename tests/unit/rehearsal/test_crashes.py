@@ -30,7 +30,30 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
         judged.allowed == "no outage over 5 s, and recovery within 5 s after the node is NotReady"
     )
     harm = "shop/cart lost 15 of 400 requests during node-failure"
-    assert sentences.verdict(run) == f"at worst, {harm} (allowed: an outage of 5 s)"
+    lasting = "requests kept failing until 7.7 s after the fault"
+    assert sentences.verdict(run) == f"at worst, {harm} (allowed: an outage of 5 s); {lasting}"
+
+
+@pytest.mark.parametrize(
+    ("failed", "line", "harm"),
+    [
+        (range(120, 150, 4), "PASS back in 4.9 s", "kept failing for 4.9 s during node-failure ("),
+        (range(120, 180, 4), "FAIL back in 7.7 s", "kept failing for 7.7 s during node-failure ("),
+        (range(120, 300, 4), "FAIL no recovery", "and did not recover (allowed: recovery in 6 s)"),
+    ],
+)
+def test_a_limit_on_the_recovery_counts_from_the_fault(failed: range, line: str, harm: str) -> None:
+    run = judge(requests(failed), CRASH, within=["shop/cart recovery 6s"])
+    assert cells.line(run.cells[0]) == line
+    assert harm in sentences.verdict(run)
+
+
+def test_a_baseline_widens_a_limit_on_the_recovery() -> None:
+    within = ["all recovery 1s"]
+    baseline = judge(requests(range(100, 120, 4)), CRASH, within=within).cells
+    for last, state in ((200, "known"), (260, "failed")):
+        samples = requests(range(100, last, 4))
+        assert cell(samples, CRASH, within=within, baseline=baseline).state == state
 
 
 @pytest.mark.parametrize(

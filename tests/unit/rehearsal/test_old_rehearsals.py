@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from kubedrill.rehearsal.plan.given_limits import read_baseline
 from kubedrill.rehearsal.report import again
-from kubedrill.results import old_rehearsals, sentences
+from kubedrill.results import failures, sentences
 from kubedrill.results import run as runs
+from kubedrill.results.run import Sample
 from kubedrill.system import paths
 from rehearsed import CART
 
@@ -75,4 +76,4 @@ def test_the_limits_and_both_kinds_of_connection() -> None:
     ],
 )
 def test_the_failure_of_an_older_probe(detail: str, failure: str) -> None:
-    assert old_rehearsals.read_failure("failed", detail) == failure
+    assert failures.kind_of(Sample(0, 0, "failed", detail)) == failure

@@ -6,14 +6,15 @@ from dataclasses import astuple, replace
 
 import pytest
 import report_demo
+from drill_limits import require
 from report_demo import WEB
 
 from kubedrill.report.glance import first_figures, intended_outages
 from kubedrill.results import controllers
 from kubedrill.results.availability import WritesCheck
+from kubedrill.results.rulings import FAILURES, LATENCY, RequestLimit
 from kubedrill.results.run import Cell, FaultSpan, Run
 from kubedrill.scenario import requirement_rules
-from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
 
 API = report_demo.LANES[0]
 KILLED = FaultSpan("kill node", "lab-worker-1", "", 29.9, 40)
@@ -86,7 +87,7 @@ def test_a_service_without_a_limit_is_shown_without_a_colour() -> None:
 )
 def test_limits_on_single_requests(kind: str, limit: float, expected: str) -> None:
     run, samples = report_demo.measured({WEB: [(30, 31)]})
-    judged = RequestLimit(kind, WEB.name, limit).judge("web", samples[WEB.name])
+    judged = require(WEB, RequestLimit(kind, limit, ignores_refusals=True), samples[WEB.name])
     assert shown(replace(run, requirements=(judged,)))[0] == expected
 
 

@@ -7,13 +7,14 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from drill_limits import require
 from rehearsed import HIT, event, judge, requests
 
 from kubedrill.results import availability, notes, sentences
+from kubedrill.results.rulings import FAILURES, LATENCY, RequestLimit
 from kubedrill.results.run import Lane, Requirement, Run, Sample, Step
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario import run_verdict
-from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
 from kubedrill.scenario.run_verdict import Ending
 
 WEB = Lane("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
@@ -55,7 +56,8 @@ def run_of(samples: dict[Lane, list[Sample]], *required: Requirement, ending: En
         (
             DOWN,
             gap(WEB, DOWN, 4.55),
-            "INCONCLUSIVE: default/web was down for 4.5 s (allowed: 4.55 s), but it may have been 4.61 s",
+            "INCONCLUSIVE: default/web was down for 4.5 s (allowed: 4.55 s), but the outage may have lasted from 4.40 "
+            "to 4.61 s",
         ),
         (
             DOWN,
@@ -64,12 +66,12 @@ def run_of(samples: dict[Lane, list[Sample]], *required: Requirement, ending: En
         ),
         (
             DOWN,
-            RequestLimit(FAILURES, WEB.name, 1).judge(WEB.title, DOWN),
+            require(WEB, RequestLimit(FAILURES, 1), DOWN),
             "FAILED: default/web lost 45 of 600 requests, which is 7.5 % (allowed: 1 %)",
         ),
         (
             requests(slow=range(50)),
-            RequestLimit(LATENCY, WEB.name, 0.2).judge(WEB.title, requests(slow=range(50))),
+            require(WEB, RequestLimit(LATENCY, 0.2), requests(slow=range(50))),
             "FAILED: the p99 latency of default/web was 500 ms (allowed: p99 of 200 ms)",
         ),
         (

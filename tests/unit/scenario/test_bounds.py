@@ -28,7 +28,7 @@ def asked(*, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[floa
 
 
 def judged(one: Requirement) -> tuple[str, str, object]:
-    return one.state, one.measured, one.undecided
+    return one.state, "; but ".join(filter(None, [one.measured.partition("; ")[0], one.excuse])), one.undecided
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,8 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest outage 1.50 s, but it may have been 2.50 s, since requests were 0.90 s late; 2 s are allowed",
+                "longest outage 1.50 s; but the outage may have lasted from 1.40 to 2.50 s, since requests were "
+                "0.90 s late",
                 "busy",
             ),
             id="late-before-it",
@@ -60,8 +61,8 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest outage 3.00 s, but it may have been only 1.00 s, since requests were 1.90 s late; "
-                "2 s are allowed",
+                "longest outage 3.00 s; but the outage may have lasted from 1.00 to 3.10 s, since requests were "
+                "1.90 s late",
                 "busy",
             ),
             id="late-after-it",
@@ -71,7 +72,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest outage 1.50 s, but it may have been 4.00 s, since requests were 3.90 s late; 2 s are allowed",
+                "longest outage 1.50 s; but no request was sent for 3.9 s: an outage may have gone unseen",
                 "busy",
             ),
             id="late-elsewhere",
@@ -79,7 +80,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
         pytest.param(
             asked(away=[(11, 13)]),
             2,
-            ("undecided", "longest outage 2.00 s, but it may have been only 1.90 s; 2 s are allowed", "other"),
+            ("undecided", "longest outage 2.00 s; but the outage may have lasted from 1.90 to 2.10 s", "other"),
             id="too-close-for-any-sampler",
         ),
         pytest.param(
@@ -100,8 +101,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             0,
             (
                 "undecided",
-                "longest outage 0.00 s, but requests were 3.20 s late: an outage of that length may have gone "
-                "unseen; 2 s are allowed",
+                "longest outage 0.00 s; but no request was sent for 3.2 s: an outage may have gone unseen",
                 "busy",
             ),
             id="none-was-put-for-long",
@@ -109,9 +109,10 @@ def judged(one: Requirement) -> tuple[str, str, object]:
     ],
 )
 def test_a_gap(figures: LaneFigures, at_most: float, expected: tuple[str, str, object]) -> None:
-    state, measured, cause = expected
-    failed = f"; {figures.failed} of {figures.samples} requests failed" if figures.failed else ""
-    assert judged(rules.gap("API", figures, at_most, None)) == (state, measured + failed, cause)
+    requirement = rules.gap("API", figures, at_most, None)
+    assert judged(requirement) == expected
+    failed = f"; {figures.failed} of {figures.samples} requests failed"
+    assert requirement.measured.endswith(failed) == bool(figures.failed)
 
 
 def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
@@ -129,7 +130,7 @@ def test_no_failure() -> None:
     assert judged(rules.no_failure("API", failed)) == ("not met", "1 of 251 (0.40%), the first at 3.0 s: timed out", "")
     state, measured, cause = judged(rules.no_failure("API", asked(late=[(12, 17)])))
     assert (state, cause) == ("undecided", "busy")
-    assert measured.startswith("0 of 251 (0.00%), but requests were 4.90 s late")
+    assert measured.startswith("0 of 251 (0.00%); but no request was sent for 4.9 s")
     assert rules.no_failure("API", asked(late=[(12, 17)]), unseen=5).ok, "slow nodes are asked less often"
 
 
@@ -137,8 +138,8 @@ def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
     """It is asked less often where the computer cannot bear more: that is time on busy cores, too."""
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
     figures = availability.figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
-    said = "longest outage 2.00 s, but it may have been 3.00 s, since requests were 1 s apart; 2.5 s are allowed"
-    assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", f"{said}; 2 of 30 requests failed", "busy")
+    said = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
+    assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", said, "busy")
     assert rules.gap("API", figures, 4, None).ok
 
 
@@ -213,7 +214,7 @@ def test_an_outage_from_before_is_not_overlooked_where_none_is_allowed() -> None
     figures = asked(away=[(9.9, 20.5)])
     state, measured, cause = judged(rules.gap("API read", figures, 0, (10.0, 20.0)))
     assert (state, cause) == ("undecided", "other")
-    assert "an outage from before went on for 10.00 s; 2 s are allowed" in measured
+    assert "an outage from before went on for 10.00 s" in measured
     assert judged(rules.gap("API read", asked(away=[(9.9, 11)]), 0, (10.0, 20.0)))[0] == "met", "it ended soon"
 
 
@@ -237,7 +238,7 @@ def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
     found = availability.figures(Lane("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30)
     assert rules.gap("API", found, 3, (2, 9)).state == "met"
     late = rules.gap("API", found, 3, (12, 20))
-    assert (late.state, late.measured) == ("undecided", "no request was sent then")
+    assert (late.state, late.measured, late.excuse) == ("undecided", "unknown", "too few requests were sent")
 
 
 @pytest.mark.parametrize("count", [0, 1])

@@ -53,6 +53,7 @@ def deaf_for(world: World, seconds: float) -> None:
     for tenth in range(1000):
         outcome = "unknown" if 10 <= tenth / 10 < 10 + seconds else "ok"
         samples.append(Sample(tenth / 10, tenth / 10 + 0.01, outcome))
+    world.monitor.samples = lambda: dict.fromkeys([PINGING, "pod-watch-plain", "pod-api"], samples)
     world.monitor.figures = lambda name, faults: availability.figures(
         Lane(name, name, 0.1, "watch", "kept"), samples, faults, 100
     )
@@ -80,6 +81,16 @@ def test_the_limit_follows_from_the_pings(world: World, seconds: float, state: s
     deaf_for(world, seconds)
     ControllerProbes(world.lab).require_resumed(between=(9, 70), when="while a node is dead")
     assert [(one.rule["lane"], one.state) for one in world.lab.requirements] == [(PINGING, state)]
+
+
+@pytest.mark.parametrize(("seconds", "state"), [(23, "met"), (40, "not met")])
+def test_new_connections_must_recover_once_the_servers_lease_has_ended(
+    world: World, seconds: float, state: str
+) -> None:
+    deaf_for(world, seconds)
+    took = ControllerProbes(world.lab).require_connections(between=(10, 70), when="while a node is dead")
+    assert [(one.rule["lane"], one.state) for one in world.lab.requirements] == [("pod-api", state)]
+    assert took == pytest.approx(seconds, abs=0.1)
 
 
 @pytest.mark.parametrize(

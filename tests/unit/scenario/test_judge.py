@@ -52,12 +52,12 @@ def test_doubts_come_before_a_proven_failure() -> None:
 
 
 def test_a_proven_failure_comes_before_sleep_and_stands_alone() -> None:
-    expected = Judged("failed", "awake: slept; not met: no lost write: 2")
+    expected = Judged("failed", "awake: slept; not met: no lost write: 2", by_requirements=True)
     assert judge(TIMED_OUT, [MISSED, LOST, SLEPT], []) == expected
 
 
 def test_sleep_explains_errors_and_missed_limits() -> None:
-    expected = Judged("inconclusive", "awake: slept; probes work: never", "other")
+    expected = Judged("inconclusive", "awake: slept; probes work: never", "other", by_requirements=True)
     assert judge(TIMED_OUT, [MISSED, SLEPT, DEAD], []) == expected
 
 
@@ -68,7 +68,7 @@ def test_an_error_fails_a_run_even_with_a_dead_probe() -> None:
 def test_missed_limits_come_before_undecided_ones() -> None:
     missed_too = replace(CLOSE, undecided="")
     reason = "probes work: never; not met: API is up: 9 s; db is back: close"
-    expected = Judged("failed", reason, lanes=("api",))
+    expected = Judged("failed", reason, lanes=("api",), by_requirements=True)
     assert judge(FINISHED, [MET, LATE, MISSED, missed_too, DEAD], []) == expected
 
 
@@ -85,7 +85,7 @@ def test_the_host_is_the_cause_only_if_it_explains_all_that_is_undecided(
     reason: str,
     cause: str,
 ) -> None:
-    assert judge(FINISHED, [LATE, *more], []) == Judged("inconclusive", reason, cause, ("web",))
+    assert judge(FINISHED, [LATE, *more], []) == Judged("inconclusive", reason, cause, ("web",), by_requirements=True)
 
 
 def test_an_ending_keeps_the_excuse_of_its_error() -> None:

@@ -70,11 +70,12 @@ def test_a_cluster_that_works_badly_is_measured_if_it_can_be_sampled(
 
 
 def test_a_short_outage_of_a_lane_in_pods_is_told_at_the_end(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    world.monitor.gaps = ((8.0, 10.5),)
+    samples = world.monitor.samples()["service"]
     changing(world, monkeypatch, {})
-    monkeypatch.setattr(world.monitor, "samples", lambda: {"own-shop-cart": ()})
-    world.monitor.gaps, world.monitor.bad = ((8.0, 10.5),), (9, 40)
+    monkeypatch.setattr(world.monitor, "samples", lambda: {"own-shop-cart": samples})
     measure.measurement(10).body(world.lab)
-    told = "The own-shop-cart: failed requests: 49 of 200, longest outage 2.50 s, from 8 s on"
+    told = "The own-shop-cart: failed requests: 25 of 400, longest outage 2.50 s, from 8 s on"
     assert told in [step.text for step in world.narrator.steps]
 
 

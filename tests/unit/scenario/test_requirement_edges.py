@@ -86,7 +86,7 @@ def test_enough_failures_in_a_row_prove_an_outage() -> None:
     assert outcome(rules.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=10)) == "not met"
     by_chance = rules.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=11)
     assert by_chance.state == "undecided"
-    assert "10 requests in a row may fail by chance" in by_chance.measured
+    assert "by chance" in by_chance.excuse
 
 
 def test_the_rule_of_a_gap_is_stored_as_before() -> None:
@@ -156,7 +156,7 @@ def test_a_time_limit_is_undecided_if_the_state_was_read_too_rarely() -> None:
     assert outcome(rules.within("back", 25.5, 25)) == "not met"
     unsure = rules.within("back", 25.5, 25, every=0.5)
     assert outcome(unsure) == "other"
-    assert "every 0.5 s" in unsure.measured
+    assert "every 0.5 s" in unsure.excuse
 
 
 def test_the_shortest_overlap_of_refusals_is_proof() -> None:

@@ -19,6 +19,7 @@ make, world = lab_world.make, lab_world.world  # fixtures
 def full(make: Make) -> World:
     made = make()
     made.monitor.cores.full = "cores were 95% busy"
+    made.monitor.waits.totals = [(0, 0), (40, 40)]
     return made
 
 
@@ -39,9 +40,9 @@ class TestRequire:
         ("gaps", "between", "longest", "ok"),
         [
             ((), None, "0.00", True),
-            (((10, 13),), None, "3.00", True),
-            (((10, 13.01),), None, "3.01", False),
-            (((1, 2), (10, 17), (20, 21)), (0, 10), "1.00 s; another part of the run has an outage of 7.00", True),
+            (((10, 12.8),), None, "2.80", True),
+            (((10, 13.2),), None, "3.20", False),
+            (((1, 2), (10, 17), (20, 21)), (0, 10), "1.00", True),
             (((1, 2), (10, 17), (20, 21)), (10, 20), "7.00", False),
         ],
     )
@@ -57,13 +58,32 @@ class TestRequire:
         world.lab.require_downtime("api-read", 3, between=between)
         part = f" (from {between[0]} s to {between[1]} s of the run)" if between else ""
         text = f"The api-read: no outage longer than 3 s{part}"
-        assert world.required() == [(text, f"longest outage {longest} s", ok, "gap")]
+        (one,) = world.lab.requirements
+        assert (one.text, one.measured[:21], one.ok, one.kind) == (text, f"longest outage {longest} s", ok, "gap")
+
+    def test_a_recovery_is_required_for_each_fault(self, world: World) -> None:
+        for _ in range(2):
+            with world.lab.fault(WORKER):
+                world.clock.sleep(12)
+        second = world.lab.span()
+        world.monitor.gaps, world.monitor.failure = ((2, 4), (second[0] + 2, second[0] + 8)), "refused"
+        assert world.lab.require_recovery("service", 5) == pytest.approx(8, abs=0.1)
+        told = [(one.rule["when"], one.state) for one in world.lab.requirements]
+        assert told == [("after fault 1", "met"), ("after fault 2", "not met")]
+        world.lab.require_recovery("service", 9, between=second)
+        assert [(one.rule["when"], one.state) for one in world.lab.requirements[2:]] == [("after the fault", "met")]
+
+    def test_only_the_api_leaves_refusals_out_of_a_p99(self, world: World) -> None:
+        world.monitor.gaps, world.monitor.failure = ((10, 30),), "refused"
+        world.lab.require_latency("service", 0.2)
+        world.lab.services.require_limit("service", 0.2, "latency")
+        assert [one.state for one in world.lab.requirements] == ["met", "not met"]
 
     @pytest.mark.parametrize(
         ("bad", "measured", "ok"),
         [
-            ((0, 0), "0 of 200 (0.00%)", True),
-            ((3, 1), "4 of 200 (2.00%)", False),
+            ((0, 0), "0 of 400 (0.00%)", True),
+            ((3, 1), "4 of 400 (1.00%), the first at 0.0 s", False),
         ],
     )
     def test_no_failure(self, world: World, bad: tuple[int, int], measured: str, ok: bool) -> None:
@@ -171,7 +191,7 @@ class TestRequire:
         world.lab.require_no_failure("service")
         world.lab.require_downtime("service", 3)
         assert [one.state for one in world.lab.requirements] == ["undecided", "undecided"]
-        assert world.lab.requirements[0].measured == "0 of 0 (0.00%); 0 samples, 5 are needed"
+        assert world.lab.requirements[0].excuse == "too few requests were sent"
 
     def test_figures_know_when_something_was_broken(self, world: World) -> None:
         with world.lab.fault(WORKER):
@@ -201,16 +221,16 @@ class TestFullCores:
         full.monitor.gaps = ((1.0, 9.0),)
         full.lab.require_downtime("service", 2)
         (doubt,) = full.lab.excuses
-        assert doubt.endswith("(cores were 95% busy)")
+        assert doubt.endswith("waited for a core: too busy for a verdict)")
 
-    def test_one_that_is_missed_by_far_is_none(self, full: World) -> None:
-        full.monitor.gaps = ((1.0, 9.1),)
-        full.lab.require_downtime("service", 2)
+    def test_a_wait_that_is_missed_by_far_is_none(self, full: World) -> None:
         full.lab.require_within("the API is back", 10, 111, 25)
-        assert [one.state for one in full.lab.requirements] == ["not met", "not met"]
-        full.monitor.cores.away = (0.0, 200.0)
+        assert full.lab.requirements[0].state == "not met"
+
+    def test_refusals_are_none(self, full: World) -> None:
+        full.monitor.gaps, full.monitor.failure = ((1.0, 4.0),), "refused"
         full.lab.require_downtime("service", 2)
-        assert full.lab.requirements[-1].state == "undecided", "without its cores, a computer can be late by any time"
+        assert full.lab.requirements[0].state == "not met"
 
     @pytest.mark.parametrize(
         ("full_part", "back", "state"),
@@ -228,27 +248,18 @@ class TestFullCores:
         world.lab.require_downtime("api-read", 2)
         assert world.lab.requirements[-1].state == "not met"
 
-    def test_a_sampler_that_costs_much_excuses_what_it_may_have_caused(self, world: World) -> None:
+    def test_a_sampler_that_costs_much_excuses_a_late_wait(self, world: World) -> None:
         world.monitor.overhead = 0.2
-        world.lab.require_downtime("service", 2)
-        world.monitor.gaps = ((1.0, 9.0),)
-        world.lab.require_downtime("service", 2)
-        assert [one.state for one in world.lab.requirements] == ["met", "undecided"]
-        assert world.lab.requirements[1].undecided == "other"
+        world.lab.require_within("the API is back", 10, 37, 25)
+        assert world.lab.requirements[0].undecided == "other"
         assert "service used 20% of a core, at most 10% is allowed" in world.lab.excuses[0]
 
-    def test_the_host_took_the_cores_just_then(self, world: World) -> None:
-        world.monitor.gaps, world.monitor.cores.away = ((1.0, 2.5), (10.0, 17.0), (30.0, 32.5)), (9.0, 40.0)
+    @pytest.mark.parametrize(("until", "state"), [(40, "undecided"), (20, "not met")])
+    def test_each_long_outage_needs_a_wait_of_its_own_time(self, world: World, until: float, state: str) -> None:
+        world.monitor.gaps = ((1.0, 2.5), (10.0, 17.0), (30.0, 32.5))
+        world.monitor.waits.totals = [(9, 0), (until, until - 9)]
         world.lab.require_downtime("api-read", 2)
-        (doubt,) = world.lab.excuses
-        assert doubt.endswith("longest outage 7.00 s (the host had them)"), (
-            "the gap that was short enough needs no excuse"
-        )
-
-    def test_the_host_took_them_at_another_time(self, world: World) -> None:
-        world.monitor.gaps, world.monitor.cores.away = ((10.0, 17.0), (30.0, 32.5)), (9.0, 20.0)
-        world.lab.require_downtime("api-read", 2)
-        assert world.lab.excuses == []
+        assert world.lab.requirements[0].state == state
 
     @pytest.mark.parametrize(
         ("away", "excused"),

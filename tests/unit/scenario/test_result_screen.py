@@ -10,7 +10,7 @@ from rehearsed import requests
 from run_world import World, good
 
 from kubedrill.errors import Busy
-from kubedrill.results import availability
+from kubedrill.results import availability, recoveries
 from kubedrill.results.run import Lane, Run
 from kubedrill.scenario import Scenario, result_screen, runner
 from kubedrill.scenario import requirement_rules as rules
@@ -74,12 +74,13 @@ def test_the_users_service_is_first_and_checkup_is_next(
     missed = rules.gap("shop/web", figures[2], 0, None)
     about = ("drain", "", "failed", f"not met: {missed.text}: {missed.measured}", "", 60, {}, "", "")
     run = Run(*about, lanes=tuple(samples), figures=figures, requirements=(missed,))
+    run = recoveries.add_to_run(run, {lane.name: of_lane for lane, of_lane in samples.items()})
     result_screen.show(run, tmp_path, Console(), ["--context", "my prod"])
     assert [line.rstrip() for line in capsys.readouterr().out.splitlines()] == [
         "",
-        "what clients saw  longest outage  failed requests  allowed",
-        "shop/web          4.5 s           45 of 600        0 s",
-        "API reads         0.1 s           1 of 600         no limit",
+        "what clients saw  longest outage  recovery  failed requests  allowed",
+        "shop/web          4.5 s           4.5 s     45 of 600        0 s",
+        "API reads         0.1 s           0.1 s     1 of 600         no limit",
         "No request failed on kubedrill's 1 other probe.",
         "",
         "FAILED: shop/web was down for 4.5 s (allowed: 0 s); 45 of 600 requests failed",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from dataclasses import replace
 from itertools import chain, repeat
 
 import pytest
@@ -75,7 +76,7 @@ class TestReport:
         assert done.faults[0].healed is not None
         assert 0 <= done.faults[0].injected <= done.faults[0].healed <= done.duration + 0.1
         assert [step.kind for step in done.steps] == ["wait", "say", "fault", "wait", "heal", "say"]
-        assert (done.lanes, done.figures) == ((LANE,), (FIGURES,))
+        assert (done.lanes, [replace(figures, recoveries=()) for figures in done.figures]) == ((LANE,), [FIGURES])
         assert done.facts["a fact"] == "7"
         assert done.facts["the host's CPU was"] == "75% busy, 10% taken by the hypervisor"
         (kept,) = history.read()

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from functools import partial
 
 import pytest
+from drill_limits import require
 
 from kubedrill.results import availability
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
+from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Sample
 from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.request_rules import FAILURES, LATENCY, RequestLimit
 
 LANE = Lane("own-web", "Web", 0.1, "service", "new")
 RESTORED = Restored(revision=7, at=5)
@@ -62,15 +64,19 @@ def judge_again(requirement: Requirement, samples: list[Sample]) -> Requirement:
 def make_requirements(samples: list[Sample]) -> list[Requirement]:
     """One requirement of each kind that follows from samples, and with each option."""
     figures = add_up(samples)
+    outage = partial(require, LANE, samples=samples, until=15)
+    never_down = outage(RequestLimit(DOWNTIME, 0), unseen=5)
     return [
-        rules.gap("Web", figures, 1, None),
-        rules.gap("Web", figures, 1, (8, 15), "at the end"),
-        rules.gap("Web", figures, 0, None, unseen=5),
-        rules.gap("Web", figures, 1, None, in_a_row=50),
-        rules.no_failure("Web", figures, unseen=5),
+        outage(RequestLimit(DOWNTIME, 1)),
+        outage(RequestLimit(DOWNTIME, 1, (8, 15)), when="at the end"),
+        never_down,
+        outage(RequestLimit(DOWNTIME, 1), in_a_row=50),
+        rules.as_no_failure(never_down, "Web", figures),
         rules.never_together("servers", [figures, replace(figures, lane="other")]),
-        RequestLimit(FAILURES, LANE.name, 1).judge("Web", samples),
-        RequestLimit(LATENCY, LANE.name, 1, (2, 9)).judge("Web", samples),
+        require(LANE, RequestLimit(FAILURES, 1), samples, until=15),
+        require(LANE, RequestLimit(LATENCY, 1, (2, 9)), samples, until=15),
+        require(LANE, RequestLimit(LATENCY, 1, ignores_refusals=True), samples, until=15),
+        require(LANE, RequestLimit(RECOVERY_TIME, 1, (2, 9), 2.5), samples, until=15),
     ]
 
 
@@ -96,7 +102,12 @@ def test_rules_of_older_versions_get_defaults() -> None:
     late = sample_lane(silent=(3, 6))
     rule = {"kind": "gap", "lane": LANE.name, "at_most": 0, "between": None}
     old = Requirement("Web: never away", "", True, rule)
-    assert judge_again(old, late) == rules.gap("Web", add_up(late), 0, None)
+    assert judge_again(old, late) == require(LANE, RequestLimit(DOWNTIME, 0), late, until=15)
+
+
+def test_a_saved_p99_of_an_older_version_still_leaves_refusals_out() -> None:
+    rule = {"kind": LATENCY, "lane": LANE.name, "at_most": 1, "between": None, "when": ""}
+    assert judge_again(Requirement("Web: p99", "", True, rule), REFUSED).ok
 
 
 @pytest.mark.parametrize(
@@ -118,7 +129,7 @@ def judge_excused(
     return judged.state, judged.undecided, judged.excuse
 
 
-ONE_SECOND = rules.gap("Web", add_up(GOOD), 1, None)
+ONE_SECOND = require(LANE, RequestLimit(DOWNTIME, 1), GOOD, until=15)
 NO_FAILURE = rules.no_failure("Web", add_up(GOOD))
 EXCUSED = ("undecided", "busy", "an excuse")
 

@@ -40,7 +40,7 @@ class TestSlowNodes:
         slow.monitor.gaps = ((1.0, 9.0),)
         slow.lab.require_downtime("service", 2)
         (doubt,) = slow.lab.excuses
-        assert "17 times slower" in doubt
+        assert "slower than real hardware" in doubt
         assert "longest outage" in doubt, "with the figure"
 
     def test_what_was_lost_is_lost_on_slow_nodes_too(self, slow: World) -> None:

@@ -30,7 +30,8 @@ def watching(world: World, api: ShopApi, *names: str, outcome: Any = "ok") -> No
     )
     world.lab.api.items = api.items  # type: ignore[method-assign,assignment]
     lanes = [world.lab.watch(f"shop/{name}") for name in names or ["cart"]]
-    samples = dict.fromkeys(lanes, tuple(Sample(at, at + 1, outcome, "i/o timeout") for at in range(9)))
+    samples = dict.fromkeys(lanes, tuple(Sample(at / 10, at / 10 + 1, outcome, "i/o timeout") for at in range(90)))
+    world.monitor.count = 90
     heard = [PodSamples(samples, 0, ())]
     world.monitor.__dict__.update(heard=lambda: heard, samples=lambda: samples, inside_names=lambda: lanes)
 
@@ -91,9 +92,10 @@ def test_busy_cores_do_not_excuse_a_service_without_a_pod(
     began = world.clock.time
     with world.lab.fault(*map(KillNode, killed)):
         world.clock.sleep(12)
-    world.monitor.cores.full, world.monitor.bad = "cores were 95% busy", (11, 0)
+    del world.monitor.samples
+    world.monitor.waits.totals, world.monitor.count = [(0, 0), (40, 40)], 400
     world.monitor.gaps = ((began + 1, began + 12),)
-    world.monitor.refused = {LANE: world.monitor.gaps} if refused else {}
+    world.monitor.failure = "refused" if refused else "timeout"
     world.lab.require_downtime(LANE, 5)
     world.lab.require_no_failure(LANE)
     assert [one.state for one in world.lab.requirements] == [state, state]
@@ -113,7 +115,7 @@ def test_a_service_that_never_responds(
     with pytest.raises(error, match="no good response from shop/cart"):
         world.lab.baseline(1)
     assert says in world.lab.notes[0]
-    world.monitor.cores.full, world.monitor.gaps = "cores were 95% busy", ((0, 9),)
+    world.monitor.waits.totals = [(0, 0), (40, 40)]
     world.lab.services.conclude()
     world.lab.services.require_limit(LANE, 5)
     assert {one.state for one in world.lab.requirements} == {state}

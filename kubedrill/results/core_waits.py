@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from kubedrill.host import cpu
-from kubedrill.rehearsal.evidence import Conditions, Window
+from kubedrill.results.availability import Window
 
 # A wait for a core explains a timeout if it took this share of the time. A response that takes
 # more than the rest on free cores is nearly too slow anyway.
@@ -17,17 +17,23 @@ _Totals = Sequence[tuple[float, float]]
 
 
 class CoreWaits:
-    """The waits of one run. The kernel does not count a wait for the hypervisor, so it is added."""
+    """The waits of one run. The kernel does not count a wait for the hypervisor, so it is added.
 
-    def __init__(self, conditions: Conditions) -> None:
-        self._stolen = [(conditions.cpu[0][0], 0.0)] if conditions.cpu else []
+    Args:
+        notes: the host's CPU time, each second.
+        waits: times, each with the seconds that nodes had waited until then. Empty if the kernel
+            does not tell.
+    """
+
+    def __init__(self, notes: Sequence[tuple[float, cpu.CpuTime]] = (), waits: _Totals = ()) -> None:
+        self._stolen = [(notes[0][0], 0.0)] if notes else []
         full = list(self._stolen)
-        for (start, before), (end, after) in pairwise(conditions.cpu):
+        for (start, before), (end, after) in pairwise(notes):
             busy, stolen = cpu.shares(before, after) or (0, 0)
             self._stolen.append((end, self._stolen[-1][1] + stolen * (end - start)))
             full.append((end, full[-1][1] + (end - start if busy >= cpu.SATURATED else 0)))
         # If the kernel does not tell, containers may have waited whenever all cores were in use.
-        self._waits = conditions.waits or full
+        self._waits = waits or full
 
     def seconds_in(self, window: Window) -> float:
         """Return the seconds of a time in which a container waited."""

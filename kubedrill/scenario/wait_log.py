@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from kubedrill.clusters.cluster import Cluster
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.scenario.lab import Lab
 
 CGROUPS = Path("/sys/fs/cgroup")
 # Where Docker has the cgroup of a container: with cgroup v2, and beside v1.
@@ -35,7 +35,22 @@ class WaitLog:
         self._files = files
         self._now = now
         self._last: dict[Path, float] = {}
+        self._stop = threading.Event()
         self.totals: list[tuple[float, float]] = []
+
+    def start(self) -> None:
+        """Note the waits several times a second, until `stop`."""
+
+        def follow() -> None:
+            while not self._stop.wait(_EVERY):
+                self.note()
+
+        if self._files:
+            threading.Thread(target=follow, name="core-waits", daemon=True).start()
+
+    def stop(self) -> None:
+        """Note no more waits. A second call is harmless."""
+        self._stop.set()
 
     def note(self) -> None:
         """Add the waits since the last call."""
@@ -59,20 +74,8 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
     return [file for file in files if file.exists()]
 
 
-@contextlib.contextmanager
-def record_waits(lab: Lab) -> Iterator[WaitLog]:
-    """Note the waits of the nodes for the time of a block, if they are containers on this host."""
-    nodes = lab.cluster.nodes if lab.cluster.shares_kernel else ()
+def of_cluster(cluster: Cluster, now: Callable[[], float]) -> WaitLog:
+    """Return a log for the nodes of a cluster. It stays empty unless they are containers here."""
+    nodes = cluster.nodes if cluster.shares_kernel else ()
     container_ids = [Engine().inspect_container(node.name)["Id"] for node in nodes]
-    log = WaitLog(find_files(container_ids), lab.now)
-    stop = threading.Event()
-
-    def follow() -> None:
-        while not stop.wait(_EVERY):
-            log.note()
-
-    threading.Thread(target=follow, name="core-waits", daemon=True).start()
-    try:
-        yield log
-    finally:
-        stop.set()
+    return WaitLog(find_files(container_ids), now)

@@ -1,0 +1,234 @@
+"""Tell the judge of limits when and how a row was measured during an event. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.evidence import (
+    CLIENT_PATIENCE,
+    Conditions,
+    EventPart,
+    PlayedEvent,
+    RowKind,
+    Window,
+)
+from kubedrill.rehearsal.judge import limits
+from kubedrill.rehearsal.judge.measured_row import MeasuredRow, Series, count_failures
+from kubedrill.results import recoveries, rulings
+from kubedrill.results.availability import UNSEEN
+from kubedrill.results.core_waits import CoreWaits
+from kubedrill.results.recoveries import Period
+from kubedrill.results.rulings import (
+    DOWNTIME,
+    RECOVERY,
+    RECOVERY_TIME,
+    Doubt,
+    RequestLimit,
+    Ruling,
+    Sampling,
+)
+from kubedrill.results.run import Cell, Gap, Recovery, Sample
+
+
+@dataclass(frozen=True)
+class Stretch:
+    """A part of an event for which a limit holds, with its fault if it has only one."""
+
+    window: Window
+    part: EventPart | None = None
+    period: Period | None = None
+
+
+@dataclass(frozen=True)
+class RowRuling:
+    """The ruling on one series of requests in one stretch.
+
+    Args:
+        is_known: whether a limit is met only because the baseline has widened it.
+    """
+
+    ruling: Ruling
+    series: Series
+    stretch: Stretch
+    is_known: bool = False
+
+
+class Referee:
+    """Has the requests of one row during one event judged.
+
+    Args:
+        parts: those of the event that count for the row.
+        before: the same cell of the baseline, if it has missed a limit.
+    """
+
+    def __init__(
+        self,
+        measured: MeasuredRow,
+        event: PlayedEvent,
+        parts: Sequence[EventPart],
+        conditions: Conditions,
+        waits: CoreWaits,
+        before: Cell | None,
+    ) -> None:
+        self._measured = measured
+        self._event = event
+        self._parts = parts
+        self._conditions = conditions
+        self._waits = waits
+        self._before = before
+        # After a crash, requests go to dead and living pods by chance until the dead are evicted.
+        self._by_chance: list[Window] = []
+        self._without_pod = list(conditions.nodes_down.get(measured.row.name, ()))
+        for part in parts:
+            is_wiped = measured.row.name in part.wiped
+            if event.kind.nature is Nature.CRASH:
+                window = (part.start, part.eviction.time if part.eviction else part.end)
+                (self._without_pod if is_wiped else self._by_chance).append(window)
+
+    def rule(self, kind: str, wanted: float, *, is_default: bool) -> Iterator[RowRuling]:
+        """Yield a ruling on one limit for each stretch and series."""
+        for stretch in self.list_stretches(kind):
+            for series in self._measured.series:
+                yield self._rule(kind, wanted, stretch, series, is_default=is_default)
+
+    def list_stretches(self, kind: str) -> list[Stretch]:
+        """Return one stretch for each recovery or fault of a dependency, or else one in all."""
+        stretches = []
+        if kind == RECOVERY:
+            for part in self._parts:
+                if part.eviction and part.eviction.not_ready:
+                    window = (part.eviction.not_ready, part.eviction.nodes_returned)
+                    stretches.append(Stretch(window, part))
+            return stretches
+        if kind == RECOVERY_TIME:
+            for part in self._parts:
+                for period in self._list_periods(part):
+                    stretches.append(Stretch((period.start, period.end), part, period))
+            return stretches
+        if self._event.kind.nature is Nature.DEPENDENCY:
+            return [Stretch(part.window, part) for part in self._parts]
+        return [Stretch(self._event.window)] if self._parts else []
+
+    def list_outages(self) -> list[Gap]:
+        """Return the outages of all series."""
+        outages: list[Gap] = []
+        for stretch in self.list_stretches(DOWNTIME):
+            for series in self._measured.series:
+                samples = self._measured.select(series, stretch.window)
+                outages += rulings.find_gaps(samples, self._describe(series, stretch))
+        return [outage for outage in outages if outage.bad]
+
+    def list_recoveries(self) -> list[Recovery]:
+        """Return the recovery of each series from each fault."""
+        periods = []
+        for part in self._parts:
+            periods += self._list_periods(part)
+        found = []
+        for series in self._measured.series:
+            for period in periods:
+                episodes = [period]
+                if period.after == "failure":
+                    episodes = recoveries.list_episodes(series.samples, (period.start, period.end))
+                for episode in episodes:
+                    episode = replace(episode, is_settled=period.is_settled)
+                    found.append(recoveries.measure(series.lane, series.samples, episode))
+        return found
+
+    def is_excused(self, sample: Sample) -> bool:
+        """Return whether a request timed out while its pod, if there was one, waited for a core."""
+        stretch = Stretch((sample.start, sample.start))
+        return rulings.is_excused(sample, self._describe(self._measured.series[0], stretch))
+
+    def _list_periods(self, part: EventPart) -> list[Period]:
+        """Return the times in which requests must stop failing."""
+        nature = self._event.kind.nature
+        if nature is Nature.DRILL:
+            sampled = recoveries.list_sampled(self._measured.faults, part.end)
+            faults = [period for period in sampled if period.start >= part.start]
+            return faults or [Period(part.start, part.end, part.start, "failure")]
+        start = max(part.start, part.acted)
+        if nature is Nature.DEPENDENCY:  # kubedrill decides how long the dependency is down
+            start = max(start, part.held[1])
+        if part.eviction:
+            return [Period(start, part.eviction.nodes_returned, start)]
+        # Such a part lasts until all requests were seen to succeed, unless the event broke off.
+        return [Period(start, part.end, start, is_settled=not self._event.problem)]
+
+    def _describe(self, series: Series, stretch: Stretch) -> Sampling:
+        others = []
+        for other in self._measured.series:
+            if other is not series:
+                others += self._measured.select(other, stretch.window)
+        conditions, kind = self._conditions, self._measured.row.kind
+        return Sampling(
+            series.lane,
+            until=stretch.window[1],
+            first_fault=stretch.window[0],
+            slowdown=conditions.slowdown,
+            unseen=UNSEEN * conditions.slowdown,
+            waits=self._waits,
+            without_pod=self._without_pod,
+            by_chance=self._by_chance,
+            others=others,
+            patience=CLIENT_PATIENCE if kind is RowKind.CLIENT else 0,
+            is_slow=kind is RowKind.SLOW,
+            is_seldom=0 < 2 * conditions.interval < series.lane.interval,
+            is_secondary=series is not self._measured.series[0],
+            is_settled=bool(stretch.period and stretch.period.is_settled),
+        )
+
+    def _rule(
+        self, kind: str, wanted: float, stretch: Stretch, series: Series, *, is_default: bool
+    ) -> RowRuling:
+        seen = self._measured.select(series, stretch.window)
+        if kind == DOWNTIME and is_default and self._measured.row.kind is RowKind.CLIENT:
+            seen = self._without_unavoidable(seen)
+        sampling = self._describe(series, stretch)
+        period = stretch.period
+        in_place = period.in_place if period and period.after == "fault" else None
+
+        def rule(at_most: float) -> Ruling:
+            limit = RequestLimit(kind, at_most, stretch.window, in_place)
+            return rulings.rule(limit, seen, sampling)
+
+        strict = self._allow(kind, wanted, seen)
+        ruling = rule(strict)
+        if ruling.state == "missed" and self._before:
+            # Timeouts that a wait explains may be all that sets this run apart from the baseline.
+            lenient = self._allow(kind, wanted, rulings.without_waits(seen, sampling))
+            if lenient > strict and rule(lenient).state != "missed":
+                ruling = replace(ruling, state="undecided", doubt=Doubt.BUSY, cause="busy")
+        if ruling.doubt is Doubt.LATE:
+            ruling = self._blame_pause(ruling, series, stretch)
+        is_known = ruling.state == "met" and strict > wanted and rule(wanted).state != "met"
+        return RowRuling(ruling, series, stretch, is_known)
+
+    def _blame_pause(self, ruling: Ruling, series: Series, stretch: Stretch) -> Ruling:
+        """Requests after the stretch show that the probe has not died."""
+        since = stretch.window[1] - ruling.unseen / 2
+        goes_on = bool(series.samples) and series.samples[-1].start >= since
+        is_busy = goes_on and self._measured.row.name not in self._conditions.unsampled
+        return replace(ruling, cause="busy" if is_busy else "other")
+
+    def _allow(self, kind: str, wanted: float, samples: Sequence[Sample]) -> float:
+        """Return a limit, widened if the baseline has missed it in the same way."""
+        before = self._before
+        if before is None:
+            return wanted
+        if not limits.has_failed_alike(before, self._measured.row, count_failures(samples)):
+            return wanted
+        return limits.widen(before, self._event.kind, kind, wanted)
+
+    def _without_unavoidable(self, samples: Sequence[Sample]) -> list[Sample]:
+        """A client has one operation open, so a single wait for a dead pod looks like an outage."""
+        windows = []
+        for part in self._parts:
+            if part.eviction and self._measured.row.name not in part.wiped:
+                windows.append((part.start, part.eviction.not_ready))
+        changed = []
+        for sample in samples:
+            is_unavoidable = rulings.is_within(sample.start, windows)
+            changed.append(replace(sample, outcome="ok") if is_unavoidable else sample)
+        return changed

@@ -1,0 +1,211 @@
+"""Measure how long requests keep failing after a fault. Pure.
+
+When one of three servers dies, every third request fails, and the longest outage stays short.
+The recovery is the time from the fault to the first good response after the last failed request.
+
+- Only CALM good requests in a row show that failures have stopped. Without them, a recovery has
+  no upper bound.
+- A fault's requests are those sent before its undo begins. The undo has a recovery of its own.
+- After CALM good requests, a few stray timeouts are no part of the recovery. The lower bound
+  leaves such timeouts out even if they come sooner.
+
+More failures never shorten either bound.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import groupby, pairwise
+from typing import Literal
+
+from kubedrill.results import availability, failures
+from kubedrill.results.availability import UNSEEN, Window
+from kubedrill.results.run import FaultSpan, Lane, LaneFigures, Phase, Recovery, Run, Sample, Step
+
+# Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
+CALM = 20
+# Timeouts are stray if they fit into so many stalls, each of so many seconds.
+_STALLS, _STALL = 2, 1.0
+# Without a fault, failures that are more seconds apart have different causes.
+_APART = 10.0
+
+
+@dataclass(frozen=True)
+class Period:
+    """The time from a fault to its undo, or from an undo to whatever comes next.
+
+    Args:
+        in_place: by then, the fault had certainly begun.
+        fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
+        is_settled: whether the period lasted until everything was seen to work, so that one good
+            request at its end is enough.
+    """
+
+    start: float
+    end: float
+    in_place: float
+    after: Literal["fault", "undo", "failure"] = "fault"
+    fault: int = 0
+    is_settled: bool = False
+
+
+def list_periods(spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequence[Phase]) -> list[Period]:
+    """Return the periods of a run in order. Faults that are undone together have one period."""
+    blocks: dict[float | None, list[tuple[int, FaultSpan]]] = {}
+    for number, span in enumerate(sorted(spans, key=lambda span: span.injected), 1):
+        blocks.setdefault(span.healed, []).append((number, span))
+    injected = [step.time for step in steps if step.kind == "fault"]
+    undos = [phase.start for phase in phases if phase.name == "heal"]
+    periods = []
+    for healed, block in blocks.items():
+        number, first = block[0]
+        last = block[-1][1].injected
+        in_place = min((time for time in injected if time >= last), default=last)
+        undo = math.inf
+        if healed is not None:
+            undo = max((time for time in undos if last <= time <= healed), default=healed)
+        periods.append(Period(first.injected, undo, in_place, "fault", number))
+    changes = [time for period in periods for time in (period.start, period.end)]
+    for fault in list(periods):
+        end = min((time for time in changes if time > fault.end), default=math.inf)
+        if fault.end < math.inf:
+            periods.append(Period(fault.end, end, fault.end, "undo", fault.fault))
+    return sorted(periods, key=lambda period: period.start)
+
+
+def list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
+    """Return periods for a time without a known fault. Each begins with a failed request."""
+    sent = _select(samples, *window)
+    failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
+    firsts = failed[:1]
+    for earlier, later in pairwise(failed):
+        if later - earlier > CALM and sent[later].start - sent[earlier].start > _APART:
+            firsts.append(later)
+    starts = [sent[index].start for index in firsts]
+    return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
+
+
+def measure(lane: Lane, samples: Sequence[Sample], period: Period, pauses: Sequence[Window] = ()) -> Recovery:
+    """Return the recovery of a probe in a period, whose end must be finite.
+
+    Args:
+        pauses: times without a request, in which failures may have gone unseen.
+    """
+    sent = _select(samples, period.start, period.end)
+    failed = [sample for sample in sent if sample.outcome != "ok"]
+    counted = _without_strays(lane, sent, CALM)
+    certain = _without_strays(lane, sent, 1)
+    least = 0.0
+    if certain:  # the injection itself takes a moment
+        least = max(0.0, certain[-1].start - min(period.in_place, failed[0].end))
+    needed = 1 if period.is_settled else CALM
+    doubtful = [*(sample.start for sample in counted), *(end for _, end in pauses)]
+    most = _until_good(sent, period, doubtful, needed) if sent else None
+    # Fewer good requests prove nothing, but the figure stands if they are unlike those before.
+    plausible = min(needed, 2 * _longest_lull(sent, counted) + 1)
+    return Recovery(
+        after=period.after,
+        fault=period.fault,
+        start=period.start,
+        end=period.end,
+        samples=len(sent),
+        failed=len(failed),
+        stray=len(failed) - len(counted),
+        first=counted[0].start - period.start if counted else 0.0,
+        seconds=_until_good(sent, period, [sample.start for sample in counted], plausible),
+        at_least=least,
+        at_most=most,
+    )
+
+
+def add_to_figures(
+    figures: LaneFigures, lane: Lane, samples: Sequence[Sample], periods: Sequence[Period]
+) -> LaneFigures:
+    """Return the figures of a probe with its recovery in each period in which it was sampled."""
+    if not samples:
+        return figures
+    until = figures.until or max(sample.end for sample in samples)
+    periods = list_sampled(periods, until) or list_episodes(samples, (0, until))
+    found = []
+    for period in periods:
+        window = (period.start, period.end)
+        pauses = availability.list_pauses(samples, window, lane.interval + UNSEEN)
+        found.append(measure(lane, samples, period, pauses))
+    return replace(figures, recoveries=tuple(found))
+
+
+def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
+    """Return a run whose figures have their recoveries. Nothing else changes."""
+    periods = list_periods(run.faults, run.steps, run.phases)
+    lanes = {lane.name: lane for lane in run.lanes}
+    found = []
+    for figures in run.figures:
+        name = figures.lane
+        if name in lanes and name in samples:
+            figures = add_to_figures(figures, lanes[name], samples[name], periods)
+        found.append(figures)
+    return replace(run, figures=tuple(found))
+
+
+def list_sampled(periods: Sequence[Period], until: float) -> list[Period]:
+    """Return the periods that began before sampling ended, cut off at that moment."""
+    begun = [period for period in periods if period.start < until]
+    return [replace(period, end=min(period.end, until)) for period in begun]
+
+
+def worst(found: Sequence[Recovery]) -> Recovery | None:
+    """Return the longest recovery. One that never came is longer than any other."""
+    return max(found, key=lambda item: (item.seconds is None, item.lasted), default=None)
+
+
+def _select(samples: Sequence[Sample], start: float, end: float) -> list[Sample]:
+    sent = [sample for sample in samples if start <= sample.start < end]
+    return sorted(sent, key=lambda sample: sample.start)
+
+
+def _without_strays(lane: Lane, sent: Sequence[Sample], calm: int) -> list[Sample]:
+    """Return the failed requests, but for stray timeouts that follow `calm` good requests."""
+    failed = [sample for sample in sent if sample.outcome != "ok"]
+    seen = good = 0
+    for sample in sent:
+        if sample.outcome == "ok":
+            good += 1
+            continue
+        if good >= calm and _are_stray(lane, failed[seen:]):
+            break
+        seen, good = seen + 1, 0
+    return failed[:seen]
+
+
+def _are_stray(lane: Lane, failed: Sequence[Sample]) -> bool:
+    stalls = 0
+    stall_end = -math.inf
+    for sample in failed:
+        if sample.start > stall_end:
+            stalls += 1
+            stall_end = sample.start + _STALL
+        if stalls > _STALLS or not failures.is_timeout(lane, sample):
+            return False
+    return True
+
+
+def _until_good(sent: Sequence[Sample], period: Period, failed_at: Sequence[float], needed: int) -> float | None:
+    """Return the seconds until a request after the last failure succeeded; None if too few did."""
+    if not failed_at:
+        return 0.0
+    last = max(failed_at)
+    later = [sample for sample in sent if sample.start > last]
+    first = later[:needed]
+    if len(first) < needed:
+        return None
+    responses = [sample.end for sample in later if sample.outcome == "ok"]
+    return min(responses) - period.start if responses else None
+
+
+def _longest_lull(sent: Sequence[Sample], failed: Sequence[Sample]) -> int:
+    """Return the most good requests in a row between two of these failed ones."""
+    between = _select(sent, failed[0].start, failed[-1].start) if failed else []
+    series = groupby(between, key=lambda sample: sample.outcome == "ok")
+    return max((len(list(group)) for is_good, group in series if is_good), default=0)
