@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -14,8 +15,9 @@ from verdicts import demand
 from kubedrill.cli.commands.testing import FIRST_DRILLS
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import DropForward, LeftOut
+from kubedrill.kube.loadbalancer import CONFIG_PATH
 from kubedrill.providers.nodes import of_role
-from kubedrill.results import linearizability
+from kubedrill.results import linearizability, sentences
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, runner, workload
@@ -110,6 +112,9 @@ def passes(drilled: Drilled, name: str) -> None:
     assert {"api-write", *own} <= {lane.name for lane in run.lanes}
     if name == "ha-failover":
         require_deaf_watches(run)
+        of_pods = next(figures for figures in run.figures if figures.lane == "pod-api").recoveries[0]
+        assert of_pods.lasted > 10, "pods call the dead API server until its lease has ended"
+        assert f"new connections from pods after {of_pods.lasted:.0f} s" in sentences.headline(run)
     if name == "drain":
         first_taint = min(fault.injected for fault in run.faults if fault.name == "taint")
         assert all(figures.until < first_taint for figures in run.figures), "only the drain is sampled"
@@ -171,6 +176,25 @@ def test_without_its_remedy_it_fails(drilled: Drilled, name: str, body: Callable
     demand(run, "failed")
     assert reason in run.reason
     assert list((folder / "logs").iterdir()), "the logs of all nodes are kept when it does not pass"
+
+
+@pytest.mark.slow
+def test_behind_a_slow_load_balancer_the_failover_fails(drilled: Drilled, lab: Cluster) -> None:
+    """With a check every 15 s, every third request fails for half a minute or more, and no outage is long."""
+    balancer = lab.node("load-balancer")
+    ours = balancer.run(["cat", CONFIG_PATH]).stdout
+    slow = re.sub(r"(?m)^ +default-server observe .*\n", "", ours)
+    slow = re.sub(r"default-server inter .*", "default-server inter 15s fall 2 rise 1", slow)
+    reload = ["sh", "-c", f"cat >{CONFIG_PATH} && systemctl reload haproxy"]
+    balancer.run(reload, stdin=re.sub(r"timeout connect .*", "timeout connect 10s", slow))
+    try:
+        run, _ = drilled(control("ha-failover", function("ha-failover")))
+    finally:
+        balancer.run(reload, stdin=ours)
+    demand(run, "failed")
+    failing = re.match(r"FAILED: API reads kept failing for (\d+)", sentences.headline(run))
+    assert failing, sentences.headline(run)
+    assert int(failing[1]) > 15
 
 
 def test_a_saved_run_is_judged_again_the_same(drilled: Drilled) -> None:

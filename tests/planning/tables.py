@@ -149,7 +149,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/etcd_disaster.py": ("test_etcd_drills.py",),
     "scenarios/etcd_restore.py": (_CONTROLLERS.format("etcd-restore"),),
     "scenarios/frozen_leader.py": ("test_frozen_leader.py",),
-    "scenarios/ha_failover.py": ("test_external_etcd.py",),
+    "scenarios/ha_failover.py": ("test_drills.py*slow_load_balancer", "test_external_etcd.py"),
     "scenarios/hello.py": ("test_drills.py*fails[hello",),
     "scenarios/images.py": ("test_operations_drills.py",),
     "scenarios/many_nodes.py": ("test_many_nodes_drill.py",),
@@ -177,6 +177,7 @@ def _lessons(*lessons: str) -> tuple[str, ...]:
 # parts of long files need no other test, and are turns of their own. The rest of a file is one.
 PARTS: dict[str, tuple[str, ...]] = {
     "the drills of the mission": (*MISSION, "test_drills.py*a_saved_run"),
+    "a slow load balancer": ("test_drills.py*slow_load_balancer",),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
     "selfhosting": ("test_drills.py*on_itself",),
     "selfhosting-single": (_SELFHOSTING,),
