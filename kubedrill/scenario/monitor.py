@@ -144,12 +144,16 @@ class Monitor:
             self._sampler(probe)
         self._noting = Sampler(Cores(self.cores), RunPace(self._now))
         self._noting.start()
-        self.waits = wait_log.of_cluster(self._cluster, self._now)
+        self.waits = wait_log.of_containers(self._containers(), self._now)
         self.waits.start()
         # Start the lanes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
         return why
+
+    def _containers(self) -> list[str]:
+        """Return the names of the nodes that are containers on this computer."""
+        return [node.name for node in self._cluster.nodes] if self._cluster.shares_kernel else []
 
     def _create(self, pod: str = "") -> None:
         """Create the objects that the probes need, and the pod that samples from inside if its manifest is given."""

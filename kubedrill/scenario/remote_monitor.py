@@ -59,6 +59,10 @@ class RemoteMonitor(Monitor):
         self._logs.look()
         return self._logs.samples(self._started, self._clock)
 
+    def _containers(self) -> list[str]:
+        """Return none: the nodes are not kubedrill's, and Docker may be missing."""
+        return []
+
     def _create(self, pod: str = "") -> None:
         objects: list[dict[str, Any]] = [
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": manifest.READ}, "data": {}}

@@ -10,7 +10,6 @@ import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from kubedrill.clusters.cluster import Cluster
 from kubedrill.providers.docker.engine import Engine
 
 CGROUPS = Path("/sys/fs/cgroup")
@@ -74,8 +73,7 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
     return [file for file in files if file.exists()]
 
 
-def of_cluster(cluster: Cluster, now: Callable[[], float]) -> WaitLog:
-    """Return a log for the nodes of a cluster. It stays empty unless they are containers here."""
-    nodes = cluster.nodes if cluster.shares_kernel else ()
-    container_ids = [Engine().inspect_container(node.name)["Id"] for node in nodes]
+def of_containers(names: Sequence[str], now: Callable[[], float]) -> WaitLog:
+    """Return a log for some containers of Docker."""
+    container_ids = [Engine().inspect_container(name)["Id"] for name in names]
     return WaitLog(find_files(container_ids), now)

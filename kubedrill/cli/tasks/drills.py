@@ -234,7 +234,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
         "event": _explain_event,
         "service": "request to send: shop/web:80/cart, 'POST shop/web:80/cart BODY', shop/db:70:grpc; repeatable",
-        "within": "what you accept: 'shop/db 30s', 'drain shop/web 1%', 'all recovery 10s', 'all p99 200ms'; repeatable",
+        "within": "what you accept: 'shop/db 30s', 'drain shop/web 1%', 'all recovery 9s', 'all p99 200ms'; repeatable",
         "verify": "your own check, before and after each event; its kubectl reaches the rehearsal's cluster",
         "with_fixes": "play everything again with the fixes of checkup, and show both tables",
         "baseline": "report.json of an earlier rehearsal: fail only on what got worse",

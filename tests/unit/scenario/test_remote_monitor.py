@@ -20,3 +20,10 @@ def test_refused_pods_are_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(FakeKube, "events", lambda *_: (event,))
     monitor = RemoteMonitor(foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, lambda *_, **__: None)
     assert monitor._why_not().endswith("unable to validate against any security context constraint")
+
+
+def test_its_nodes_are_not_looked_up_in_docker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(remote_monitor, "Kube", FakeKube)
+    cluster = foreign(FakeLogin())
+    assert cluster.nodes
+    assert RemoteMonitor(cluster, "run", lambda: 0.0, 0.0, tmp_path, lambda *_, **__: None)._containers() == []
