@@ -134,14 +134,12 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
 
 
 def _sum_up(lab: Lab, took: float, replaced: float) -> str:
-    summary = f"the drill's Service worked again {took:.1f} s after the node died"
-    if not took:
-        summary = "the drill's Service outlived the node"
-    summary += f", and its pods were replaced after {replaced:.0f} s"
+    recovered = f"recovered after {took:.1f} s" if took else "lost no request"
+    summary = f"the dead node's pods were replaced after {replaced:.0f} s, and the drill's Service {recovered}"
     # This probe calls each worker in turn, the dead one too, as a client without health checks does.
     ports = lab.figures("service").recoveries[0] if lab.has_lane("service") else None
     if ports and ports.seconds is None:
-        summary += f"; its node ports kept failing while the node was dead ({ports.failed} of {ports.samples} requests)"
+        summary += f", but its node ports failed until the undo ({ports.failed} of {ports.samples} requests)"
     return summary
 
 

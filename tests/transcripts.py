@@ -15,7 +15,7 @@ _VARYING = (
     (r"\b127\.0\.0\.1:\d+", "ADDRESS"),
     (r"\b\d{8}-\d{6}\b", "MOMENT"),
     (rf"(?<![\w.:/-])(?:{_NUMBER} ?(?:ms|min|s|m|h) ?)+(?![\w-])", "TIME "),
-    (r"(?<=TIME ) *\d+ +(?=TIME )", " COUNT "),
+    (r"(?<=TIME ) *\d+ +(?=TIME |recovery )", " COUNT "),
     (r"(?:\d+ (?:refused|unreachable|timed out|cut off)(?:, )?)+", "FAILURES"),
     (r"\b0 of \d+\b", "NONE"),
     (r"\b\d+ of \d+\b", "SOME"),

@@ -20,8 +20,7 @@ COLUMNS = (
     "longest outage",
     "recovery",
     *(f"p50 / p95 {period}" for period in PERIODS),
-    "sampler stalled",
-    "sampler overhead",
+    "stalled, overhead",
 )
 
 
@@ -98,8 +97,7 @@ def _row(name: str, lane: Lane | None, figures: LaneFigures | None) -> Row:
         _longest(figures),
         describe_recovery(figures) or NOTHING,
         *(_latency(figures, period) for period in PERIODS),
-        seconds(figures.stalled),
-        percent(figures.overhead),
+        f"{seconds(figures.stalled)}, {percent(figures.overhead)}",
     )
     recoveries = tuple(_recovery(recovery) for recovery in figures.recoveries if recovery.failed)
     return Row(name, title, note, cells, tuple(_windows(figures)), bool(figures.downtime), recoveries)

@@ -133,7 +133,7 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
         title = _lasting(titles.get(one.lane, one.lane), spec.name)
         if one.samples and not any(gap.silent > _UNMEASURED for gap in one.gaps):
             for name, seconds in _of_lane(one):
-                gaps[f"{name}: {title}"] = max(seconds, gaps.get(f"{name}: {title}", 0.0))
+                gaps[name + title] = max(seconds, gaps.get(name + title, 0.0))
     gaps = {name: seconds for name, seconds in gaps.items() if math.isfinite(seconds)}
     return Record(
         at=run.started,
@@ -148,12 +148,12 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
 
 
 def _of_lane(figures: LaneFigures) -> Iterator[tuple[str, float]]:
-    """Yield the figures of a lane by name. One that had not ended is infinite."""
+    """Yield the figures of a lane, each with the beginning of its name. One that had not ended is infinite."""
     _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
-    yield "longest gap", math.inf if figures.windows and is_unfinished(figures, end) else figures.longest
+    yield "longest gap: ", math.inf if figures.windows and is_unfinished(figures, end) else figures.longest
     for recovery in figures.recoveries:
         if recovery.after != "undo" and recovery.samples:
-            name = f"recovery from fault {recovery.fault}" if recovery.fault else "longest recovery"
+            name = f"recovery from fault {recovery.fault}: " if recovery.fault else "longest recovery: "
             yield name, math.inf if recovery.seconds is None else round(recovery.seconds, 2)
 
 

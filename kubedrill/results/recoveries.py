@@ -3,6 +3,8 @@
 When one of three servers dies, every third request fails, and the longest outage stays short.
 The recovery is the time from the fault to the first good response after the last failed request.
 
+- An injection takes a while. The fault begins with the first failed request in that time, or else
+  at its end.
 - Only CALM good requests in a row show that failures have stopped. Without them, a recovery has
   no upper bound.
 - A fault's requests are those sent before its undo begins. The undo has a recovery of its own.
@@ -97,14 +99,13 @@ def measure(lane: Lane, samples: Sequence[Sample], period: Period, pauses: Seque
     failed = [sample for sample in sent if sample.outcome != "ok"]
     counted = _without_strays(lane, sent, CALM)
     certain = _without_strays(lane, sent, 1)
-    least = 0.0
-    if certain:  # the injection itself takes a moment
-        least = max(0.0, certain[-1].start - min(period.in_place, failed[0].end))
+    earliest, began, latest = _find_beginning(sent, period, pauses)
     needed = 1 if period.is_settled else CALM
     doubtful = [*(sample.start for sample in counted), *(end for _, end in pauses)]
-    most = _until_good(sent, period, doubtful, needed) if sent else None
+    most = _until_good(sent, earliest, doubtful, needed) if sent else None
     # Fewer good requests prove nothing, but the figure stands if they are unlike those before.
-    plausible = min(needed, 2 * _longest_lull(sent, counted) + 1)
+    between = _select(sent, counted[0].start, counted[-1].start) if counted else []
+    plausible = min(needed, 2 * _count_good_in_a_row(between) + 1)
     return Recovery(
         after=period.after,
         fault=period.fault,
@@ -113,9 +114,10 @@ def measure(lane: Lane, samples: Sequence[Sample], period: Period, pauses: Seque
         samples=len(sent),
         failed=len(failed),
         stray=len(failed) - len(counted),
-        first=counted[0].start - period.start if counted else 0.0,
-        seconds=_until_good(sent, period, [sample.start for sample in counted], plausible),
-        at_least=least,
+        good_in_a_row=_count_good_in_a_row(sent),
+        first=counted[0].start - began if counted else 0.0,
+        seconds=_until_good(sent, began, [sample.start for sample in counted], plausible),
+        at_least=max(0.0, certain[-1].start - latest) if certain else 0.0,
         at_most=most,
     )
 
@@ -165,6 +167,18 @@ def _select(samples: Sequence[Sample], start: float, end: float) -> list[Sample]
     return sorted(sent, key=lambda sample: sample.start)
 
 
+def _find_beginning(sent: Sequence[Sample], period: Period, pauses: Sequence[Window]) -> tuple[float, float, float]:
+    """Return when the fault began at the earliest, as measured, and at the latest."""
+    unharmed = period.start
+    began = latest = period.in_place
+    for sample in sent:
+        if sample.outcome != "ok":
+            began, latest = min(began, sample.start), min(latest, sample.end)
+            break
+        unharmed = sample.start
+    return min([period.in_place, unharmed, *(start for start, _ in pauses)]), began, latest
+
+
 def _without_strays(lane: Lane, sent: Sequence[Sample], calm: int) -> list[Sample]:
     """Return the failed requests, but for stray timeouts that follow `calm` good requests."""
     failed = [sample for sample in sent if sample.outcome != "ok"]
@@ -191,21 +205,18 @@ def _are_stray(lane: Lane, failed: Sequence[Sample]) -> bool:
     return True
 
 
-def _until_good(sent: Sequence[Sample], period: Period, failed_at: Sequence[float], needed: int) -> float | None:
+def _until_good(sent: Sequence[Sample], since: float, failed_at: Sequence[float], needed: int) -> float | None:
     """Return the seconds until a request after the last failure succeeded; None if too few did."""
     if not failed_at:
         return 0.0
     last = max(failed_at)
     later = [sample for sample in sent if sample.start > last]
-    first = later[:needed]
-    if len(first) < needed:
+    if len(later) < needed:
         return None
     responses = [sample.end for sample in later if sample.outcome == "ok"]
-    return min(responses) - period.start if responses else None
+    return min(responses) - since if responses else None
 
 
-def _longest_lull(sent: Sequence[Sample], failed: Sequence[Sample]) -> int:
-    """Return the most good requests in a row between two of these failed ones."""
-    between = _select(sent, failed[0].start, failed[-1].start) if failed else []
-    series = groupby(between, key=lambda sample: sample.outcome == "ok")
+def _count_good_in_a_row(sent: Sequence[Sample]) -> int:
+    series = groupby(sent, key=lambda sample: sample.outcome == "ok")
     return max((len(list(group)) for is_good, group in series if is_good), default=0)

@@ -161,6 +161,8 @@ def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
     if not found["measured"]:
         return f"{who} needed no recovery{when(item)}", count
     failing = seconds(found["measured"], item.rule["at_most"])
+    if item.ok:
+        return f"{who} recovered in {failing}{when(item)} {limit}", count
     return f"{who} kept failing for {failing}{when(item)} {limit}", count
 
 
@@ -177,10 +179,17 @@ def describe_recovery(figures: LaneFigures, between: Sequence[float] | None = No
     worst = recoveries.worst(recoveries_in(figures, between))
     if worst is None:
         return "" if figures.failed or figures.unknown else "0 s"
+    if worst.seconds:
+        return seconds(worst.seconds)
     if worst.seconds is not None:
-        return seconds(worst.seconds) if worst.seconds else "0 s"
+        undo = recoveries.worst([item for item in figures.recoveries if item.after == "undo"])
+        if between or undo is None or undo.seconds == 0:
+            return "0 s"
+        return f"undo: {'never' if undo.seconds is None else seconds(undo.seconds)}"
     later = [item for item in figures.recoveries if item.start >= worst.end and item.samples]
-    return "after undo" if later and later[0].seconds is not None else "never"
+    # A few failures just before the end do not take a recovery back.
+    is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
+    return "after undo" if is_back else "never"
 
 
 def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:

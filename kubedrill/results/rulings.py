@@ -367,9 +367,13 @@ def _bound_recovery_time(limit: RequestLimit, seen: _Seen, sampling: Sampling) -
     most = max((_or_infinite(item.at_most) for item in found), default=0)
     if seen.pauses and limit.fault_in_place is None:  # a pause may hide or join episodes
         most = math.inf
+    worst = recoveries.worst(found)
+    if worst and worst.after == "failure":  # the other episodes are no part of this figure
+        during = [sample for sample in seen.sent if 0 <= sample.start - worst.start < worst.lasted]
+        ruling = _open(limit, during)
     return replace(
         ruling,
-        measured=max((_or_infinite(item.seconds) for item in found), default=0),
+        measured=_or_infinite(worst.seconds) if worst else 0,
         bounds=Bounds(least, most),
         doubt=Doubt.UNFINISHED if most == math.inf else Doubt.CLOSE,
     )

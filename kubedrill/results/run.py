@@ -208,8 +208,9 @@ class Recovery:
     Args:
         after: what the seconds count from; 'failure' is a failed request, in a run without faults.
         fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
-        start: when that was, in seconds of the run. Requests count until `end`.
+        start: when that was set off, in seconds of the run. Requests count from then until `end`.
         stray: those of the `failed` requests that are late timeouts, and no part of the recovery.
+        good_in_a_row: the most requests that succeeded one after another.
         first: seconds until the first failed request.
         seconds: until requests stopped failing; None if they had not by `end`.
         at_most: None if too few good requests followed to bound the recovery.
@@ -226,6 +227,7 @@ class Recovery:
     seconds: float | None
     at_least: float
     at_most: float | None
+    good_in_a_row: int = 0
 
     @property
     def lasted(self) -> float:

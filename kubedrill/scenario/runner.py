@@ -184,9 +184,8 @@ def _run(
     clock: RunClock,
     watching: Watching,
 ) -> Measured:
-    cluster, console = caretaker.cluster, caretaker.console
-    monitor, journal = lab.monitor, Journal.of(cluster.spec.name)
-    watch = cpu.Stopwatch(read=cpu.read)
+    cluster, console, monitor = caretaker.cluster, caretaker.console, lab.monitor
+    journal, watch = Journal.of(cluster.spec.name), cpu.Stopwatch(read=cpu.read)
     try:
         # Remove what a killed run left. This run would take it for its own, and could not turn the old pods into its
         # own.
@@ -219,8 +218,7 @@ def _run(
     doubts += _judge_flags(lab, watching, sampled=sampled, finished=not ending.error)
     lab.require_trustworthy(clock.jumps())
     narrator.end()
-    taken = watch.taken()
-    if taken.words:
+    if (taken := watch.taken()).words:
         lab.fact("the host's CPU was", taken.words)
     judged = judge(ending, lab.requirements, doubts)
     done = Run(

@@ -41,11 +41,11 @@ class Limit:
         name, _, rest = text.strip().partition(" ")
         if latency := re.fullmatch(r"(?i)\s*p99[\s=<:]*(.*)", rest):
             return replace(cls.of(f"{name} {latency[1]}", services), kind=LATENCY)
-        if recovery := re.fullmatch(r"(?i)\s*recovery[\s=<:]*(.*)", rest):
+        if recovery := re.fullmatch(r"(?i)\s*recovery[\s=<:]*([0-9].*)", rest):
             return replace(cls.of(f"{name} {recovery[1]}", services), kind=RECOVERY_TIME)
         if share := re.fullmatch(r"\s*([0-9]{1,2}(?:\.[0-9]+)?)\s*%", rest):
             return replace(cls.of(f"{name} 0s", services), seconds=float(share[1]), kind=FAILURES)
-        if "%" in rest or re.match(r"(?i)\s*p[0-9]", rest):
+        if "%" in rest or re.search(r"(?i)^\s*p[0-9]|recover", rest):
             raise InvalidSpec(
                 f"'{rest.strip()}' is not a limit",
                 todo=["write the longest outage (5s), a share of failed requests (1%), recovery 10s, or p99 200ms"],

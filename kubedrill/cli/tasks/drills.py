@@ -25,7 +25,7 @@ _REPEATED = ["url", "service", "within", "header"]
 _WATCHING = {
     "url": "sample this URL of yours, too, from your machine; repeatable",
     "service": "sample this Service of yours, too, from pods: shop/cart:8080/ready; repeatable",
-    "within": "what you accept: an outage of 'shop/cart 5s'; or '1%' failed, 'recovery 10s', 'p99 200ms'; repeatable",
+    "within": "what you accept: 'shop/db 5s' down, 'shop/db 1%', 'shop/db recovery 9s', 'shop/db p99 1s'; repeatable",
     "good": "status codes of --url and --service that count as good (default: 200-299)",
     "header": "header to send to them: 'NAME: VALUE'; repeatable",
     "host": "host name for TLS and for the Host header",

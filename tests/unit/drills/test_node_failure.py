@@ -133,5 +133,5 @@ def test_the_recovery_is_limited_by_the_grace_period_and_the_last_line_hides_no_
     lab = FakeLab(metallb=False)
     drill.run(lab, grace=20, tolerate=5)
     assert lab.recoveries == {"pod-service": 30}
-    assert lab.summary.startswith("the drill's Service worked again 17.2 s after the node died")
-    assert lab.summary.endswith("kept failing while the node was dead (184 of 322 requests)")
+    assert lab.summary.startswith("the dead node's pods were replaced after 0 s, and the drill's Service recovered")
+    assert lab.summary.endswith("after 17.2 s, but its node ports failed until the undo (184 of 322 requests)")

@@ -125,6 +125,7 @@ def test_without_a_fault_each_series_of_failures_counts_from_its_first() -> None
     samples = requests([*range(50, 130, 3), *range(400, 440, 3)])
     found = require(WEB, RequestLimit(RECOVERY_TIME, 9), samples)
     assert (found.state, found.found["measured"]) == ("met", pytest.approx(7.91))
+    assert (found.found["failed"], found.found["sent"]) == (27, 80)
     assert require(WEB, RequestLimit(RECOVERY_TIME, 7), samples).state == "not met"
 
 
@@ -140,9 +141,11 @@ def test_faults_that_are_undone_together_have_one_period_and_their_undo_another(
     ]
 
 
-def test_a_slow_injection_is_no_certain_part_of_a_recovery() -> None:
-    found = recoveries.measure(WEB, requests(range(130, 150)), Period(10, 55, 14))
-    assert (found.at_least, found.seconds) == pytest.approx((1.89, 5.01))
+@pytest.mark.parametrize(("in_place", "figures"), [(34, (1.89, 2.01, 2.11)), (30, (4.9, 5.01, 5.01))])
+def test_a_slow_injection_is_no_part_of_a_recovery(in_place: float, figures: tuple[float, ...]) -> None:
+    """The kubelet may take 20 s to notice that a manifest is gone."""
+    found = recoveries.measure(WEB, requests(range(330, 350)), Period(10, 55, in_place))
+    assert (found.at_least, found.seconds, found.at_most) == pytest.approx(figures)
 
 
 @pytest.mark.parametrize(
@@ -168,7 +171,13 @@ def test_a_pass_gives_the_drills_answer_and_does_not_hide_lasting_failures() -> 
 
 @pytest.mark.parametrize(
     ("failed", "outage", "recovery"),
-    [(EVERY_THIRD, "0.1 s", "40.0 s"), (NEVER, "0.1 s", "after undo"), (range(100, 600), "over 50.0 s", "never")],
+    [
+        (range(560, 570), "1.0 s", "undo: 2.0 s"),
+        (EVERY_THIRD, "0.1 s", "40.0 s"),
+        (NEVER, "0.1 s", "after undo"),
+        ([*NEVER, 599], "0.1 s", "after undo"),
+        (range(100, 600), "over 50.0 s", "never"),
+    ],
 )
 def test_the_table_and_the_page(
     failed: range, outage: str, recovery: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -65,6 +65,12 @@ def test_what_is_no_limit(text: str) -> None:
         Limit.within(text)
 
 
+@pytest.mark.parametrize("text", ["api recovery", "api recover 10s", "api 10s recovery"])
+def test_a_mistyped_recovery_gets_the_right_form(text: str) -> None:
+    with pytest.raises(InvalidSpec, match="recovery 10s, or"):
+        Limit.within(text)
+
+
 def test_the_plot_keeps_each_peak_and_breaks_at_failures() -> None:
     many = [Sample(number / 100, number / 100 + 0.002, "ok") for number in range(2100)]
     line = points([*many, SLOW, *LATE], 24)

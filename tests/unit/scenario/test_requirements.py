@@ -67,7 +67,7 @@ class TestRequire:
                 world.clock.sleep(12)
         second = world.lab.span()
         world.monitor.gaps, world.monitor.failure = ((2, 4), (second[0] + 2, second[0] + 8)), "refused"
-        assert world.lab.require_recovery("service", 5) == pytest.approx(8, abs=0.1)
+        assert world.lab.require_recovery("service", 5) == pytest.approx(7, abs=0.1)
         told = [(one.rule["when"], one.state) for one in world.lab.requirements]
         assert told == [("after fault 1", "met"), ("after fault 2", "not met")]
         world.lab.require_recovery("service", 9, between=second)
