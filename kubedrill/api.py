@@ -28,6 +28,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.registry import Registry
 from kubedrill.config import versions
 from kubedrill.config.node_settings import ZONE
+from kubedrill.endpoints.causes import Harm
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults import certificates as certificate_faults
 from kubedrill.faults import config as config_faults
@@ -87,6 +88,7 @@ from kubedrill.scenario.controllers.controller_check import ControllerCheck, che
 from kubedrill.scenario.controllers.demands import Reaction
 from kubedrill.scenario.controllers.leaders import Leader, Leaders
 from kubedrill.scenario.controllers.watches import Interruption
+from kubedrill.scenario.failover_check import FailoverCheck
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.system.shell import Result
@@ -121,12 +123,14 @@ __all__ = [
     "Engine",
     "EngineOff",
     "EtcdSnapshot",
+    "FailoverCheck",
     "Fault",
     "FaultRefused",
     "File",
     "FillDisk",
     "FillMemory",
     "FreezePod",
+    "Harm",
     "HealFailed",
     "Interruption",
     "InvalidSpec",

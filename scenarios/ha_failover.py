@@ -41,7 +41,7 @@ DEAD_SERVER = (
 DEAD_MEMBER = f"fare no better here: for {GIVE_UP} s, each API server sends every third request to the dead member"
 
 
-@scenario(control_planes=3, workers=2)
+@scenario(control_planes=3, workers=2, endpoint=True)
 def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     """Kill the control-plane node that leads etcd, then two nodes at once: no acknowledged write may be lost.
 
@@ -55,7 +55,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     apart = etcd.alone(members[0])  # then killing etcd's leader takes down no control plane and no lease
     leases = {} if apart else {name: lab.target(targets.lease_holder(lab.cluster, name)) for name in COMPONENTS}
     leader = lab.target(
-        targets.etcd_leader(lab.cluster) if apart else _leader_with_the_lease(lab, leases[COMPONENTS[0]].node)
+        targets.etcd_leader(lab.cluster) if apart else _make_leader(lab, lab.endpoint.aim(leases[COMPONENTS[0]].node))
     )
     controllers = ControllerProbes(lab)
     lab.baseline(8)
@@ -139,14 +139,12 @@ def _require_failover(
     lab.summary = f"{', '.join(parts)}, and no write was lost"
 
 
-def _leader_with_the_lease(lab: Lab, holder: str) -> Target:
-    """Return the leader of etcd, after moving the leadership to the node that holds a lease."""
+def _make_leader(lab: Lab, holder: str) -> Target:
+    """Return the leader of etcd, after moving the leadership to the node that holds a lease or the address."""
     leader = targets.etcd_leader(lab.cluster)
     if leader.node == holder:
         return leader
-    lab.say(
-        f"move etcd's leadership from {leader.node} to {holder}, so that one node has both the lease and the leadership"
-    )
+    lab.say(f"move etcd's leadership from {leader.node} to {holder}, so that one death hits as much as it can")
     etcd.move_leader(lab.cluster, leader.node, holder)
     return lab.expect(
         f"{holder} leads etcd",

@@ -15,7 +15,6 @@ from kubedrill.api import (
     Lab,
     LeftOut,
     Node,
-    Partition,
     Target,
     etcd,
     recovery,
@@ -70,7 +69,7 @@ class Try:
 # that is cut off. The connections to that member work, so etcd's client neither leaves it nor repeats a write
 # elsewhere: it takes the members in turn, and knows nothing of leaders (https://github.com/etcd-io/etcd/issues/8673).
 # Such a cluster does not go on as this one must.
-@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["nft_rt"])
+@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["nft_rt"], endpoint=True)
 def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     """Cut etcd's leader off from the other two, in three ways; the minority must acknowledge nothing.
 
@@ -94,7 +93,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         # Only the cut may keep a write from being acknowledged. So the same write must succeed before the cut.
         asked = lab.node(leader.node if minority else others[0])
         uncut.append(_try(lab, asked, f"{UNCUT}{direction}"))
-        fault: Fault = Partition(leader, tuple(others), direction)
+        fault: Fault = lab.endpoint.partition(leader, others, direction)
         lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
         with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
             tried += _while_cut(lab, leader, others, asked, direction)

@@ -186,15 +186,24 @@ class SilenceConnections(OnNodes):
             _chain("leaving", "output priority filter", *spared, f"tcp sport {API_PORT} ct mark != {new} drop"),
         ]
         plans = [_table(node_name(cluster, node), mark, chains, needs=["nft_ct"]) for node in self.nodes]
-        return (
-            Plan(
-                before=tuple(check for plan in plans for check in plan.before),
-                inject=tuple(action for plan in plans for action in plan.inject),
-                undo=tuple(action for plan in plans for action in plan.undo),
-                healed=tuple(check for plan in plans for check in plan.healed),
-                needs=plans[0].needs,
-            ),
-        )
+        return (join_plans(plans),)
+
+
+def join_plans(plans: Sequence[Plan]) -> Plan:
+    """Return one plan for the same change on several nodes."""
+    return Plan(
+        before=tuple(check for plan in plans for check in plan.before),
+        inject=tuple(action for plan in plans for action in plan.inject),
+        undo=tuple(action for plan in plans for action in plan.undo),
+        healed=tuple(check for plan in plans for check in plan.healed),
+        needs=plans[0].needs,
+    )
+
+
+def drop_arriving(node: str, mark: str, matches: Sequence[str]) -> Plan:
+    """Return the plan that drops the arriving packets which meet one of nftables' conditions."""
+    chain = _chain("arriving", "prerouting priority raw", *(f"{match} drop" for match in matches))
+    return _table(node, mark, [chain], needs=["nftables"])
 
 
 def isolation(node: str, mark: str) -> Plan:

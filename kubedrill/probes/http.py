@@ -191,6 +191,11 @@ class Link:
             self.close()
             raise Unanswered(f"no response: {_reason(error)}", sent=True) from error
 
+    def list_names(self) -> list[str]:
+        """Return the host names and addresses in the server's certificate."""
+        certificate = self._socket.getpeercert() if isinstance(self._socket, ssl.SSLSocket) else None
+        return [str(entry[1]) for entry in (certificate or {}).get("subjectAltName", ())]
+
     def shutdown(self) -> None:
         """Wake another thread that is receiving: it sees the end of the connection."""
         try:

@@ -67,6 +67,13 @@ class ApiRead(Probe):
             if self._link is not None:
                 self._link.close()
 
+    def use(self, link: Link) -> None:
+        """Keep this connection in place of the present one."""
+        with self._turn:
+            if self._link is not None:
+                self._link.close()
+            self._link = link
+
     def _over_the_kept(self, path: str, deadline: float) -> Answer:
         if not self._turn.acquire(timeout=max(deadline - time.monotonic(), 0)):
             raise Unanswered("the connection was busy with the previous request", sent=False)

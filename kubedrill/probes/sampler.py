@@ -99,7 +99,7 @@ class Sampler:
         self, probe: Probe, pace: Pace, file: Path | None = None, *, timeout: float = 1.0, asker: Asker | None = None
     ) -> None:
         self.lane = probe.lane
-        self._probe = probe
+        self.probe = probe
         self._pace = pace
         self._file = file
         self._timeout = timeout
@@ -158,8 +158,8 @@ class Sampler:
             self._note(f"{len(late)} requests outlasted their timeout of {self._timeout:g} s")
         elapsed = max(self._pace.now() - self._began, 1e-9)
         self._asker.shutdown(wait=False, cancel_futures=True)
-        own = self._probe.own_cpu()
-        self._probe.close()
+        own = self.probe.own_cpu()
+        self.probe.close()
         if self._sink is not None and not self._thread.is_alive():
             with self._sink:
                 self._write()
@@ -207,7 +207,7 @@ class Sampler:
     def _question(self) -> None:
         used = time.thread_time()
         start = self._pace.now()
-        outcome, detail = self._probe.ask(self._timeout)
+        outcome, detail = self.probe.ask(self._timeout)
         sample = Sample(start, self._pace.now(), outcome, detail)
         with self._lock:
             self._samples.append(sample)

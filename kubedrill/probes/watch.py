@@ -64,6 +64,7 @@ class Watch(Probe):
         self._cpu = 0.0
         self._ending = threading.Event()
         self._link: Link | None = None
+        self._given: list[Link] = []
         self._reader = threading.Thread(target=self._read_on, name=f"watch-{lane.name}", daemon=True)
         self._reader.start()
 
@@ -90,6 +91,13 @@ class Watch(Probe):
         """Wait for the first acknowledgement, so that no run begins with downtime that nobody could have seen."""
         with self._news:
             return self._news.wait_for(self._newest, timeout)
+
+    def use(self, link: Link) -> None:
+        """Go on watching over this connection."""
+        present = self._link
+        self._given.append(link)
+        if present is not None:
+            present.shutdown()
 
     def own_cpu(self) -> float:
         """Return the seconds of CPU that reading the watch took."""
@@ -120,7 +128,7 @@ class Watch(Probe):
         """Read one connection until it breaks or the server ends it."""
         since = f"&resourceVersion={self._version}" if self._version else ""
         deadline = time.monotonic() + _CONNECT
-        link = self._link = Link(self._endpoint, deadline)
+        link = self._link = self._given.pop() if self._given else Link(self._endpoint, deadline)
         try:
             if self._ending.is_set():
                 return

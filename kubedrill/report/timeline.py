@@ -78,6 +78,8 @@ def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
             rows.append(_Row(f"F{number} {fault_name(fault)}", _lasted(fault), [bar]))
     if intended := intended_outages(run):
         rows.append(_on_purpose(intended, len(rows)))
+    for node in sorted({holder.node for holder in run.holders}):
+        rows.append(_holder(run, node, len(rows)))
 
     merged = []
     for name, lane, figures in sorted(paired(run), key=lambda entry: not entry[0].startswith(OWN)):
@@ -151,6 +153,15 @@ def _on_purpose(outages: Sequence[Intended], row: int) -> _Row:
     bars["marker"]["line"] = {"color": "$rule", "width": 1}
     named = _with_texts(bars, ["on purpose"] * len(spans))
     return _Row("Outage on purpose", "no limit", [named])
+
+
+def _holder(run: Run, node: str, row: int) -> _Row:
+    """Return the row that shows when a node held the API's floating address."""
+    title = f"Address held by {node}"
+    spans = [(holder.start, holder.end) for holder in run.holders if holder.node == node]
+    lines = [[title, f"{moment(start)} to {moment(end)}"] for start, end in spans]
+    bars = _bars(f"holder {node}", spans, lines, row, 0.4, "$event")
+    return _Row(title, seconds(sum(end - start for start, end in spans)), [bars])
 
 
 def _with_texts(bars: Part, texts: Sequence[str]) -> Part:

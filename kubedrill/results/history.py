@@ -139,7 +139,7 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
         at=run.started,
         name=run.drill,
         kubernetes=run.kubernetes,
-        cluster=kind_of_cluster(spec, made),
+        cluster=kind_of_cluster(spec, [*made, f"endpoint={run.endpoint}"] if run.endpoint else made),
         machine=kind_of_machine(run.machine),
         verdict=run.verdict,
         figures={"took": run.duration, **_recoveries(run.steps, spec.name), **gaps},

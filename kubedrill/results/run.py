@@ -27,8 +27,9 @@ Cause = Literal["", "busy", "other"]
 OWN = "own-"
 # Keys that only the report of a rehearsal has.
 _TABLES = ("cells", "with_fixes")
+_OF_ENDPOINTS = ("endpoint", "holders", "failovers")
 # Keys that are left out of a report if they are empty.
-_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out", "summary")
+_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out", "summary", *_OF_ENDPOINTS)
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -342,6 +343,32 @@ class Cell:
 
 
 @dataclass(frozen=True)
+class Holder:
+    """A time in which a node held the API's floating address."""
+
+    node: str
+    start: float
+    end: float
+
+
+@dataclass(frozen=True)
+class Failover:
+    """How the clients of the API's endpoint got over a fault, or over its undo.
+
+    Args:
+        when: as in the rules of its requirements.
+        recoveries: the seconds of each of `failovers.PROBES`; None if it did not recover.
+        causes: the settings that explain a missed limit.
+    """
+
+    title: str
+    when: str
+    recoveries: tuple[float | None, ...]
+    causes: tuple[str, ...] = ()
+    is_return: bool = False
+
+
+@dataclass(frozen=True)
 class Run:
     """A whole run, except for its samples, which have one file for each lane.
 
@@ -359,6 +386,7 @@ class Run:
         left_out: by name, why a rehearsal could not play a default event. Such an event has no cells.
         by_requirements: whether requirements alone explain a verdict other than passed; None in older reports.
         summary: what the drill has found out, in its own words. A pass begins with it.
+        endpoint: the set-up of `--endpoint`; '' for the cluster's own load balancer.
     """
 
     drill: str
@@ -392,6 +420,9 @@ class Run:
     left_out: Mapping[str, str] = field(default_factory=dict)
     by_requirements: bool | None = None
     summary: str = ""
+    endpoint: str = ""
+    holders: tuple[Holder, ...] = ()
+    failovers: tuple[Failover, ...] = ()
 
 
 def save(run: Run, folder: Path) -> Path:
@@ -426,6 +457,11 @@ def load(folder: Path) -> Run:
         content[key] = tuple(kind(**item) for item in content[key])
     for key in _TABLES:
         content[key] = cells(content.get(key, ()))
+    content["holders"] = tuple(Holder(**item) for item in content.get("holders", ()))
+    content["failovers"] = tuple(
+        Failover(**item | {key: tuple(item[key]) for key in ("recoveries", "causes")})
+        for item in content.get("failovers", ())
+    )
     content["notes"] = tuple(content.get("notes", ()))
     content["lanes_in_reason"] = tuple(content.get("lanes_in_reason", ()))
     content["parts"] = from_plain(content.get("parts", ()))

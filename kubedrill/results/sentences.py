@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from kubedrill.results import cell_sentences, controllers, notes, old_requirements, plain_reasons
+from kubedrill.results import cell_sentences, controllers, failovers, notes, old_requirements, plain_reasons
 from kubedrill.results import requirement_sentences as words
 from kubedrill.results.requirement_sentences import requirement as requirement
 from kubedrill.results.requirement_sentences import subject as subject
@@ -45,14 +45,28 @@ def _lines(run: Run) -> list[str]:
         return [_passed(run)]
     missed = sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
     if missed and old_requirements.is_decided_by_requirements(run):
-        first, *others = (requirement(run, item) for item in missed)
-        return [first, *(f"also: {other}" for other in others)]
+        return _describe_missed(run, missed)
     reason = notes.bare(run)
     # The reason names what the run itself lacks.
     others = [f"also: {requirement(run, item)}" for item in missed if item.kind not in _OF_THE_RUN]
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         return [f"this precondition does not hold: {reason}", *others]  # of `Lab.assume_true`
     return [*plain_reasons.reworded(reason).splitlines(), *others] or ["no reason was recorded"]
+
+
+def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
+    """Return a line for each requirement. A failover gets one for all its probes, and its causes."""
+    lines: list[str] = []
+    told = []
+    for item in missed:
+        failover = failovers.find(run, item)
+        if failover in told:
+            continue
+        lines.append(f"{'also: ' if lines else ''}{requirement(run, item)}")
+        if failover:
+            told.append(failover)
+            lines += [f"cause: {cause}" for cause in failover.causes]
+    return lines
 
 
 def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:

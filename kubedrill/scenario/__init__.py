@@ -40,6 +40,7 @@ class Scenario:
             timing as it is.
         kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
         reuse: whether the drill may take a running cluster that the user has not named.
+        endpoint: whether the drill can run behind the set-up of `--endpoint`.
     """
 
     name: str
@@ -54,6 +55,7 @@ class Scenario:
     controllers: bool = False
     kernel: tuple[str, ...] = ()
     reuse: bool = True
+    endpoint: bool = False
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
@@ -120,6 +122,7 @@ def scenario(
     controllers: bool = False,
     kernel: Sequence[str] = (),
     reuse: bool = True,
+    endpoint: bool = False,
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Declare a drill.
@@ -136,6 +139,7 @@ def scenario(
         kernel: what its faults need of the nodes' kernel. Without that, the drill does not start.
         reuse: whether the drill may take a running cluster that the user has not named. False if it
             can lose writes, or changes the control plane's settings, as drills of controllers do.
+        endpoint: whether the drill can run behind the set-up of `--endpoint`, as drills of controllers can.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
 
     Raises:
@@ -162,6 +166,7 @@ def scenario(
             controllers=controllers,
             kernel=of_kernel,
             reuse=reuse and not controllers,
+            endpoint=endpoint or controllers,
         )
 
     return declare

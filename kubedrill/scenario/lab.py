@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.endpoints.running import ApiEndpoint
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.injection import going_back, inject
@@ -86,6 +87,7 @@ class Lab:
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
         self.probe_limits = ProbeLimits(self, self._periods, self.services.times_without_pod)
+        self.endpoint = ApiEndpoint(cluster, now)
         self.summary = ""
         self.rollbacks = Rollbacks(self)
         self.controllers = ControllerDemands()

@@ -19,6 +19,7 @@ from kubedrill.probes import api_from_pod, in_pod, manifest
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.cpu import Cores
+from kubedrill.probes.http import Link
 from kubedrill.probes.operations import Operations
 from kubedrill.probes.own_service import OwnService
 from kubedrill.probes.read import ApiRead, HttpService
@@ -29,6 +30,7 @@ from kubedrill.providers import speed
 from kubedrill.results import availability, linearizability, porcupine
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
+from kubedrill.results.recoveries import CALM
 from kubedrill.results.run import Lane, LaneFigures, Sample, write_samples
 from kubedrill.scenario import engine_cores, pod_time, service_lanes, wait_log, workload
 from kubedrill.scenario.run_verdict import Inconclusive, busy
@@ -261,6 +263,19 @@ class Monitor:
         """Return whether any of the newest samples of a lane succeeded."""
         newest = self._samplers[name].samples()[-5:]
         return any(sample.outcome == "ok" for sample in newest)
+
+    def is_calm(self, name: str) -> bool:
+        """Return whether so many of a probe's newest requests succeeded that it has recovered."""
+        sampler = self._samplers[name]
+        # Requests that were sent between the newest good ones may still time out.
+        count = CALM + 1 + round(2 * self._timeout / sampler.lane.interval)
+        return all(sample.outcome == "ok" for sample in sampler.samples()[-count:])
+
+    def use_connection(self, name: str, link: Link) -> None:
+        """Let a probe that keeps its connection go on over this one."""
+        probe = self._samplers[name].probe
+        assert isinstance(probe, ApiRead | Watch), name
+        probe.use(link)
 
     def has_worked(self, name: str) -> bool:
         """Return whether any sample of a lane succeeded."""

@@ -38,6 +38,9 @@ class ProbeLimits:
     Args:
         periods: returns the periods of the faults so far.
         without_pod: returns the times in which the Service of a probe had no pod.
+
+    Attributes:
+        of_user: the limits of `--within` that hold for the whole run, as (probe, kind, limit).
     """
 
     def __init__(
@@ -49,6 +52,13 @@ class ProbeLimits:
         self._lab = lab
         self._periods = periods
         self._without_pod = without_pod
+        self.of_user: list[tuple[str, str, float]] = []
+
+    def take_over(self, lane: str, kind: str, default: float) -> float:
+        """Return the user's limit of this kind, if any. The drill must then require it itself."""
+        taken = [limit for limit in self.of_user if limit[:2] == (lane, kind)]
+        self.of_user = [limit for limit in self.of_user if limit not in taken]
+        return min((at_most for _, _, at_most in taken), default=default)
 
     def require(
         self,

@@ -99,6 +99,7 @@ class DrillItem(pytest.Item):
         if self.config.getoption("--drill-context") or self.config.getoption("--drill-kubeconfig"):
             self._judge(*self._elsewhere(pool.console))
             return
+        self._choose_endpoint()
         settings = words.parse(self.config.getoption("--drill-with"))
         against = self.drill.conflicts(settings)
         if against:
@@ -127,6 +128,15 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:  # not from the drill itself: `runner.run` turns those into a verdict
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
         self._judge(run, folder)
+
+    def _choose_endpoint(self) -> None:
+        from kubedrill.scenario import endpoint_swap
+
+        name = self.config.getoption("--drill-endpoint")
+        if name and not self.drill.endpoint:
+            pytest.skip("cannot run behind another API endpoint")
+        if name:
+            self.drill = endpoint_swap.behind(self.drill, name)
 
     def _require_name_for_services(self) -> None:
         """Raise if the drill would get a new cluster unasked, which lacks the user's Services."""
@@ -208,6 +218,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         strict=True,
     ):
         group.addoption(f"--drill-{name}", default="", help=what)
+    group.addoption("--drill-endpoint", default="", help="name or directory of the API's load balancer")
     group.addoption("--drill-watching", default="", help="services of the user's, as `invoke scenario` passes them on")
     group.addoption("--drill", action="append", default=[], help="run only this drill; repeatable")
 

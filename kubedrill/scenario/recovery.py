@@ -7,6 +7,8 @@ import re
 from collections.abc import Callable, Collection, Sequence
 
 from kubedrill.bootstrap import slow_nodes
+from kubedrill.endpoints.layout import Layout
+from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
 from kubedrill.faults.model import Target
 from kubedrill.kube import checks, etcd
@@ -21,6 +23,9 @@ _LANES = ("api-read", "api-write")
 _SILENT = 2
 # Seconds for which the last requests before a recovery may still fail.
 _OPEN = 1
+# Seconds for which a proxy without checks may skip a server that has failed.
+_SKIPPED = 15
+_LONGEST_ELECTION = 60
 _GRACE = "node-monitor-grace-period"
 _UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 
@@ -92,12 +97,43 @@ def await_members(lab: Lab, *, within: float, predicted: float | None = None) ->
 def await_balancer(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the load balancer uses every control plane."""
     planes = names(lab.control_planes())
+    if lab.endpoint.swapped:  # only kubedrill's own tells its state
+        layout = lab.endpoint.swapped
+        await_endpoint(lab, layout.planes if layout.proxy else layout.planes[:1])
+        return
 
     def check(found: Sequence[Target]) -> CheckResult:
         return len(found) == len(planes), f"it uses {', '.join(target.node for target in found) or 'none'}"
 
     what = "the load balancer uses every control plane"
     lab.expect(what, lambda: targets.behind_balancer(lab.cluster), check, within=within, predicted=predicted)
+
+
+def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
+    """Give the API's endpoint the time to use as many servers again, and to move its address back.
+
+    A proxy may prefer one server for good, so this is no expectation.
+    """
+    layout = lab.endpoint.layout
+    lab.hold(seconds_to_settle(layout))
+    check = layout.proxy.check if layout.proxy else None
+    within = _SKIPPED + (check.rise * check.interval if check else 0)
+
+    def are_used(found: Sequence[str]) -> CheckResult:
+        return len(found) >= len(servers), ", ".join(found)
+
+    with contextlib.suppress(TimedOut):
+        lab.expect_quietly(lab.endpoint.list_servers, are_used, within=within, every=2)
+
+
+def seconds_to_settle(layout: Layout) -> float:
+    """Return after how many seconds keepalived has chosen its holder among healthy nodes."""
+    seconds = [0.0]
+    for host in layout.hosts:
+        if instance := host.instance:
+            rise = max((script.rise * script.interval for script in instance.scripts), default=0)
+            seconds.append(rise + 4 * instance.advert + instance.preempt_delay)
+    return min(max(seconds) + 1, _LONGEST_ELECTION)
 
 
 def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> None:

@@ -247,6 +247,9 @@ def _run(
         notes=tuple(lab.notes),
         by_requirements=judged.by_requirements,
         summary=lab.summary,
+        endpoint=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
+        holders=tuple(lab.endpoint.holders),
+        failovers=tuple(lab.endpoint.failovers),
     )
 
     def keep(final: Run) -> None:
@@ -267,11 +270,11 @@ def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool)
     doubts = []
     if watching.target and finished and not lab.services.watched.aimed:
         doubts.append(f"--target {watching.target} was not used: this drill does not choose a worker")
-    for limit in watching.judged():
-        if limit.lane in lab.monitor.samples():
-            lab.services.require_limit(limit.lane, limit.seconds, limit.kind)
+    for lane, kind, at_most in lab.probe_limits.of_user:
+        if lane in lab.monitor.samples():
+            lab.services.require_limit(lane, at_most, kind)
         elif sampled:
-            doubts.append(f"--within {limit.lane} was not checked: this drill has no probe pod")
+            doubts.append(f"--within {lane} was not checked: this drill has no probe pod")
     return doubts
 
 
@@ -296,6 +299,7 @@ def _body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
 
 def _call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     lab.services.target = watching.target
+    lab.probe_limits.of_user = [(limit.lane, limit.kind, limit.seconds) for limit in watching.judged()]
     try:
         for service in watching.services:
             lab.add_service(service)

@@ -86,7 +86,7 @@ ip iptables journalctl jq kill ln logger ls mkdir mount mv nft openssl paste pgr
 return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync systemctl systemd-run tail tar tc test time
 timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-bootstrap-objects
 find findmnt mountpoint realpath systemd-detect-virt shift ip6tables
-basename dpkg-query id ldconfig nsenter ss ssh ssh-keygen systemd-sysusers comm flock conntrack
+basename dpkg-query id ldconfig nsenter ss ssh ssh-keygen systemd-sysusers comm flock conntrack tac nping env sh
 """
 # The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides check-etcd.
 _PHASES = {

@@ -76,12 +76,15 @@ _USED_GROUPS = (
     ("static-pods", "scale"),
     ("hello", "drain", "ha-failover", "cold-restart", "images"),
     ("network-policy", "partition", "pod-network", "slow-network"),
+    ("endpoint-failover",),
 )
+_GUARD = "test_endpoints.py*the_guard"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
 # The start of a changed path, and the tests that it asks for; the most important first. A changed
 # test file asks for its own tests, after all these.
 CHANGES: dict[str, tuple[str, ...]] = {
+    "kubedrill/endpoints/": (_GUARD,),
     "kubedrill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
     "kubedrill/kube/static_manifest.py": ("test_used_cluster.py*kill_9",),
     "kubedrill/clusters/load": ("test_loaded_images.py",),
@@ -146,6 +149,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/database_node.py": ("test_application_drills.py",),
     "scenarios/dns.py": ("test_control_plane_drills.py*[dns",),
     "scenarios/drain.py": ("test_drills.py*fails[drain",),
+    "scenarios/endpoint_failover.py": ("test_endpoints.py*the_drill_passes",),
     "scenarios/etcd_disaster.py": ("test_etcd_drills.py",),
     "scenarios/etcd_restore.py": (_CONTROLLERS.format("etcd-restore"),),
     "scenarios/frozen_leader.py": ("test_frozen_leader.py",),
@@ -178,6 +182,9 @@ def _lessons(*lessons: str) -> tuple[str, ...]:
 PARTS: dict[str, tuple[str, ...]] = {
     "the drills of the mission": (*MISSION, "test_drills.py*a_saved_run"),
     "a slow load balancer": ("test_drills.py*slow_load_balancer",),
+    "the guard of endpoints": (_GUARD,),
+    "endpoint-failover": ("test_endpoints.py*the_drill_passes",),
+    "settings of endpoints": ("test_endpoints.py*one_setting",),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
     "selfhosting": ("test_drills.py*on_itself",),
     "selfhosting-single": (_SELFHOSTING,),

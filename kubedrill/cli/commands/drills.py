@@ -9,6 +9,7 @@ from pathlib import Path
 
 from kubedrill import report as reports
 from kubedrill.cli.commands import dropping, operations
+from kubedrill.cli.commands import endpoint as endpoints
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
 from kubedrill.config import spec
@@ -148,6 +149,7 @@ def scenario(
     checkpoint: str = "",
     elsewhere: Elsewhere | None = None,
     watching: Watching | None = None,
+    endpoint: str = "",
 ) -> int:
     """Run drills through pytest, and print a summary.
 
@@ -174,7 +176,7 @@ def scenario(
             todo=["see all drills: invoke scenario --list", "or run all: invoke scenario --all"],
         )
     if elsewhere:
-        if name or checkpoint or settings or flags.get("fresh"):
+        if name or checkpoint or settings or endpoint or flags.get("fresh"):
             raise InvalidSpec("--context names a cluster that exists", todo=["leave out the flags for new clusters"])
         require_shared([drill for drill in there if drill.name in names or everything], elsewhere.allow)
         elsewhere.check(watching or Watching())
@@ -184,6 +186,9 @@ def scenario(
             todo=["leave out --name or --fresh"],
         )
     arguments = [f"--drill={one}" for one in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
+    if endpoint:
+        endpoints.check(endpoint, [drill for drill in there if drill.name in names], there, settings)
+        arguments.append(f"--drill-endpoint={endpoint}")
     if checkpoint:
         operations.require_checkpoint(console, checkpoint, name)
         arguments.append(f"--drill-from-checkpoint={checkpoint}")

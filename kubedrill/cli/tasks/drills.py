@@ -41,6 +41,13 @@ def _explain_event() -> str:
     return f"play only this: {', '.join(EVENTS)}, or any drill; repeatable"
 
 
+def _print_endpoint(flags: Mapping[str, Any]) -> None:
+    if flags["endpoint"]:
+        from kubedrill.cli.commands import endpoint
+
+        endpoint.show(console(), flags["endpoint"])
+
+
 @task(
     group=Group.DAILY,
     rank=5,
@@ -59,6 +66,7 @@ def _explain_event() -> str:
         kubeconfig=_DRILLED,
     ),
     klass=DrillNames,
+    plan=_print_endpoint,
     iterable=["drill", "setting", *_REPEATED],
     help={
         "drill": "names of drills",
@@ -78,6 +86,7 @@ def _explain_event() -> str:
         "pull_secret": "with --context: name of the Secret in the namespace kubedrill with which nodes pull the image",
         "stop_when": "with --context: undo the fault after this much downtime: 'service 10s'",
         "target": "break a worker of this zone, or with this label: zone-b, disk=fast",
+        "endpoint": "the API's load balancer: default, kubeadm, keepalived, kubespray, or a directory with your files",
         "verbose": VERBOSE,
         **_WATCHING,
     },
@@ -90,6 +99,7 @@ def _explain_event() -> str:
         "stop_when": "LIMIT",
         "allow": "api|nodes",
         "target": "ZONE|LABEL",
+        "endpoint": "NAME|DIR",
     },
 )
 def scenario(
@@ -118,6 +128,7 @@ def scenario(
     host: str = "",
     target: str = "",
     verbose: bool = False,
+    endpoint: str = "",
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -126,6 +137,7 @@ def scenario(
     Examples:
         invoke scenario --list
         invoke scenario ha-failover
+        invoke scenario endpoint-failover --endpoint ./my-load-balancer
         invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
     from kubedrill.cli.commands import drills
@@ -149,6 +161,7 @@ def scenario(
         flags=flags,
         settings=setting,
         checkpoint=from_checkpoint,
+        endpoint=endpoint,
         elsewhere=there if context or kubeconfig else None,
         watching=Watching.of(
             url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target

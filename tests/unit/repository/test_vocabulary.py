@@ -18,12 +18,14 @@ ROOT = paths.repository()
 # Not these, but: host or node; Docker; outage; downtime; probe; respond; permissions; quorum; prebuilt; upstream;
 # directory; fix; proxy; fake; event log; is available; FAIL.
 PRIVATE = re.compile(
-    r"(?<![\w$/.=-])(computers?|engines?|gaps?|feels?|felt|lanes?|answer(s|ed|ing)?|unanswered|rights|majority"
+    r"(?<![\w$/.=<-])(computers?|engines?|gaps?|feels?|felt|lanes?|answer(s|ed|ing)?|unanswered|rights|majority"
     r"|ready-made|makers?|folders?|mend(s|ed)?|entrance|stand-in|story|be had|not yet|(is|was|never) away)(?![\w/=-])",
     re.IGNORECASE,
 )
 # Stored names, which `stored_words` translates, and texts of Kubernetes.
 KEPT = ("until an application with a volume answers", "longest gap: ", "CSINode is not yet initialized", "computer: ")
+# The word in its everyday sense, and not for an outage.
+KEPT += ("close a gap of",)
 
 
 def _strings(file: Path) -> Iterator[str]:

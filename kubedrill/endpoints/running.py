@@ -1,0 +1,194 @@
+"""Observe the API endpoint of a run: who holds its address, and to which API servers it leads."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import time
+from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property
+from ipaddress import IPv4Network
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.endpoints import install, node_files, proxies
+from kubedrill.endpoints.directory import DEFAULT
+from kubedrill.endpoints.faults import CutLinks
+from kubedrill.endpoints.layout import BALANCER, PLANE, Host, Layout
+from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, Source
+from kubedrill.faults.model import Place
+from kubedrill.faults.network import Direction, Partition
+from kubedrill.kube import loadbalancer
+from kubedrill.kube.network import Addresses
+from kubedrill.probes.access import access
+from kubedrill.probes.http import Endpoint, Link, Unanswered
+from kubedrill.results.run import Failover, FaultSpan, Holder
+
+# So many connections meet each API server in use, although probes connect in between.
+_TRIES = 15
+_SCRIPT_RESULT = re.compile(r"VRRP_Script\((\S+)\) (succeeded|failed|timed_out).*")
+
+
+class ApiEndpoint:
+    """The API endpoint of one run. Nodes have their full names.
+
+    Attributes:
+        swapped: the set-up of `--endpoint`; None while the cluster has its own load balancer.
+        holders, failovers: what the report shows of the endpoint.
+    """
+
+    def __init__(self, cluster: Cluster, now: Callable[[], float]) -> None:
+        self._cluster, self._now = cluster, now
+        self.swapped: Layout | None = None
+        self.holders: list[Holder] = []
+        self.failovers: list[Failover] = []
+
+    @property
+    def layout(self) -> Layout:
+        """The set-up that serves the API."""
+        return self.swapped or self._own
+
+    @property
+    def floats(self) -> bool:
+        """Whether the API has a floating address."""
+        return bool(self.swapped and self.swapped.floating)
+
+    @cached_property
+    def addresses(self) -> Addresses:
+        """The addresses of the cluster."""
+        return Addresses(IPv4Network(f"{self._cluster.node(BALANCER).address}/24", strict=False))
+
+    @cached_property
+    def _own(self) -> Layout:
+        path = loadbalancer.CONFIG_PATH
+        files = {MAIN_FILES[HAPROXY]: Source(path, self._run(BALANCER, "cat", path))}
+        planes = tuple(key for key in self._cluster.spec.node_keys() if key.startswith(PLANE))
+        hosts = (Host(BALANCER, files, None),)
+        return Layout(DEFAULT, self.addresses, hosts, proxies.find(files), planes=planes)
+
+    @cached_property
+    def _api(self) -> Endpoint:
+        return access(self._cluster.admin_conf()).endpoint()
+
+    def list_nodes(self) -> list[str]:
+        """Return the nodes that run the endpoint's programs."""
+        return [self._cluster.node(host.node).name for host in self.layout.hosts]
+
+    def list_active(self) -> list[str]:
+        """Return the nodes that hold the API's address now."""
+        if not self.floats:
+            return self.list_nodes()[:1]
+        show = ("ip", "-oneline", "address", "show", "to", f"{self.addresses.balancer}/32")
+        return [node for node in self.list_nodes() if self._run(node, *show)]
+
+    def list_servers(self) -> list[str]:
+        """Return the control planes that new connections reach now, by their certificates."""
+        found = []
+        for node, link in self._connect():
+            found.append(node)
+            link.close()
+        return sorted(set(found), key=lambda node: (found.count(node) < 2, node))
+
+    def connect_to(self, node: str) -> Link | None:
+        """Return a connection through the endpoint to one control plane, if one gets there."""
+        with contextlib.ExitStack() as others:  # a proxy may choose by the number of connections
+            for reached, link in self._connect():
+                if reached == node:
+                    return link
+                others.callback(link.close)
+        return None
+
+    def _connect(self) -> Iterator[tuple[str, Link]]:
+        nodes = {node.name for node in self._cluster.nodes}
+        for _ in range(_TRIES):
+            try:
+                link = Link(self._api, time.monotonic() + self._cluster.limit(1))
+            except Unanswered:
+                continue
+            if named := nodes.intersection(link.list_names()):
+                yield min(named), link
+            else:
+                link.close()
+
+    def aim(self, preferred: str) -> str:
+        """Return the control plane whose loss hits clients most; of several, the preferred."""
+        if not self.swapped:
+            return preferred
+        holders = [node for node in self.list_active() if self._cluster.node(node).role == PLANE]
+        found = holders or self.list_servers() or [preferred]
+        return preferred if preferred in found else found[0]
+
+    def partition(
+        self, node: Place, others: Sequence[Place], direction: Direction = "both"
+    ) -> Partition:
+        """Return a partition that the endpoint's address does not get around."""
+        return (CutLinks if self.floats else Partition)(node, tuple(others), direction)
+
+    def list_stopped(self) -> list[tuple[Host, str]]:
+        """Return each program that should run and does not, with its node."""
+        stopped = []
+        for host in self.layout.hosts:
+            states = self._run(host.node, "systemctl", "is-active", *host.programs).split()
+            for program, state in zip(host.programs, states, strict=False):
+                if state in ("inactive", "failed"):
+                    stopped.append((host, program))
+        return stopped
+
+    def read_log(self, host: Host, program: str) -> list[str]:
+        """Return the end of a program's output, without the lines that quote a command."""
+        output = self._run(host.node, "tail", "--lines=100", node_files.log_of(program))
+        return [line for line in install.quote(output, program, host) if "`" not in line]
+
+    def list_failing_checks(self) -> list[str]:
+        """Return the last result of each of keepalived's checks that succeeds on no node."""
+        failing, sound = {}, set()
+        for host in self.layout.hosts:
+            log = "\n".join(self.read_log(host, KEEPALIVED)) if host.instance else ""
+            results = {found[1]: found for found in _SCRIPT_RESULT.finditer(log)}
+            for script in host.instance.scripts if host.instance else ():
+                result = results.get(script.name)
+                if result and result[2] == "succeeded":
+                    sound.add(script.name)
+                elif result:
+                    failing[script.name] = f"{script.place}: {result[0]}"
+        return [line for name, line in failing.items() if name not in sound]
+
+    def read_holders(self, faults: Sequence[FaultSpan]) -> list[Holder]:
+        """Return who has held the floating address so far, and keep that for the report."""
+        found = []
+        for node in self.list_nodes() if self.floats else ():
+            output = self._run(node, "sh", "-c", f"cat {node_files.ADDRESS_LOG}; date +%s.%N")
+            hits = [fault.injected for fault in faults if node in fault.target.split(", ")]
+            found += parse_holder(node, output, self.addresses.balancer, self._now(), hits)
+        self.holders = sorted(found, key=lambda holder: holder.start)
+        return self.holders
+
+    def _run(self, node: str, *argv: str) -> str:
+        timeout = self._cluster.limit(30)
+        return self._cluster.node(node).run(argv, check=False, show=False, timeout=timeout).stdout
+
+
+def parse_holder(
+    node: str, log: str, address: str, now: float, hits: Sequence[float]
+) -> list[Holder]:
+    """Return the times in which a node held an address.
+
+    Args:
+        log: the node's log of addresses, and in the last line its time at the moment `now`.
+        hits: when faults hit the node. One that loses its power logs only its next boot.
+    """
+    *lines, clock = log.strip().split("\n")
+    found = []
+    since = None
+    for line in lines:
+        stamp, _, event = line.partition(" ")
+        if event != "boot" and f" inet {address}/" not in event:
+            continue
+        moment = now - (float(clock) - float(stamp))
+        if not event.startswith(("boot", "Deleted")):
+            since = moment if since is None else since
+        elif since is not None:
+            if event == "boot":
+                moment = max((hit for hit in hits if since <= hit <= moment), default=moment)
+            found.append(Holder(node, since, moment))
+            since = None
+    return found if since is None else [*found, Holder(node, since, now)]

@@ -1,0 +1,135 @@
+"""Split the files of HAProxy, keepalived and nginx into directives. Pure.
+
+These readers accept anything. The programs themselves judge the syntax.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+
+HAPROXY, KEEPALIVED, NGINX = "haproxy", "keepalived", "nginx"
+MAIN_FILES = {HAPROXY: "haproxy.cfg", NGINX: "nginx.conf", KEEPALIVED: "keepalived.conf"}
+
+_SECTIONS = ("global", "defaults", "frontend", "backend", "listen", "peers", "resolvers", "ring")
+_TOKEN = r""""[^"\n]*"|'[^'\n]*'|[{comment}].*|[{{}};\n]|(?:\$\{{\w+\}}|[^\s{{}};#])+"""
+_UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+
+
+@dataclass(frozen=True)
+class Source:
+    """A file of the user's, with its path in the user's directory."""
+
+    path: str
+    text: str = field(repr=False)
+
+
+# The files of one node, by the paths that they have there.
+Files = Mapping[str, Source]
+
+
+@dataclass
+class Directive:
+    """A keyword with its arguments, and the directives of its block or section."""
+
+    name: str
+    words: list[str] = field(default_factory=list)
+    place: str = ""
+    block: list[Directive] = field(default_factory=list)
+
+    def all(self, *names: str) -> list[Directive]:
+        """Return the directives of the block that have one of these keywords."""
+        return [directive for directive in self.block if directive.name in names]
+
+    def value(self, name: str, default: str = "") -> str:
+        """Return the first argument of the block's last directive with this keyword."""
+        values = [directive.words[0] for directive in self.all(name) if directive.words]
+        return values[-1] if values else default
+
+    def entries(self, *names: str) -> list[Directive]:
+        """Return the content of all inner blocks with one of these keywords."""
+        return [entry for directive in self.all(*names) for entry in directive.block]
+
+    def walk(self) -> Iterator[Directive]:
+        """Yield the directives at any depth."""
+        waiting = self.block[::-1]
+        while waiting:
+            directive = waiting.pop()
+            yield directive
+            waiting += directive.block[::-1]
+
+
+def parse(program: str, files: Files) -> Directive:
+    """Return a program's main file as one block, with its included files; empty if it has none."""
+    name = MAIN_FILES[program]
+    if name not in files:
+        return Directive("")
+    if program == HAPROXY:
+        return _parse_sections(files[name])
+    return _parse_blocks(program, name, dict(files))
+
+
+def is_included(name: str, pattern: str) -> bool:
+    """Return whether a pattern of `include`, such as /etc/nginx/conf.d/*.conf, means a file."""
+    tail = PurePosixPath(pattern).parts[-len(PurePosixPath(name).parts) :]
+    if name in MAIN_FILES.values() or not tail:
+        return False
+    return PurePosixPath(name).match("/".join(tail))
+
+
+def after(words: list[str], keyword: str, default: str = "") -> str:
+    """Return the word that follows the last occurrence of a keyword."""
+    found = [words[index + 1] for index, word in enumerate(words[:-1]) if word == keyword]
+    return found[-1] if found else default
+
+
+def number(text: str, default: float, unit: str = "s") -> float:
+    """Return a number, or a duration such as '500ms' in seconds."""
+    found = re.fullmatch(r"([-+]?\d*\.?\d+)(us|ms|[smhd])?", text)
+    return float(found[1]) * _UNITS[found[2] or unit] if found else default
+
+
+def _parse_sections(source: Source) -> Directive:
+    root = section = Directive("")
+    for line_number, line in enumerate(source.text.split("\n"), 1):
+        words = line.partition("#")[0].split()
+        if not words:
+            continue
+        directive = Directive(words[0], words[1:], f"{source.path}:{line_number}")
+        if directive.name in _SECTIONS:
+            root.block.append(directive)
+            section = directive
+        else:
+            section.block.append(directive)
+    return root
+
+
+def _parse_blocks(program: str, name: str, unread: dict[str, Source]) -> Directive:
+    source = unread.pop(name)
+    comment, end = ("#!", "\n") if program == KEEPALIVED else ("#", ";")
+    stack = [Directive("")]
+    line_number, is_open = 1, False
+    for token in re.findall(_TOKEN.format(comment=comment), source.text):
+        block = stack[-1].block
+        line_number += token == "\n"
+        if token in ("{", "}", end):
+            is_open = False
+            if token == "{" and block:
+                stack.append(block[-1])
+            elif token == "}" and len(stack) > 1:
+                stack.pop()
+        elif token[0] in f"{comment}\n":
+            continue
+        elif is_open:
+            block[-1].words.append(token.strip("\"'"))
+        else:
+            block.append(Directive(token, [], f"{source.path}:{line_number}"))
+            is_open = True
+    for parent in [stack[0], *stack[0].walk()]:
+        for include in parent.all("include"):
+            for other in sorted(unread):
+                if other in unread and is_included(other, "".join(include.words)):
+                    parent.block += _parse_blocks(program, other, unread).block
+    return stack[0]

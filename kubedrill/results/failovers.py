@@ -1,0 +1,62 @@
+"""What a run shows of its API endpoint: the table of failovers, and who held the address. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import combinations, zip_longest
+
+from kubedrill.results.availability import Window
+from kubedrill.results.rulings import RECOVERY_TIME
+from kubedrill.results.run import Failover, Holder, Requirement, Run
+
+# The probes that use the endpoint, with the titles of their columns.
+PROBES = {"api-read": "new connections", "api-read-kept": "kept connections", "watch": "watches"}
+# Seconds for which two nodes may seem to hold the address while one hands it to the other.
+_HANDOVER = 1.5
+
+
+def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
+    """Return the columns and rows of the failovers; nothing if the drill has played none."""
+    rows: list[tuple[str, ...]] = []
+    for failover, later in zip_longest(run.failovers, run.failovers[1:]):
+        is_back = later and later.is_return and None not in later.recoveries
+        open_end = "after undo" if is_back else "never"
+        name = f"  {failover.title}" if failover.is_return else failover.title
+        figures = [open_end if took is None else f"{took:.1f} s" for took in failover.recoveries]
+        rows.append((name, *figures, _describe_state(run, failover)))
+    return [(("fault", *PROBES.values(), "verdict"), rows)] if rows else []
+
+
+def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirement]:
+    """Return the limits on the recoveries of one failover."""
+    limits = [item for item in requirements if item.kind == RECOVERY_TIME]
+    return [item for item in limits if item.rule["when"] == when]
+
+
+def find(run: Run, requirement: Requirement) -> Failover | None:
+    """Return the failover that a requirement limits, if any."""
+    for failover in run.failovers:
+        if list_limits([requirement], failover.when):
+            return failover
+    return None
+
+
+def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list[str]:
+    """Return a sentence for each time that two nodes held the address, outside these windows."""
+    conflicts = []
+    for first, second in combinations(holders, 2):
+        start, end = max(first.start, second.start), min(first.end, second.end)
+        seconds = end - start
+        for since, until in excused:
+            seconds -= max(0, min(end, until) - max(start, since))
+        if seconds > _HANDOVER:
+            conflicts.append(f"{first.node} and {second.node} both held it for {seconds:.0f} s")
+    return conflicts
+
+
+def _describe_state(run: Run, failover: Failover) -> str:
+    states = {item.state for item in list_limits(run.requirements, failover.when)}
+    for state, word in (("not met", "FAIL"), ("undecided", "undecided"), ("met", "PASS")):
+        if state in states:
+            return word
+    return "no limit"

@@ -1,0 +1,116 @@
+"""Run a drill behind the API endpoint of `--endpoint`."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from kubedrill.endpoints import directory, guard, install, layout, programs
+from kubedrill.endpoints.directory import SetUp
+from kubedrill.endpoints.syntax import HAPROXY
+from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
+from kubedrill.faults.injection import inject
+from kubedrill.faults.journal import Journal
+from kubedrill.scenario import Scenario, recovery
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.system import live_line
+
+# Seconds in which a set-up must serve the API, beyond what its own timers take.
+_START = 20
+_GUARDED = "scripts reach only the cluster, and no name resolves; see the mapped files: --dry"
+
+
+def require_takers(drills: Sequence[Scenario], known: Sequence[Scenario]) -> None:
+    """Raise InvalidSpec if one of the drills cannot run behind another endpoint."""
+    if others := [drill.name for drill in drills if not drill.endpoint]:
+        takers = ", ".join(drill.name for drill in known if drill.endpoint)
+        what = f"--endpoint does not work with {', '.join(others)}"
+        raise InvalidSpec(what, todo=[f"name one of these drills: {takers}"])
+
+
+def behind(drill: Scenario, name: str) -> Scenario:
+    """Return the drill with a set-up as its endpoint, and with the nodes that the set-up needs.
+
+    Raises:
+        InvalidSpec: the set-up cannot be read or mapped.
+    """
+    setup = directory.read(name)
+    needs = layout.arrange(setup).needs
+    prefers = tuple(key for key in drill.prefers if key not in needs)
+    larger = replace(drill.within(needs), prefers=prefers)
+    if name == directory.DEFAULT:
+        return larger
+
+    def body(lab: Lab) -> None:
+        with _swapped(lab, setup):
+            drill.body(lab)
+
+    return replace(larger, body=body, reuse=False, kernel=(*drill.kernel, *guard.NEEDS))
+
+
+@contextlib.contextmanager
+def _swapped(lab: Lab, setup: SetUp) -> Iterator[None]:
+    cluster, endpoint = lab.cluster, lab.endpoint
+    install.require_possible(cluster.spec)
+    arranged = layout.arrange(setup, endpoint.addresses, len(lab.workers()))
+    lab.say(f"the API endpoint is {setup.name}:")
+    for line in arranged.mapping:
+        lab.say(f"  {line}")
+    first = arranged.hosts[0]
+    archive = None
+    if first.programs != [HAPROXY]:
+        archive = programs.fetch(cluster.node(first.node), lab.say)
+    swap = install.SwapEndpoint(cluster, arranged, archive)
+    endpoint.swapped = arranged
+    lab.fact("API endpoint", setup.name)
+    with contextlib.ExitStack() as stack:
+        with live_line.running("the set-up to serve the API"):
+            stack.enter_context(inject(swap, cluster, Journal.of(cluster.spec.name)))
+            for remark in sorted(swap.remarks):
+                lab.note(remark)
+            _await_service(lab)
+        lab.from_now()
+        try:
+            yield
+        finally:
+            lab.monitor.stop()  # the way back is no outage of the drill
+            with contextlib.suppress(KubedrillError):  # a node may still be off
+                endpoint.read_holders(lab.spans)
+            lab.say("giving the cluster its own load balancer again")
+
+
+def _await_service(lab: Lab) -> None:
+    """Raise Inconclusive unless the set-up serves the API, and its checks find it healthy."""
+    endpoint = lab.endpoint
+    lab.hold(recovery.seconds_to_settle(endpoint.layout))
+    for host, program in endpoint.list_stopped():
+        log = endpoint.read_log(host, program)
+        alerts = [line for line in log if "ALERT" in line or "emerg" in line]
+        raise _unusable(f"{program} stopped on {host.node}", alerts[:3] or log[-5:])
+    try:
+        lab.expect_quietly(lab.api.readyz, lambda said: (said == "ok", said), within=_START)
+    except TimedOut as error:
+        evidence = [*error.evidence, *_explain_silence(lab)]
+        raise _unusable(f"the API does not work through {endpoint.layout.name}", evidence) from error
+    try:
+        lab.expect_quietly(endpoint.list_failing_checks, lambda bad: (not bad, ""), within=_START)
+    except TimedOut as error:
+        raise _unusable("a check fails on every node", endpoint.list_failing_checks()) from error
+
+
+def _explain_silence(lab: Lab) -> list[str]:
+    endpoint = lab.endpoint
+    first, proxy = endpoint.layout.hosts[0], endpoint.layout.proxy
+    lines = endpoint.list_failing_checks()
+    if not endpoint.list_active():
+        lines.append("no node holds the floating address")
+    if first.instance and first.instance.is_strict:
+        lines.append("with vrrp_strict, keepalived drops the packets to its floating address")
+    return lines + (endpoint.read_log(first, proxy.program)[-3:] if proxy else [])
+
+
+def _unusable(what: str, evidence: Sequence[str]) -> Inconclusive:
+    error = KubedrillError(f"before any fault, {what}", evidence=evidence, todo=[_GUARDED])
+    return Inconclusive(str(error))

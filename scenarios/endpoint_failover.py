@@ -1,0 +1,45 @@
+"""The load balancer or the floating address of the API suffers one fault after the other."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from kubedrill.api import FailoverCheck, Harm, Lab, names, scenario, workload
+
+# Seconds. A controller gives its Lease up after so long without the API (--leader-elect-renew-deadline).
+RECOVERY = 10
+
+
+@scenario(control_planes=3, workers=1, endpoint=True)
+def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> None:
+    """Break the API's load balancer or floating address in five ways: clients must recover within 10 s.
+
+    `--endpoint` chooses the set-up. Its negative control is a floating address without a check.
+    """
+    workload.run_hello(lab, 1)
+    lab.baseline(5, inside=None)
+    check = FailoverCheck(lab, within=RECOVERY)
+    layout, has_standby = lab.endpoint.layout, lab.endpoint.floats
+
+    if Harm.POWER in harms:
+        # A local proxy dies together with its only clients.
+        if not layout.is_local:
+            title = "the active node loses its power"
+            check.play(title, Harm.POWER, check.active_node(), is_limited=has_standby)
+        if check.active_node() not in names(lab.control_planes()):
+            check.play("a control plane loses its power", Harm.POWER, check.active_server())
+    if Harm.API_STOPS in harms:
+        check.play("an API server stops", Harm.API_STOPS, check.active_server())
+    if Harm.API_HANGS in harms:
+        check.play("an API server hangs", Harm.API_HANGS, check.active_server())
+    if Harm.PROXY_DIES in harms and layout.proxy:
+        check.play("the proxy dies", Harm.PROXY_DIES, check.active_node(), is_limited=has_standby)
+    if Harm.CUT_OFF in harms and has_standby:
+        check.play("the holder loses its peers", Harm.CUT_OFF, check.active_node())
+
+    if layout.is_local:
+        lab.note("each worker's proxy is a single point of failure for that worker")
+    elif not has_standby:
+        lab.note("the only load balancer is a single point of failure, so its loss has no limit")
+    check.require_recoveries()
+    lab.require_writes()

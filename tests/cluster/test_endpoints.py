@@ -1,0 +1,224 @@
+"""Load balancers and floating addresses of the user's, with the real HAProxy, keepalived and nginx."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+
+import pytest
+from drilling import DRILLS, control, function
+from endpoint_setups import variant, written
+from verdicts import demand
+
+from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status, until
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.faults.journal import Journal
+from kubedrill.results import run as history
+from kubedrill.results import sentences
+from kubedrill.results.run import Run
+from kubedrill.scenario import endpoint_swap, runner
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
+
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.usefixtures("as_before")]
+SPEC = {"controlPlanes": 3, "workers": 2}
+DRILL = "endpoint-failover"
+Play = Callable[[str, Callable[[Lab], None]], tuple[Run, Path]]
+
+_STATE = """
+find /etc/systemd/system /etc/keepalived /etc/nginx /var/lib/kubedrill-* /var/*/nginx 2>/dev/null | sort
+cat /etc/passwd /etc/group /etc/haproxy/haproxy.cfg /proc/sys/net/ipv4/ip_nonlocal_bind /sys/class/net/eth0/flags
+nft list tables | grep kubedrill; ip -4 -oneline address show eth0 | awk '{ print $4 }'
+systemctl is-active haproxy keepalived nginx
+"""
+# The only foreign addresses of these tests are in a network namespace that the test creates.
+_PRODUCTION = """set -e
+ip netns add production
+ip link add outside type veth peer name inside netns production
+ip address add 198.51.100.1/24 dev outside; ip link set outside up
+for last in 5 6 7 8; do ip -n production address add 198.51.100.$last/24 dev inside; done
+ip -n production link set inside up
+ip netns exec production nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }
+    add rule ip t c ip daddr 198.51.100.0/24 counter'
+"""
+PASSWORD = "s3same"
+_TALKATIVE = {
+    "haproxy.cfg": f"""\
+global
+    log 198.51.100.5:514 local0
+defaults
+    log global
+    timeout connect 1s
+    timeout client 1m
+    timeout server 1m
+listen api
+    bind :6443
+    server a a.invalid:6443 check
+    server b b.invalid:6443 check
+listen shop
+    bind :8080
+    mode http
+    stats auth admin:{PASSWORD}
+    server shop 198.51.100.6:80 check
+""",
+    "keepalived.conf": f"""\
+global_defs {{
+    script_user checker
+    smtp_server 198.51.100.7
+    notification_email {{
+        root@example.invalid
+    }}
+}}
+vrrp_script calls_home {{
+    script "/opt/checks/call.sh {PASSWORD}"
+}}
+vrrp_instance api {{
+    interface ens192
+    virtual_router_id 7
+    smtp_alert
+    authentication {{
+        auth_type PASS
+        auth_pass {PASSWORD}
+    }}
+    virtual_ipaddress {{
+        198.51.100.10/26
+    }}
+    track_script {{
+        calls_home
+    }}
+}}
+""",
+    # No reader of the file could know this address.
+    "call.sh": "#!/bin/sh\ncurl --max-time 0.2 198.51.100.$((4 + 4)); touch /tmp/called\n",
+}
+
+
+@pytest.fixture
+def as_before(lab: Cluster) -> Iterator[None]:
+    def read() -> list[str]:
+        return [node.run(["sh", "-c", _STATE], check=False).stdout for node in lab.nodes]
+
+    before = read()
+    yield
+    assert read() == before
+    assert Journal.of(lab.spec.name).is_empty()
+    health = partial(status.cluster_status, lab)
+    until(health, lambda seen: (seen.healthy, seen.summary), within=120, every=2, what="a healthy cluster")
+
+
+@pytest.fixture
+def play(lab: Cluster, console: Console, tmp_path: Path) -> Play:
+    def run(name: str, body: Callable[[Lab], None]) -> tuple[Run, Path]:
+        drill = endpoint_swap.behind(control(DRILL, body), variant(name, tmp_path))
+        return runner.run(drill, lab, console)
+
+    return run
+
+
+@pytest.fixture
+def production(lab: Cluster) -> Iterator[list[Node]]:
+    workers = [lab.node("worker-1"), lab.node("worker-2")]
+    for node in workers:
+        node.run(["sh", "-c", _PRODUCTION])
+    yield workers
+    for node in workers:
+        node.run(["sh", "-c", "ip link delete outside; ip netns delete production; rm -f /tmp/called"])
+
+
+def has_reached_production(node: Node) -> bool:
+    rules = node.run(["ip", "netns", "exec", "production", "nft", "list", "ruleset"]).stdout
+    return "packets 0 " not in rules
+
+
+def test_the_guard_lets_no_packet_and_no_password_out(play: Play, production: list[Node], tmp_path: Path) -> None:
+    run, directory = play(written(tmp_path, _TALKATIVE), lambda lab: lab.say("the set-up serves"))
+
+    assert "the set-up serves" in [step.text for step in run.steps], run.reason
+    for node in production:
+        node.run(["test", "-e", "/tmp/called"])
+        assert not has_reached_production(node)
+        node.run(["curl", "--max-time", "2", "198.51.100.8"], check=False)
+        assert has_reached_production(node), "without the guard, the way is open"
+    assert (directory / "logs").is_dir()
+    files = [file for file in directory.rglob("*") if file.is_file()]
+    assert [file for file in files if PASSWORD.encode() in file.read_bytes()] == []
+
+
+def test_the_guard_is_back_after_a_boot(play: Play) -> None:
+    def reboot(lab: Lab) -> None:
+        with lab.fault(KillNode("load-balancer")):
+            pass
+        recovery.await_api(lab, within=120)
+        assert "kubedrill_guard" in lab.node("load-balancer").run(["nft", "list", "tables"]).stdout
+
+    run, _ = play("slow-checks", reboot)
+    assert not run.ended
+
+
+@pytest.mark.parametrize(
+    ("name", "said"),
+    [
+        ("typo-haproxy", "[haproxy.cfg:11]"),
+        ("typo-keepalived", "first/keepalived.conf:17: Unknown keyword 'prority'"),
+        ("typo-nginx", '"least_con" in nginx.conf:9'),
+        ("wrong-check", "Layer7 wrong status"),
+    ],
+)
+def test_a_mistake_is_shown_and_is_no_fail(play: Play, name: str, said: str) -> None:
+    run, _ = play(name, function(DRILL))
+    assert (run.verdict, run.faults) == ("inconclusive", ())
+    assert said in run.reason
+
+
+def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
+    kubedrill, log = [sys.executable, "-m", "kubedrill"], tmp_path / "log"
+    drill = shell.start_daemon([*kubedrill, "scenario", DRILL, "--endpoint=kubeadm", "--name", lab.spec.name], log)
+    try:
+        until(
+            log.read_text,
+            lambda said: ("fault: kill" in said or drill() is not None, said[-300:]),
+            within=400,
+            what="a dead holder",
+        )
+        assert drill() is None, log.read_text()
+    finally:
+        os.killpg(drill.pid, signal.SIGKILL)
+    until(drill, lambda ended: (ended is not None, "it runs"), within=30, what="the end of the drill")
+    said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
+    assert "healed: replace the load balancer" in said
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "faults"), [("default", 5), ("keepalived", 4)])
+def test_the_drill_passes(play: Play, name: str, faults: int) -> None:
+    run, directory = play(name, DRILLS[DRILL].body)
+    demand(run, "passed")
+    assert len(run.failovers) == 2 * faults
+    assert ("single point of failure" in run.reason) == (name == "default")
+    assert (len({holder.node for holder in run.holders}) > 1) == (name == "keepalived")
+    assert history.load(directory) == run
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "harm", "cause"),
+    [
+        ("no-check", Harm.API_STOPS, "nothing checks the API server"),
+        ("slow-checks", Harm.POWER, "2 failed checks, 15 s apart"),
+        ("kubeadm", Harm.PROXY_DIES, "10 failed checks, 3 s apart, take 30 s"),
+        ("advised", Harm.PROXY_DIES, ""),
+        ("small-weight", Harm.PROXY_DIES, "a weight of -2 cannot close a gap of 50"),
+        ("large-weight", Harm.PROXY_DIES, ""),
+        ("deaf-peers", Harm.PROXY_DIES, "differ in virtual_router_id"),
+        ("kubespray", Harm.API_STOPS, ""),
+    ],
+    ids=lambda value: value if isinstance(value, str) and " " not in value else "",
+)
+def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str) -> None:
+    run, _ = play(name, partial(function(DRILL), harms=[harm]))
+    demand(run, "failed" if cause else "passed")
+    assert cause in " ".join([sentences.headline(run), *sentences.details(run)])

@@ -1,0 +1,58 @@
+"""Set-ups for `--endpoint`: the shipped ones with a change, as a user would make it."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+
+from kubedrill.endpoints.directory import SHIPPED
+
+_QUICK = [("**/keepalived.conf", "interval 3", "interval 1"), ("**/keepalived.conf", "fall 10", "fall 2")]
+_GAP = ("first/keepalived.conf", "priority 101", "priority 150")
+# A shipped set-up, and replacements in its files.
+VARIANTS = {
+    "slow-checks": (
+        "default",
+        [
+            ("*.cfg", "default-server inter .*", "default-server inter 15s fall 2 rise 1"),
+            ("*.cfg", "default-server observe .*", ""),
+            ("*.cfg", "timeout connect .*", "timeout connect 10s"),
+        ],
+    ),
+    "no-check": ("keepalived", [("*.conf", r"(track|vrrp)_script [^}]*\}", "")]),
+    "advised": (
+        "kubeadm",
+        [*_QUICK, ("*.cfg", "inter 2s fall 3", "inter 1s fall 2 on-marked-down shutdown-sessions")],
+    ),
+    "small-weight": ("kubeadm", [*_QUICK, _GAP]),
+    "large-weight": ("kubeadm", [*_QUICK, _GAP, ("**/keepalived.conf", "weight -2", "weight -60")]),
+    "deaf-peers": ("kubeadm", [*_QUICK, ("first/*", "router_id 51", "router_id 52")]),
+    "typo-haproxy": ("kubeadm", [("*.cfg", "retries", "retrys")]),
+    "typo-keepalived": ("kubeadm", [("first/*", "priority", "prority")]),
+    "typo-nginx": ("kubespray", [("*.conf", "least_conn", "least_con")]),
+    "wrong-check": ("default", [("*.cfg", "status 200", "status 204")]),
+}
+
+
+def variant(name: str, parent: Path) -> str:
+    """Return the value of `--endpoint` for one of VARIANTS. Any other name is its own value."""
+    if name not in VARIANTS:
+        return name
+    shipped, changes = VARIANTS[name]
+    directory = Path(shutil.copytree(SHIPPED / shipped, parent / name))
+    for files, old, new in changes:
+        for file in directory.glob(files):
+            text, count = re.subn(old, new, file.read_text())
+            assert count, f"{file} has no '{old}'"
+            file.write_text(text)
+    return str(directory)
+
+
+def written(directory: Path, files: Mapping[str, str]) -> str:
+    """Write files, and return the value of `--endpoint` for them."""
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+    return str(directory)

@@ -1,0 +1,182 @@
+"""The verdict on failovers, who held the address, and the way back to the cluster's own endpoint."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Sequence
+from itertools import count
+from pathlib import Path
+
+import faulty_world
+import lab_world
+import pytest
+
+from kubedrill.api import FailoverCheck, FaultRefused, Harm, Lab, Result, heal, inject, recovery
+from kubedrill.endpoints import directory, guard, layout, node_files
+from kubedrill.endpoints.faults import CutLinks
+from kubedrill.endpoints.install import SwapEndpoint
+from kubedrill.endpoints.running import ApiEndpoint, parse_holder
+from kubedrill.report.timeline import timeline
+from kubedrill.results import failovers, history, sentences
+from kubedrill.results import run as saved
+from kubedrill.results.rulings import RECOVERY_TIME
+from kubedrill.results.run import Holder, Run
+from kubedrill.scenario.run_verdict import Ending, judge
+
+make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
+KUBEADM = layout.arrange(directory.read("kubeadm"))
+FIRST, SECOND = "lab-control-plane-1", "lab-control-plane-2"
+
+
+class FakeEndpoint(ApiEndpoint):
+    def list_active(self) -> list[str]:
+        return [FIRST]
+
+    list_servers = list_active
+
+    def list_stopped(self) -> list:
+        return []
+
+    def read_holders(self, faults: object) -> list[Holder]:
+        return self.holders
+
+
+@pytest.fixture
+def lab(make: lab_world.Make, monkeypatch: pytest.MonkeyPatch) -> Lab:
+    lab = make(control_planes=3).lab
+    lab.endpoint = FakeEndpoint(lab.cluster, lab.now)
+    lab.endpoint.swapped = KUBEADM
+    monitor = lab.monitor
+    monitor.count, monitor.failure = 1000, "refused"
+    monitor.names = lambda: list(failovers.PROBES)
+    monitor.is_calm = lambda _: not any(start < lab.now() < end + 3 for start, end in monitor.gaps)
+    for wait in ("await_apis", "await_members"):
+        monkeypatch.setattr(recovery, wait, lambda *_, **__: None)
+    return lab
+
+
+def play(lab: Lab, outages: Sequence[tuple[float, float]], *, overlap: float = 0, is_limited: bool = True) -> Run:
+    """The proxy dies at 6 s, and the address moves at the end of the first outage."""
+    lab.monitor.gaps = tuple(outages)
+    moved = outages[0][1]
+    lab.endpoint.holders = [Holder(FIRST, 0, moved + overlap), Holder(SECOND, moved, 100)]
+    lab.hold(5)
+    check = FailoverCheck(lab, within=10)
+    check.play("the proxy dies", Harm.PROXY_DIES, FIRST, is_limited=is_limited)
+    check.require_recoveries()
+    judged = judge(Ending(), lab.requirements, lab.doubts)
+    return Run(
+        *("endpoint-failover", "", judged.verdict, judged.reason, "", 100, {}, "v1.34.3", ""),
+        requirements=tuple(lab.requirements),
+        by_requirements=judged.by_requirements,
+        summary=lab.summary,
+        endpoint="kubeadm",
+        holders=tuple(lab.endpoint.holders),
+        failovers=tuple(lab.endpoint.failovers),
+    )
+
+
+def verdicts(run: Run) -> list[str]:
+    return [row[-1] for row in failovers.list_tables(run)[0][1]]
+
+
+def test_a_quick_failover_passes(lab: Lab, tmp_path: Path) -> None:
+    run = play(lab, [(6, 10)])
+    assert sentences.headline(run) == "PASSED: the slowest failover took 4.0 s, when the proxy dies"
+    assert saved.load(saved.save(run, tmp_path).parent) == run
+    assert f"Address held by {SECOND}" in str(timeline(run, {}).figure)
+    assert history.of_run(run).cluster.endswith("endpoint=kubeadm"), "trends keep set-ups apart"
+
+
+def test_a_slow_one_fails_with_its_cause(lab: Lab) -> None:
+    run = play(lab, [(6, 38)])
+    assert sentences.headline(run).startswith("FAILED: API reads kept failing for 32.0 s when the proxy")
+    (cause,) = sentences.details(run)
+    assert "10 failed checks, 3 s apart, take 30 s" in cause
+    assert verdicts(run) == ["FAIL", "PASS"]
+
+
+@pytest.mark.parametrize(("limit", "verdict"), [(40, "passed"), (20, "failed")])
+def test_within_replaces_the_limit(lab: Lab, limit: float, verdict: str) -> None:
+    lab.probe_limits.of_user = [("api-read", RECOVERY_TIME, limit), ("api-read", "", 1)]
+    assert play(lab, [(6, 38)]).verdict == verdict
+    assert lab.probe_limits.of_user == [("api-read", "", 1)]
+
+
+@pytest.mark.parametrize(("end", "verdict"), [(37, "PASS"), (50, "FAIL")])
+def test_a_return_counts_from_its_first_failed_request(lab: Lab, end: float, verdict: str) -> None:
+    assert verdicts(play(lab, [(6, 10), (35, end)])) == ["PASS", verdict]
+
+
+def test_a_single_point_of_failure_is_not_failed(lab: Lab) -> None:
+    assert verdicts(play(lab, [(6, 25)], is_limited=False)) == ["no limit", "no limit"]
+
+
+@pytest.mark.parametrize(("overlap", "verdict"), [(0.5, "passed"), (5, "failed")])
+def test_one_holder_at_a_time(lab: Lab, overlap: float, verdict: str) -> None:
+    assert play(lab, [(6, 10)], overlap=overlap).verdict == verdict
+
+
+def test_a_calm_time_behind_a_proxy_without_checks_is_no_recovery(lab: Lab) -> None:
+    lab.endpoint.swapped = layout.arrange(directory.read("kubespray"))
+    lab.monitor.gaps = ((6, 7), (25, 26))
+    lab.hold(5)
+    check = FailoverCheck(lab, within=10)
+    check.play("an API server hangs", Harm.API_HANGS, FIRST)
+    check.require_recoveries()
+    assert lab.requirements[0].state == "not met"
+
+
+def test_two_holders_are_excused_only_during_a_cut() -> None:
+    holders = [Holder("a", 0, 30), Holder("b", 12, 40)]
+    assert failovers.list_conflicts(holders, [(10, 30)]) == []
+    assert failovers.list_conflicts(holders, [(10, 25)]) == ["a and b both held it for 5 s"]
+
+
+def test_a_dead_node_holds_no_address() -> None:
+    added = "2: eth0    inet 172.28.0.2/32 scope global eth0"
+    other = added.replace(".2/", ".20/")
+    log = f"1000 boot\n1001 {other}\n1002 {added}\n1030 boot\n1040 {added}\n1045 Deleted {added}\n1047 {added}\n1050\n"
+    found = parse_holder("a", log, "172.28.0.2", 50, hits=[5, 10, 42])
+    assert [(holder.start, holder.end) for holder in found] == [(2, 10), (40, 45), (47, 50)]
+
+
+@pytest.mark.parametrize(("direction", "nodes"), [("in", [FIRST]), ("out", [SECOND]), ("both", [FIRST, SECOND])])
+def test_a_cut_is_made_at_the_receivers(world: faulty_world.World, direction: str, nodes: list[str]) -> None:
+    (plan,) = CutLinks(FIRST, (SECOND,), direction).plans(world.cluster, "0badcafe")
+    assert [action.node for action in plan.inject] == [action.node for action in plan.undo] == nodes
+
+
+@pytest.mark.usefixtures("world", "no_heal")
+def test_heal_reaches_each_node_wherever_the_swap_was_killed(tmp_path: Path) -> None:
+    for point in count():
+        place = faulty_world.World(tmp_path / str(point))
+        place.dies_at(point)
+        swap = SwapEndpoint(place.cluster, KUBEADM, None)
+        with contextlib.suppress(faulty_world.Killed), inject(swap, place.cluster, place.journal):
+            break
+        place.mended()
+        changed = {line.partition(":")[0] for line in place.lines() if f"mkdir {node_files.HOME}" in line}
+        heal(place.cluster, place.later())
+        assert changed <= {line.partition(":")[0] for line in place.lines() if f"rm -rf {node_files.HOME}" in line}
+    assert len(changed) == 4
+
+
+def test_nothing_starts_or_stops_if_a_file_is_rejected(world: faulty_world.World) -> None:
+    world.fails("haproxy -c", "control-plane-3")
+    swap = SwapEndpoint(world.cluster, KUBEADM, None)
+    with pytest.raises(FaultRefused, match="haproxy rejects"), inject(swap, world.cluster, world.journal):
+        pass
+    assert not [line for line in world.lines() if node_files.start_script() in line]
+    assert world.journal.is_empty()
+
+
+def test_a_keepalived_of_the_users_is_left_alone(world: faulty_world.World) -> None:
+    world.before = lambda _, call: Result(0, "keepalived\n", "") if "systemctl cat" in call.line else None
+    with pytest.raises(FaultRefused, match="has a keepalived of its own"):
+        SwapEndpoint(world.cluster, KUBEADM, None).plans(world.cluster, "0badcafe")
+
+
+def test_the_guard_outlives_the_programs() -> None:
+    undo = node_files.undo_script(KUBEADM, KUBEADM.hosts[0])
+    assert undo.rindex("systemctl stop") < undo.index(guard.TABLE)

@@ -1,0 +1,187 @@
+"""Files from production are read, placed on nodes, and mapped to the cluster."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from endpoint_setups import written
+
+from kubedrill.cli.commands import drills, endpoint
+from kubedrill.endpoints import directory, install, layout, node_files, passwords, proxies
+from kubedrill.endpoints.layout import Layout
+from kubedrill.endpoints.syntax import Source
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.kube.loadbalancer import haproxy_config
+from kubedrill.terminal.console import Console
+
+PLANES = ["control-plane-1", "control-plane-2", "control-plane-3"]
+
+
+def haproxy(bind: str = ":8443", servers: str = "192.0.2.1 192.0.2.11 192.0.2.111", port: int = 6443) -> str:
+    lines = [f"  server {host.rpartition('.')[2]} {host}:{port} check" for host in servers.split()]
+    return "\n".join(["frontend in", f"  bind {bind}", "  default_backend out", "backend out", *lines, ""])
+
+
+def keepalived(more: str = "", address: str = "192.0.2.200") -> str:
+    return f"vrrp_instance a\n{{\n interface ens3 ! a card\n {more}\n virtual_ipaddress {{ {address} }}\n}}\n"
+
+
+def unicast(own: str, *peers: str) -> str:
+    return keepalived(f"unicast_src_ip {own}\n unicast_peer {{\n{chr(10).join(peers)}\n}}")
+
+
+def arrange(tmp_path: Path, files: dict[str, str]) -> Layout:
+    return layout.arrange(directory.read(written(tmp_path, files)), workers=2)
+
+
+def texts(arranged: Layout, name: str) -> list[str]:
+    return [host.files[name].text for host in arranged.hosts]
+
+
+@pytest.mark.parametrize(
+    ("files", "nodes"),
+    [
+        ({"haproxy.cfg": haproxy()}, ["load-balancer"]),
+        ({"haproxy.cfg": haproxy("127.0.0.1:6443")}, ["worker-1", "worker-2"]),
+        ({"keepalived.conf": keepalived()}, PLANES),
+        ({"haproxy.cfg": haproxy(), "keepalived.conf": keepalived()}, PLANES),
+        ({"haproxy/haproxy.cfg": haproxy(), "keepalived/keepalived.conf": keepalived()}, PLANES),
+        ({"keepalived-a.conf": keepalived(), "keepalived-b.conf": keepalived()}, PLANES[:2]),
+        ({"haproxy.cfg": haproxy(":6443"), "keepalived.conf": keepalived()}, ["worker-1", "worker-2"]),
+        ({"haproxy.cfg": haproxy(), "keepalived.conf": unicast("192.0.2.5", "192.0.2.6")}, ["worker-1", "worker-2"]),
+    ],
+)
+def test_where_the_files_run(tmp_path: Path, files: dict[str, str], nodes: list[str]) -> None:
+    assert [host.node for host in arrange(tmp_path, files).hosts] == nodes
+
+
+def test_only_addresses_and_cards_change(tmp_path: Path) -> None:
+    def files(card: str, floating: str, prefix: int, first: str) -> dict[str, str]:
+        address = f"{floating}/{prefix} dev {card} label {card}:1"
+        return {
+            "haproxy.cfg": haproxy(f"{floating}:8443", "HOST").replace("HOST:", f"{first}:"),
+            "keepalived.conf": keepalived("notify /opt/tell.sh", address).replace("ens3", card),
+            "tell.sh": f"curl {first}:6443 192.0.2.19 https://{floating}/healthz; ip a show {card}\n",
+        }
+
+    host = arrange(tmp_path, files("bond0.7", "192.0.2.200", 26, "192.0.2.1")).hosts[0]
+    assert {name: source.text for name, source in host.files.items()} == files("eth0", "172.28.0.2", 24, "172.28.0.11")
+
+
+def test_a_short_host_name_changes_only_where_it_is_an_address(tmp_path: Path) -> None:
+    (text,) = texts(arrange(tmp_path, {"haproxy.cfg": haproxy(servers="out b")}), "haproxy.cfg")
+    assert "backend out\n  server out 172.28.0.11:6443 check\n" in text
+
+
+def test_a_replacement_is_not_replaced_again(tmp_path: Path) -> None:
+    arranged = arrange(tmp_path, {"haproxy.cfg": haproxy(":6443", "172.28.0.12 172.28.0.11", 6444)})
+    assert arranged.port == 6444
+    assert "12 172.28.0.11:6443 check\n  server 11 172.28.0.12:6443" in texts(arranged, "haproxy.cfg")[0]
+
+
+def test_one_file_with_peers_serves_each_node(tmp_path: Path) -> None:
+    files = {"haproxy.cfg": haproxy(), "keepalived.conf": unicast("192.0.2.111", "192.0.2.1", "192.0.2.11")}
+    for number, text in enumerate(texts(arrange(tmp_path, files), "keepalived.conf"), 11):
+        assert f"unicast_src_ip 172.28.0.{number}\n" in text
+        assert [text.count(f"172.28.0.{last}\n") for last in (11, 12, 13)] == [1, 1, 1]
+
+
+def test_a_nodes_file_goes_where_its_api_server_goes(tmp_path: Path) -> None:
+    files = {
+        "haproxy.cfg": haproxy(),
+        "a/keepalived.conf": unicast("192.0.2.111", "192.0.2.1"),
+        "b/keepalived.conf": unicast("192.0.2.1", "192.0.2.111"),
+    }
+    assert "a/keepalived.conf runs on control-plane-3" in arrange(tmp_path, files).mapping
+
+
+def test_nginx_with_an_included_file_and_five_servers(tmp_path: Path) -> None:
+    servers = "".join(f"server m{number}.invalid:6443;" for number in range(5))
+    files = {
+        "nginx.conf": "events{}\nstream { include /etc/nginx/tcp.d/*.conf; }",
+        "tcp.d/api.conf": f"upstream a {{{servers}}} server {{ listen 443; proxy_pass a; }}",
+        "id_rsa": "a key",
+    }
+    arranged = arrange(tmp_path, files)
+    assert (arranged.port, arranged.needs["controlPlanes"]) == (443, 5)
+    assert set(arranged.hosts[0].files) == {"nginx.conf", "tcp.d/api.conf"}
+
+
+def test_files_from_windows(tmp_path: Path) -> None:
+    saved = "\ufeff" + haproxy().replace("\n", "\r\n").rstrip()
+    assert directory.read(written(tmp_path, {"haproxy.cfg": saved})).common["haproxy.cfg"].text == haproxy()
+
+
+@pytest.mark.parametrize(
+    ("files", "said"),
+    [
+        ({"README": ""}, "none of these files"),
+        ({"haproxy.cfg": ""}, "no listener"),
+        ({"haproxy.cfg": haproxy("{{ vip }}:1")}, "haproxy.cfg:2 has a placeholder"),
+        ({"haproxy.cfg": haproxy(servers="${HOST}")}, "haproxy.cfg:5: cannot map"),
+        ({"haproxy.cfg": haproxy(servers="a b c d e f")}, "more than 5"),
+        ({"haproxy.cfg": "#" * 300_000}, "larger than"),
+        ({"keepalived.conf": keepalived(address="2001:db8::1")}, "IPv4"),
+        ({"keepalived.conf": f"{keepalived()}virtual_server 192.0.2.200 6443 {{}}"}, "keepalived.conf:7: virtual_s"),
+        ({str(number): "" for number in range(201)}, "more than 200 files"),
+    ],
+)
+def test_refusals(tmp_path: Path, files: dict[str, str], said: str) -> None:
+    with pytest.raises(InvalidSpec, match=said):
+        arrange(tmp_path, files)
+
+
+@pytest.mark.parametrize(
+    ("drill", "name", "settings", "said"),
+    [
+        ("drain", "kubeadm", [], "does not work with drain"),
+        ("ha-failover", "kubadm", [], "did you mean"),
+        ("api-outage", "kubeadm", ["provider=vagrant"], "these are VMs"),
+        ("partition", "kubeadm", ["ipFamily=dual"], "IPv4 alone"),
+    ],
+)
+def test_the_command_refuses_before_it_starts(drill: str, name: str, settings: list[str], said: str) -> None:
+    with pytest.raises(KubedrillError, match=said):
+        drills.scenario(Console(), [drill], everything=False, name="", flags={}, settings=settings, endpoint=name)
+
+
+def test_the_shipped_default_is_tuned_like_a_clusters_own() -> None:
+    shipped, own = directory.read("default").common, haproxy_config({"a": "192.0.2.11"})
+    lines = [line for line in shipped["haproxy.cfg"].text.splitlines() if "#" not in line and " cp" not in line]
+    assert set(lines) <= set(own.splitlines())
+    assert proxies.find(shipped).check == proxies.find({"haproxy.cfg": Source("", own)}).check
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "auth_pass s3same",
+        "stats auth admin:s3same",
+        "user a insecure-password s3same",
+        'curl -H "Authorization: Bearer s3same"',
+        "curl -u admin:s3same",
+        "curl https://admin:s3same@example.invalid/",
+        "API_TOKEN='s3same'",
+    ],
+)
+def test_passwords_are_hidden(line: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert passwords.hide_in_output("cannot read 's3same'", [line]) == "cannot read '***'"
+    endpoint.show(Console(), written(tmp_path, {"keepalived.conf": keepalived(line)}))
+    shown = capsys.readouterr().out
+    assert "***" in shown
+    assert "s3same" not in shown
+
+
+def test_a_programs_words_name_the_users_file() -> None:
+    host = layout.arrange(directory.read("kubeadm")).hosts[0]
+    said = f"({node_files.FILES}/keepalived.conf: Line 17) Unknown keyword 'x'"
+    assert install.quote(said, "keepalived", host) == ["first/keepalived.conf:17: Unknown keyword 'x'"]
+
+
+def test_a_users_words_are_no_commands(tmp_path: Path) -> None:
+    arranged = arrange(tmp_path, {"haproxy.cfg": f"global\n user $(reboot)\n chroot /a;reboot\n group lb\n{haproxy()}"})
+    files = {file.path: file.content for file in node_files.list_files(arranged, arranged.hosts[0], "")}
+    script = files[f"{node_files.HOME}/prepare.sh"]
+    assert "\ngroup lb\n" in script
+    assert "reboot" not in script
