@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.endpoints.running import ApiEndpoint
 from kubedrill.providers.base import Node
 from kubedrill.scenario.run_verdict import Inconclusive
 
@@ -27,6 +28,7 @@ class DrillLab:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
+        self.endpoint = ApiEndpoint(cluster, float)
         self.faults: list[Any] = []
         self.required: dict[str, bool] = {}
         self.unmet: list[str] = []

@@ -144,6 +144,14 @@ def test_a_write_is_tried_on_the_smaller_side_past_the_balancer(drill: ModuleTyp
         assert f"--server=https://172.28.0.{last}:6443" in line
 
 
+def test_only_the_first_cut_is_made_longer(drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a longer one-way cut, TCP's next repeat comes later than the limit for watches."""
+    held = []
+    monkeypatch.setattr(drill.recovery, "await_requests", lambda _: held.append(len(lab.faults)))
+    drill.partition.body(lab)
+    assert held == [1]
+
+
 def test_watches_from_pods_are_judged_in_each_cut(drill: ModuleType, lab: FakeLab) -> None:
     drill.partition.body(lab)
     probes = drill.ControllerProbes.return_value
