@@ -12,7 +12,7 @@ RECOVERY = 10
 
 @scenario(control_planes=3, workers=1, endpoint=True)
 def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> None:
-    """Break the API's load balancer or floating address in five ways: clients must recover within 10 s.
+    """Break the API's load balancer or floating address in several ways: clients must recover within 10 s.
 
     `--endpoint` chooses the set-up. Its negative control is a floating address without a check.
     """

@@ -44,6 +44,8 @@ def read(name: str) -> SetUp:
     Raises:
         InvalidSpec: the directory is missing, too large, or has no file of a known program.
     """
+    if not name:
+        raise InvalidSpec("--endpoint is empty", todo=[GUIDE])
     directory = SHIPPED / name if name in NAMES else Path(name).expanduser()
     try:
         if directory.is_dir():

@@ -82,7 +82,7 @@ class SwapEndpoint:
         return self.layout.name
 
     def __str__(self) -> str:
-        return f"replace the load balancer by the set-up {self.subject}"
+        return f"swap the load balancer for {self.subject}"
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         """Return the only plan. Nothing stops before all files have passed their checks."""

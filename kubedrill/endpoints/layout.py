@@ -101,6 +101,7 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
     mapped = tuple(mapper.map_host(host) for host in hosts)
     port = mapper.ports.get(str(proxy.port), proxy.port) if proxy else API_PORT
     lines = [*_describe_hosts(hosts), *mapper.lines]
+    lines += _describe_missing(hosts)
     if setup.unused:
         lines.append(f"not used, since no file names them: {', '.join(setup.unused)}")
     served = tuple(planes.values()) or tuple(host.node for host in hosts)
@@ -129,7 +130,8 @@ def _place_keepalived(
             likely += free
         source = instance.source or next(iter(likely), str(index))
         if source in hosts:
-            raise InvalidSpec(f"{instance.place}: another node has the address {source}, too")
+            paths = [both[MAIN_FILES[KEEPALIVED]].path for both in (hosts[source].files, files)]
+            raise InvalidSpec(f"{' and '.join(paths)} are both for the node {source}")
         hosts[source] = last = Host("", files, replace(instance, source=source))
     others = [peer for peer in peers if peer not in hosts]
     if not first.peers and (has_common or len(given) == 1):
@@ -152,6 +154,15 @@ def _describe_hosts(hosts: Sequence[Host]) -> list[str]:
         for program in host.programs:
             nodes.setdefault(host.files[MAIN_FILES[program]].path, []).append(host.node)
     return [f"{path} runs on {', '.join(names)}" for path, names in nodes.items()]
+
+
+def _describe_missing(hosts: Sequence[Host]) -> list[str]:
+    missing = set()
+    for host in hosts:
+        names = {name.rpartition("/")[2] for name in host.files}
+        called = vrrp.list_called(host.files)
+        missing |= {path for path in called if path.rpartition("/")[2] not in names}
+    return [f"missing from the directory: {path}" for path in sorted(missing)]
 
 
 class _Mapper:

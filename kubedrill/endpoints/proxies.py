@@ -11,7 +11,7 @@ from kubedrill.endpoints.syntax import HAPROXY, MAIN_FILES, NGINX, Directive, Fi
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT
 
-_API_NAME = re.compile(r"(?i)api|master|control")
+_API_NAME = re.compile(r"(?i)apiserver|kube|k[38]s|master|control")
 
 
 @dataclass(frozen=True)
@@ -69,13 +69,19 @@ def find(files: Files) -> Proxy | None:
     usual = [proxy for proxy in found if API_PORT in (proxy.server_port, proxy.port)]
     usual.sort(key=lambda proxy: proxy.server_port != API_PORT)
     likely = usual[:1] or [proxy for proxy in found if _API_NAME.search(proxy.name)] or found
-    if len(likely) != 1:
+    if len(likely) > 1:
+        raise InvalidSpec(
+            "several backends may be that of the API servers",
+            evidence=[f"{proxy.place}: {proxy.name}" for proxy in likely],
+            todo=["in a copy of the file, remove the others"],
+        )
+    if not likely:
         raise InvalidSpec(
             f"found no listener in {' or '.join(given)} that leads to API servers",
             evidence=[
                 "HAProxy needs `bind`, and a backend with a `server NAME HOST:PORT` for each",
                 "nginx needs a `stream` with `listen`, `proxy_pass` and an `upstream`",
-                f"of several, the one with the port {API_PORT} or with 'api' in its name counts",
+                "servers that come from DNS, as with server-template, cannot be mapped",
             ],
             todo=[GUIDE],
         )

@@ -57,7 +57,7 @@ class Instance:
 
 
 def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
-    """Return the instance that has a preferred address, else the first; None without keepalived.
+    """Return the instance with a preferred address, or 'api' in its name; None without keepalived.
 
     Raises:
         InvalidSpec: no instance has an IPv4 address, or the file uses IPVS.
@@ -79,7 +79,11 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
         path = files[MAIN_FILES[KEEPALIVED]].path
         what = f"{path} has no vrrp_instance with an IPv4 address in virtual_ipaddress"
         raise InvalidSpec(what, todo=[GUIDE])
-    addresses = sorted(owners, key=lambda address: address not in preferred)
+
+    def rank(address: str) -> tuple[bool, bool]:
+        return address not in preferred, "api" not in "".join(owners[address].words).lower()
+
+    addresses = sorted(owners, key=rank)
     block = owners[addresses[0]]
     groups = root.all("vrrp_sync_group")
     tracking = Directive("", block=[line for part in (block, *groups) for line in part.block])
@@ -104,6 +108,15 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
             "advert_int": str(advert),
         },
     )
+
+
+def list_called(files: Files) -> list[str]:
+    """Return the paths of the scripts that keepalived calls, without the system's own binaries."""
+    paths = []
+    for line in syntax.parse(KEEPALIVED, files).walk():
+        if line.name == "script" or line.name.startswith("notify"):
+            paths += re.findall(r"^(?!(?:/usr)?/s?bin/)/\S+", " ".join(line.words))
+    return paths
 
 
 def _list_cards(root: Directive) -> tuple[str, ...]:

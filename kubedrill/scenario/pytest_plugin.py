@@ -285,6 +285,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         show_commands=option("--drill-show-commands"),
         verbose=option("--drill-verbose"),
         checkpoint=option("--drill-from-checkpoint"),
+        instead="use a new cluster: write --fresh in place of --name" if option("--drill-endpoint") else "",
     )
 
 

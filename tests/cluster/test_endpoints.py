@@ -189,7 +189,7 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
         os.killpg(drill.pid, signal.SIGKILL)
     until(drill, lambda ended: (ended is not None, "it runs"), within=30, what="the end of the drill")
     said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
-    assert "healed: replace the load balancer" in said
+    assert "healed: swap the load balancer" in said
 
 
 @pytest.mark.slow

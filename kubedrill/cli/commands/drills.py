@@ -149,7 +149,7 @@ def scenario(
     checkpoint: str = "",
     elsewhere: Elsewhere | None = None,
     watching: Watching | None = None,
-    endpoint: str = "",
+    endpoint: str | None = None,
 ) -> int:
     """Run drills through pytest, and print a summary.
 
@@ -186,7 +186,7 @@ def scenario(
             todo=["leave out --name or --fresh"],
         )
     arguments = [f"--drill={one}" for one in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
-    if endpoint:
+    if endpoint is not None:
         endpoints.check(endpoint, [drill for drill in there if drill.name in names], there, settings)
         arguments.append(f"--drill-endpoint={endpoint}")
     if checkpoint:

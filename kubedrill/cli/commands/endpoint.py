@@ -24,7 +24,7 @@ def show(console: Console, name: str) -> None:
     """Print the mapping of a set-up, and the files that nodes would get, without passwords."""
     setup = directory.read(name)
     arranged = layout.arrange(setup)
-    lines = [f"the files in {setup.directory}, for a cluster in {arranged.addresses.subnet}:"]
+    lines = [f"the files in {setup.directory}, as they would be in a new cluster in {arranged.addresses.subnet}:"]
     lines += [f"  {line}" for line in arranged.mapping]
     nodes: dict[tuple[str, str], list[str]] = {}
     for host in arranged.hosts:

@@ -42,7 +42,7 @@ def _explain_event() -> str:
 
 
 def _print_endpoint(flags: Mapping[str, Any]) -> None:
-    if flags["endpoint"]:
+    if flags["endpoint"] is not None:
         from kubedrill.cli.commands import endpoint
 
         endpoint.show(console(), flags["endpoint"])
@@ -128,7 +128,7 @@ def scenario(
     host: str = "",
     target: str = "",
     verbose: bool = False,
-    endpoint: str = "",
+    endpoint: str | None = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 

@@ -108,6 +108,17 @@ def test_nginx_with_an_included_file_and_five_servers(tmp_path: Path) -> None:
     assert set(arranged.hosts[0].files) == {"nginx.conf", "tcp.d/api.conf"}
 
 
+def test_the_instance_that_is_named_for_the_api_is_measured(tmp_path: Path) -> None:
+    text = keepalived(address="192.0.2.80") + keepalived().replace("instance a", "instance VI_API")
+    assert "192.0.2.200 -> 172.28.0.2 (the API's address)" in arrange(tmp_path, {"keepalived.conf": text}).mapping
+
+
+def test_a_missing_script_is_named(tmp_path: Path) -> None:
+    text = keepalived('notify "/opt/a.sh 1"\n notify_master /opt/b.sh\n notify_fault /bin/true')
+    mapping = arrange(tmp_path, {"keepalived.conf": text, "b.sh": ""}).mapping
+    assert [line for line in mapping if "missing" in line] == ["missing from the directory: /opt/a.sh"]
+
+
 def test_files_from_windows(tmp_path: Path) -> None:
     saved = "\ufeff" + haproxy().replace("\n", "\r\n").rstrip()
     assert directory.read(written(tmp_path, {"haproxy.cfg": saved})).common["haproxy.cfg"].text == haproxy()
@@ -116,6 +127,7 @@ def test_files_from_windows(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("files", "said"),
     [
+        ({"haproxy.cfg": haproxy(port=1) + haproxy(port=2).replace("out", "other")}, "several backends"),
         ({"README": ""}, "none of these files"),
         ({"haproxy.cfg": ""}, "no listener"),
         ({"haproxy.cfg": haproxy("{{ vip }}:1")}, "haproxy.cfg:2 has a placeholder"),
@@ -137,6 +149,7 @@ def test_refusals(tmp_path: Path, files: dict[str, str], said: str) -> None:
     [
         ("drain", "kubeadm", [], "does not work with drain"),
         ("ha-failover", "kubadm", [], "did you mean"),
+        ("ha-failover", "", [], "is empty"),
         ("api-outage", "kubeadm", ["provider=vagrant"], "these are VMs"),
         ("partition", "kubeadm", ["ipFamily=dual"], "IPv4 alone"),
     ],
