@@ -15,6 +15,7 @@ from kubedrill.api import (
     Lab,
     LeftOut,
     Node,
+    Partition,
     Target,
     etcd,
     recovery,
@@ -93,7 +94,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         # Only the cut may keep a write from being acknowledged. So the same write must succeed before the cut.
         asked = lab.node(leader.node if minority else others[0])
         uncut.append(_try(lab, asked, f"{UNCUT}{direction}"))
-        fault: Fault = lab.endpoint.partition(leader, others, direction)
+        fault: Fault = lab.endpoint.seal(Partition(leader, tuple(others), direction))
         lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
         with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
             tried += _while_cut(lab, leader, others, asked, direction)

@@ -15,8 +15,7 @@ from kubedrill.endpoints.directory import DEFAULT
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.layout import BALANCER, PLANE, Host, Layout
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, Source
-from kubedrill.faults.model import Place
-from kubedrill.faults.network import Direction, Partition
+from kubedrill.faults.network import Partition
 from kubedrill.kube import loadbalancer
 from kubedrill.kube.network import Addresses
 from kubedrill.probes.access import access
@@ -117,11 +116,9 @@ class ApiEndpoint:
         found = holders or self.list_servers() or [preferred]
         return preferred if preferred in found else found[0]
 
-    def partition(
-        self, node: Place, others: Sequence[Place], direction: Direction = "both"
-    ) -> Partition:
+    def seal(self, cut: Partition) -> Partition:
         """Return a partition that the endpoint's address does not get around."""
-        return (CutLinks if self.floats else Partition)(node, tuple(others), direction)
+        return CutLinks(cut.node, cut.others, cut.direction) if self.floats else cut
 
     def list_stopped(self) -> list[tuple[Host, str]]:
         """Return each program that should run and does not, with its node."""

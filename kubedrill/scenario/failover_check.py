@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from kubedrill.endpoints import causes
 from kubedrill.endpoints.causes import Harm, Observed
-from kubedrill.endpoints.faults import StopApiServer
+from kubedrill.endpoints.faults import CutLinks, StopApiServer
 from kubedrill.errors import TimedOut
 from kubedrill.faults.model import Fault
 from kubedrill.faults.nodes import KillNode
@@ -119,7 +119,7 @@ class FailoverCheck:
             return StopUnit(node, proxy.program)
         if harm is Harm.CUT_OFF:
             peers = [peer for peer in self._endpoint.list_nodes() if peer != node]
-            return self._endpoint.partition(node, peers)
+            return CutLinks(node, tuple(peers))
         return KillNode(node)
 
     def _move_connections(self, node: str, title: str) -> None:

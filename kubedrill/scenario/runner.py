@@ -193,13 +193,7 @@ def _run(
         with console.keeping_commands(folder / "commands.txt"):
             ending = _body(drill, lab, watching)
     except BaseException as error:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
-        if isinstance(error, KeyboardInterrupt):
-            console.say("interrupted: undoing faults, and removing the drill's objects")
-        monitor.stop()
-        _healed(lab, journal, console)
-        for loss in lab.rollbacks.describe():
-            console.say(loss)
-        caretaker.clear(lab)
+        _abandon(error, caretaker, lab, journal)
         raise
     monitor.stop()
     left = [*_healed(lab, journal, console), *caretaker.unhealthy(lab)]
@@ -262,6 +256,18 @@ def _run(
         caretaker.record(final, taken)
 
     return Measured(done, folder, monitor.samples(), ending, tuple(doubts), keep)
+
+
+def _abandon(error: BaseException, caretaker: Caretaker, lab: Lab, journal: Journal) -> None:
+    """Undo the faults of a run that gets no report, and remove its objects."""
+    console = caretaker.console
+    if isinstance(error, KeyboardInterrupt):
+        console.say("interrupted: undoing faults, and removing the drill's objects")
+    lab.monitor.stop()
+    _healed(lab, journal, console)
+    for loss in lab.rollbacks.describe():
+        console.say(loss)
+    caretaker.clear(lab)
 
 
 def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool) -> list[str]:

@@ -75,7 +75,7 @@ class TestDrills:
     ) -> None:
         got: list[dict[str, Any]] = []
         checkpoint = "clean" if "--from-checkpoint" in typed else ""
-        others = {"settings": [], "elsewhere": None, "checkpoint": checkpoint, "watching": Watching()}
+        others = {"settings": [], "elsewhere": None, "checkpoint": checkpoint, "watching": Watching(), "endpoint": None}
         argv = ["invoke", "scenario", *typed]
         monkeypatch.setattr(sys, "argv", argv)
         monkeypatch.setattr(drills, "scenario", lambda _, names, **given: got.append({"names": list(names), **given}))
