@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -12,6 +13,7 @@ from kubedrill.endpoints.syntax import HAPROXY
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
+from kubedrill.providers.base import Node
 from kubedrill.scenario import Scenario, recovery
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive
@@ -19,6 +21,8 @@ from kubedrill.system import live_line
 
 # Seconds in which a set-up must serve the API, beyond what its own timers take.
 _START = 20
+_PROXY_METRICS = "http://127.0.0.1:10249/metrics"
+_SYNCED = re.compile(r"kubeproxy_sync_proxy_rules_duration_seconds_count\S* [1-9]")
 _GUARDED = "scripts reach only the cluster, and no name resolves; see the mapped files: --dry"
 
 
@@ -71,6 +75,7 @@ def _swapped(lab: Lab, setup: SetUp) -> Iterator[None]:
             for remark in sorted(swap.remarks):
                 lab.note(remark)
             _await_service(lab)
+            _restart_clients(lab)
         lab.from_now()
         try:
             yield
@@ -98,6 +103,31 @@ def _await_service(lab: Lab) -> None:
         lab.expect_quietly(endpoint.list_failing_checks, lambda bad: (not bad, ""), within=_START)
     except TimedOut as error:
         raise _unusable("a check fails on every node", endpoint.list_failing_checks()) from error
+
+
+def _restart_clients(lab: Lab) -> None:
+    """Restart kubelets and kube-proxy, and wait until each kube-proxy has read its Services.
+
+    The swap was an outage for them. Their watches would pause for up to a minute, within the drill.
+    """
+    lab.say("restarting kubelets and kube-proxy, so that they connect through it at once")
+    proxies = []
+    for node in [*lab.control_planes(), *lab.workers()]:
+        if node.run(["pkill", "--exact", "kube-proxy"], check=False, timeout=30).status == 0:
+            proxies.append(node)
+        node.run(["systemctl", "restart", "kubelet"], timeout=60)
+
+    def list_behind() -> list[str]:
+        return [node.name for node in proxies if not _has_synced(node)]
+
+    what = "every kube-proxy to read its Services"
+    lab.expect_quietly(list_behind, lambda bad: (not bad, ", ".join(bad)), within=90, what=what, every=2)
+
+
+def _has_synced(node: Node) -> bool:
+    request = ["curl", "--silent", "--max-time", "2", "--noproxy", "*", _PROXY_METRICS]
+    response = node.run(request, check=False, show=False, timeout=30).stdout
+    return bool(_SYNCED.search(response))
 
 
 def _explain_silence(lab: Lab) -> list[str]:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from kubedrill import report
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import KubedrillError
+from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import entering, whole_cluster
 from kubedrill.faults.errors import FaultRefused, HealFailed
 from kubedrill.faults.injection import heal
@@ -20,7 +20,6 @@ from kubedrill.faults.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images import loaded
-from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.static_manifest import SettingsClash
 from kubedrill.results import live, notes
 from kubedrill.results import run as history
@@ -229,7 +228,7 @@ def _run(
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),
-        events=kept_secrets.without(_events(lab.api, clock), monitor.own),
+        events=kept_secrets.without(_events(lab, clock), monitor.own),
         lanes=tuple(monitor.lanes()) if monitor.names() else (),
         figures=tuple(map(lab.figures, monitor.samples())),
         requirements=tuple(lab.requirements),
@@ -343,10 +342,11 @@ def _healed(lab: Lab, journal: Journal, console: Console) -> list[str]:
     return []
 
 
-def _events(api: Kube, clock: RunClock) -> tuple[ClusterEvent, ...]:
+def _events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
     try:
-        found = api.events()
-    except ApiUnavailable:
+        # A kept connection may lead to a node that no longer holds the API's address.
+        found = lab.read(lab.api.events, within=6)
+    except TimedOut:
         return ()
     events = [
         ClusterEvent(round(at, 1), event.subject, event.reason, event.message)

@@ -200,6 +200,7 @@ def test_the_drill_passes(play: Play, name: str, faults: int) -> None:
     assert len(run.failovers) == 2 * faults
     assert ("single point of failure" in run.reason) == (name == "default")
     assert (len({holder.node for holder in run.holders}) > 1) == (name == "keepalived")
+    assert run.events, "they are read after the address has moved back"
     assert history.load(directory) == run
 
 
