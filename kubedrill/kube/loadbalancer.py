@@ -65,6 +65,7 @@ defaults
 
 frontend api
     bind :{API_PORT}
+    use_backend last-resort if {{ nbsrv(control-planes) eq 0 }}
     default_backend control-planes
 
 frontend health
@@ -84,7 +85,30 @@ backend control-planes
     default-server observe layer4 error-limit 1 on-error sudden-death
     default-server agent-inter 1s
 {servers}
+
+{_last_resort(control_planes)}
 """
+
+
+def _last_resort(control_planes: Mapping[str, str]) -> str:
+    """Return the backend for the time in which no API server is ready.
+
+    /readyz fails if etcd takes 2 s, so a slow etcd fails it on all servers at once. They still
+    serve, slowly. This check leaves etcd out, and still excludes servers that start or stop.
+    """
+    lines = [
+        "backend last-resort",
+        "balance roundrobin",
+        "timeout connect 2s",  # it also limits a check's handshake with an overloaded server
+        "option httpchk",
+        "http-check send meth GET uri /readyz?exclude=etcd&exclude=etcd-readiness",
+        "http-check expect status 200",
+        "default-server inter 5s fastinter 250ms fall 2 rise 1 on-marked-down shutdown-sessions",
+        "default-server observe layer4 error-limit 1 on-error sudden-death",
+    ]
+    for name, address in control_planes.items():
+        lines.append(f"server {name} {address}:{API_PORT} check check-ssl verify none")
+    return "\n    ".join(lines)
 
 
 def set_state(name: str, state: State) -> tuple[str, ...]:

@@ -105,6 +105,7 @@ class World:
 
     def behind(self) -> list[str]:
         text = self.provider.node("lab-load-balancer").text(loadbalancer.CONFIG_PATH)
+        text = text.partition("\nbackend last-resort")[0]
         return [
             line.split()[1] for line in text.splitlines() if line.strip().startswith("server lab") and " check " in line
         ]

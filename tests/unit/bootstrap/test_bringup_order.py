@@ -50,7 +50,7 @@ class TestOrder:
         """`start` would keep an HAProxy that has read the distribution's configuration."""
         run.up(spec_of(3, 1))
         balancer = run.node("lab-load-balancer")
-        assert balancer.text("/etc/haproxy/haproxy.cfg").count(":6443 check ") == 3
+        assert balancer.text("/etc/haproxy/haproxy.cfg").count(" agent-check ") == 3
         written = run.at("write", "lab-load-balancer", "/etc/haproxy/haproxy.cfg")
         checked = run.at("ran", "lab-load-balancer", "systemctl restart haproxy")
         assert written < checked < run.at("run", "lab-control-plane-1", "kubeadm init")

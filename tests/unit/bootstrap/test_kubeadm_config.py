@@ -136,6 +136,7 @@ def test_flannel(golden: Golden, case: str) -> None:
 def test_haproxy(golden: Golden) -> None:
     text = loadbalancer.haproxy_config({"lab-control-plane-1": "172.28.7.11", "lab-control-plane-2": "172.28.7.12"})
     golden("haproxy.cfg", text)
+    text = text.partition("\nbackend last-resort")[0]
     servers = re.findall(r"^    server (\S+) (\S+) (.*)$", text, flags=re.MULTILINE)
     assert [(name, where) for name, where, _ in servers] == [
         ("lab-control-plane-1", "172.28.7.11:6443"),
