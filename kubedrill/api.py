@@ -65,6 +65,7 @@ from kubedrill.faults.processes import DisableUnit, KillProcess, StopUnit
 from kubedrill.faults.scheduling import Cordon, Drain, Taint
 from kubedrill.faults.selfhosting import SelfHosted
 from kubedrill.faults.service_down import ServiceDown
+from kubedrill.faults.slow_disk import SlowDisk
 from kubedrill.faults.temporary import PutFolder, VisitingImage, VisitingRegistry
 from kubedrill.faults.temporary import listed as listed_image
 from kubedrill.faults.vms import FillDisk, KernelPanic, PowerCut, SkewClock
@@ -88,6 +89,7 @@ from kubedrill.scenario.controllers.controller_check import ControllerCheck, che
 from kubedrill.scenario.controllers.demands import Reaction
 from kubedrill.scenario.controllers.leaders import Leader, Leaders
 from kubedrill.scenario.controllers.watches import Interruption
+from kubedrill.scenario.disk_check import DiskCheck
 from kubedrill.scenario.failover_check import FailoverCheck
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.run_verdict import Unmet
@@ -118,6 +120,7 @@ __all__ = [
     "Cordon",
     "Direction",
     "DisableUnit",
+    "DiskCheck",
     "Drain",
     "DropForward",
     "Engine",
@@ -180,6 +183,7 @@ __all__ = [
     "SilenceConnections",
     "SilenceHollowNodes",
     "SkewClock",
+    "SlowDisk",
     "SlowNetwork",
     "SlowService",
     "StaticPod",

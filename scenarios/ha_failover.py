@@ -97,6 +97,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
         lab.require_downtime(f"cp-{leader.node.rpartition('-')[2]}", 3, between=one_down, when=ONE_DOWN)
         return
 
+    lab.moments.pause()
     leads = targets.etcd_leader(lab.cluster).node
     pair = [name for name in members if name != leads]
     lab.say(f"now kill two of three etcd members: {', '.join(pair)}")

@@ -9,7 +9,7 @@ import contextlib
 import textwrap
 from collections import Counter
 from collections.abc import Generator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,7 @@ class Line:
         verdict: passed, failed, inconclusive, skipped, interrupted or not run.
         seconds: None if the drill did not run.
         notes: printed below the line, and never shortened.
+        with_cluster: the seconds together with the creation of a cluster, and the clean-up.
     """
 
     drill: str
@@ -42,6 +43,7 @@ class Line:
     reason: str = ""
     report: Path | None = None
     notes: tuple[str, ...] = ()
+    with_cluster: float = 0.0
 
 
 class Summary:
@@ -69,13 +71,16 @@ class Summary:
         report = yield
         if call.when == "call" or not report.passed:
             line = _line(item, call, report)
-            self._ended[item.nodeid] = line
             if call.excinfo is not None and isinstance(call.excinfo.value, DrillInconclusive) and line.report is None:
                 name = f"{line.drill}: " if len(item.session.items) > 1 else ""
                 self._console.line(f"{name}INCONCLUSIVE: {call.excinfo.value}")
             elif line.verdict == "failed" and line.report is None and call.excinfo is not None:
                 self._console.line(f"{line.drill}:\n{_error(item, call.excinfo.value, report)}")
+            self._record(item, replace(line, with_cluster=call.duration))
         return report
+
+    def _record(self, item: pytest.Item, line: Line) -> None:
+        self._ended[item.nodeid] = line
 
     def pytest_exception_interact(
         self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: pytest.CollectReport
@@ -98,9 +103,11 @@ class Summary:
             return (yield)
         finally:
             items = getattr(session, "items", [])
-            lines = [self._ended.get(item.nodeid) or self._unfinished(item) for item in items]
-            for text in self._closing(lines):
-                self._console.line(text)
+            self._show([self._ended.get(item.nodeid) or self._unfinished(item) for item in items])
+
+    def _show(self, lines: Sequence[Line]) -> None:
+        for text in self._closing(lines):
+            self._console.line(text)
 
     def _closing(self, lines: Sequence[Line]) -> list[str]:
         """Return the summary, unless the only drill has just printed its verdict."""
@@ -117,7 +124,12 @@ class Summary:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin."""
-    config.pluginmanager.register(Summary(Console()), "kubedrill-summary")
+    register(config, Summary(Console()))
+
+
+def register(config: pytest.Config, plugin: Summary) -> None:
+    """Let a summary and the live line take the place of pytest's output."""
+    config.pluginmanager.register(plugin, "kubedrill-summary")
     stack = contextlib.ExitStack()
     stack.enter_context(live_line.shown())
     config.add_cleanup(stack.close)

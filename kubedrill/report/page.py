@@ -17,7 +17,7 @@ from kubedrill.config.parts import fingerprint
 from kubedrill.report import cells, figures, formatting, glance
 from kubedrill.report.latency import latency
 from kubedrill.report.timeline import extent, rehearsed_events, timeline
-from kubedrill.results import controllers, failovers, sentences, stored_words
+from kubedrill.results import controllers, failovers, readings, sentences, stored_words
 from kubedrill.results.run import FaultSpan, Run, Sample, Step
 from kubedrill.terminal.program_name import hinted
 
@@ -44,7 +44,11 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         first_figures=glance.first_figures(run),
         badges={"met": "passed", "not met": "failed", "undecided": "inconclusive"},
         tables=_tables(run),
-        drill_tables=[*controllers.list_tables(run.requirements), *failovers.list_tables(run)],
+        drill_tables=[
+            *controllers.list_tables(run.requirements),
+            *failovers.list_tables(run),
+            *readings.list_tables(run),
+        ],
         lines=cells.lines,
         line=cells.line,
         is_shallow_pass=cells.is_shallow_pass,

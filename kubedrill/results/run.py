@@ -29,7 +29,7 @@ OWN = "own-"
 _TABLES = ("cells", "with_fixes")
 _OF_ENDPOINTS = ("endpoint", "holders", "failovers")
 # Keys that are left out of a report if they are empty.
-_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out", "summary", *_OF_ENDPOINTS)
+_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out", "summary", "readings", *_OF_ENDPOINTS)
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -369,6 +369,16 @@ class Failover:
 
 
 @dataclass(frozen=True)
+class Reading:
+    """A figure that a drill has measured itself during a fault. Less is better; a count has no unit."""
+
+    fault: str
+    name: str
+    value: float
+    unit: str = ""
+
+
+@dataclass(frozen=True)
 class Run:
     """A whole run, except for its samples, which have one file for each lane.
 
@@ -423,6 +433,7 @@ class Run:
     endpoint: str = ""
     holders: tuple[Holder, ...] = ()
     failovers: tuple[Failover, ...] = ()
+    readings: tuple[Reading, ...] = ()
 
 
 def save(run: Run, folder: Path) -> Path:
@@ -457,6 +468,7 @@ def load(folder: Path) -> Run:
         content[key] = tuple(kind(**item) for item in content[key])
     for key in _TABLES:
         content[key] = cells(content.get(key, ()))
+    content["readings"] = tuple(Reading(**item) for item in content.get("readings", ()))
     content["holders"] = tuple(Holder(**item) for item in content.get("holders", ()))
     content["failovers"] = tuple(
         Failover(**item | {key: tuple(item[key]) for key in ("recoveries", "causes")})

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.scenario.settings import merge
 
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
@@ -97,18 +98,23 @@ class Scenario:
             if key in COUNTS:
                 if needed > given:
                     reasons.append(f"needs {key} {needed} or more")
-            elif not isinstance(needed, Mapping) and needed != given:
+            elif isinstance(needed, Mapping):
+                if not _contains(self.within(settings).needs[key], given):
+                    reasons.append(f"needs {key} {needed}")
+            elif needed != given:
                 reasons.append(f"needs {key} {needed}")
         return reasons
 
     def within(self, settings: Mapping[str, Any]) -> Scenario:
         """Return the same drill with these settings added to its needs.
 
-        The larger node count wins. Any other setting of the drill itself takes precedence.
+        The larger node count wins. Any other setting of the drill itself takes precedence, but for
+        flags that it only prefers.
         """
         counts = {key: max(settings[key], self.needs.get(key, 0)) for key in COUNTS if key in settings}
         own = {key: value for key, value in self.needs.items() if value != versions.PREVIOUS or key not in settings}
-        return replace(self, needs={**settings, **own, **counts})
+        chosen = {key: settings[key] for key in self.prefers if isinstance(settings.get(key), Mapping)}
+        return replace(self, needs=merge(merge(settings, own), chosen | counts))
 
 
 def scenario(

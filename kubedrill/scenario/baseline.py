@@ -21,7 +21,7 @@ AGAIN = 30
 
 def await_cluster(lab: Observer, cluster: Cluster) -> None:
     """Wait until every API server is ready, and every pod of CoreDNS knows the drill's Service."""
-    servers = _servers(lab, cluster)
+    servers = list_servers(lab, cluster)
     lab.expect(
         "every API server is ready", lambda: client.unready(servers), lambda bad: (not bad, "; ".join(bad)), within=120
     )
@@ -70,7 +70,7 @@ def require_good(
         raise Inconclusive(reason, excuse) from error
 
 
-def _servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
+def list_servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
     """Return the API of each control plane: behind the load balancer, one that has failed would go unnoticed."""
     if lab.shared:
         return {"the API": lab.api}

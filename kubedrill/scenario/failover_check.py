@@ -82,6 +82,7 @@ class FailoverCheck:
         servers = endpoint.list_servers()
         if node in servers and len(servers) > 1:
             self._move_connections(node, title)
+        lab.moments.pause()
         was_holder = endpoint.floats and node == self.active_node()
         with lab.fault(self._fault(harm, node), role=title):
             shortest = self._choose_duration(harm) if is_limited else _BRIEF

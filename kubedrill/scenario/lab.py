@@ -28,12 +28,13 @@ from kubedrill.providers.base import names as names
 from kubedrill.results import recoveries
 from kubedrill.results.availability import Restored
 from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, Doubt, RequestLimit
-from kubedrill.results.run import FaultSpan, LaneFigures, Requirement
+from kubedrill.results.run import FaultSpan, LaneFigures, Reading, Requirement
 from kubedrill.scenario import baseline, excuses, fault_effects, workload
 from kubedrill.scenario import dns as resolving
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.lab_services import Services
+from kubedrill.scenario.moments import HEARTBEAT, Moments
 from kubedrill.scenario.monitor import Monitor
 from kubedrill.scenario.narrator import Narrator, describe_target
 from kubedrill.scenario.probe_limits import ProbeLimits
@@ -88,7 +89,9 @@ class Lab:
         self.services = Services(self)
         self.probe_limits = ProbeLimits(self, self._periods, self.services.times_without_pod)
         self.endpoint = ApiEndpoint(cluster, now)
+        self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""
+        self.readings: list[Reading] = []
         self.rollbacks = Rollbacks(self)
         self.controllers = ControllerDemands()
         self.requirements: list[Requirement] = []
@@ -256,12 +259,8 @@ class Lab:
         baseline.require_probe_pods(self)
         if inside and any(service.inside for service in self.monitor.own):
             self.services.require_responses()
-        baseline.require_good(
-            self,
-            self.monitor,
-            slowness=self.excuse,
-            stolen_cpu=lambda: self._stolen_cpu(began),
-        )
+        baseline.require_good(self, self.monitor, slowness=self.excuse, stolen_cpu=lambda: self._stolen_cpu(began))
+        self.moments.pause(HEARTBEAT)
 
     def _stolen_cpu(self, since: float) -> Excuse | None:
         """Return the excuse of CPU time that the hypervisor took away since a moment of the run."""

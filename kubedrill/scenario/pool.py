@@ -110,10 +110,11 @@ class Pool:
         """Remove the created clusters, unless they are to be kept."""
         if self._place is None or self._keep:
             return
-        for name in self._made:
+        for name in list(self._made):
             try:
                 with self.console.step(f"the cluster {name} is removed"):
                     down.down(self._place.provider, name, self.console, quiet=True)
+                self._made.remove(name)
             except KubedrillError as error:
                 self.console.say(f"{name} could not be removed (later: invoke down --name {name}): {error}")
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -71,6 +71,15 @@ class DrillItem(pytest.Item):
         self.drill = drill
         # The run and its folder, once there is one.
         self.ended: tuple[Run, Path] | None = None
+        # A series of runs sets these for each of its items (cli/drill_series.py).
+        self.settings: Sequence[str] = self.config.getoption("--drill-with")
+        self.endpoint: str = self.config.getoption("--drill-endpoint")
+        self.shows_result = True
+
+    @property
+    def pool(self) -> Pool:
+        """The clusters of the session."""
+        return self.session.stash[_POOL]
 
     def runtest(self) -> None:
         """Run the drill on a cluster that fits.
@@ -89,7 +98,7 @@ class DrillItem(pytest.Item):
         from kubedrill.scenario import consent, runner
         from kubedrill.scenario import settings as words
 
-        pool: Pool = self.session.stash[_POOL]
+        pool = self.pool
         asked = self.config.getoption("--drill-slow") or self.drill.name in self.config.getoption("--drill")
         if self.drill.slow and not asked:
             pytest.skip(f"slow; to run it: invoke scenario {self.drill.name}")
@@ -100,7 +109,7 @@ class DrillItem(pytest.Item):
             self._judge(*self._elsewhere(pool.console))
             return
         self._choose_endpoint()
-        settings = words.parse(self.config.getoption("--drill-with"))
+        settings = words.parse(self.settings)
         against = self.drill.conflicts(settings)
         if against:
             raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(against)}")
@@ -122,7 +131,9 @@ class DrillItem(pytest.Item):
         try:
             slow = self.config.getoption("--drill-slow")
             drill = self.drill if self.config.getoption("--drill-cluster") else consent.guarded(self.drill)
-            run, folder = runner.run(drill, cluster, pool.console, slow=slow, watching=self._watching())
+            run, folder = runner.run(
+                drill, cluster, pool.console, slow=slow, watching=self._watching(), summary=self.shows_result
+            )
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error
         except KubedrillError as error:  # not from the drill itself: `runner.run` turns those into a verdict
@@ -132,7 +143,7 @@ class DrillItem(pytest.Item):
     def _choose_endpoint(self) -> None:
         from kubedrill.scenario import endpoint_swap
 
-        name = self.config.getoption("--drill-endpoint")
+        name = self.endpoint
         if name and not self.drill.endpoint:
             pytest.skip("cannot run behind another API endpoint")
         if name:

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.results import availability, controllers, failovers, sentences
+from kubedrill.results import availability, controllers, failovers, readings, sentences
 from kubedrill.results import requirement_sentences as words
 from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import LaneFigures, Requirement, Run
@@ -86,9 +86,9 @@ def _show_probes(run: Run, console: Console) -> None:
     """Print the user's Services, then the probes with failed requests, and count the others."""
     own = [figures for figures in run.figures if words.is_users(run, figures.lane)]
     others = [figures for figures in run.figures if figures not in own]
-    for columns, table in failovers.list_tables(run):
+    for columns, table in (*failovers.list_tables(run), *readings.list_tables(run)):
         console.table(columns, table)
-    if run.failovers:  # their table says more of kubedrill's probes
+    if run.failovers or run.readings:  # their table says more of kubedrill's probes
         others = []
     harmed = [figures for figures in others if figures.failed or figures.unknown]
     rows = []

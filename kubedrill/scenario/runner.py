@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -243,18 +244,21 @@ def _run(
         endpoint=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
         holders=tuple(lab.endpoint.holders),
         failovers=tuple(lab.endpoint.failovers),
+        readings=tuple(lab.readings),
     )
 
-    def keep(final: Run) -> None:
-        if final.verdict != "passed":
-            caretaker.keep_logs(folder / "logs")
-            kept_secrets.remove_from_logs(folder / "logs", monitor.own)
-        history.save(final, folder)
-        report.write(final, monitor.samples(), folder)
-        report.index(runs())
-        caretaker.record(final, taken)
-
+    keep = partial(_keep, caretaker, monitor, folder, taken)
     return Measured(done, folder, monitor.samples(), ending, tuple(doubts), keep)
+
+
+def _keep(caretaker: Caretaker, monitor: Monitor, folder: Path, taken: cpu.Taken, final: Run) -> None:
+    if final.verdict != "passed":
+        caretaker.keep_logs(folder / "logs")
+        kept_secrets.remove_from_logs(folder / "logs", monitor.own)
+    history.save(final, folder)
+    report.write(final, monitor.samples(), folder)
+    report.index(runs())
+    caretaker.record(final, taken)
 
 
 def _abandon(error: BaseException, caretaker: Caretaker, lab: Lab, journal: Journal) -> None:

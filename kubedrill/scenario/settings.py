@@ -13,6 +13,7 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
     """Parse words such as 'controlPlanes=3' into keys and values of a cluster configuration.
 
     Keys may be written like the flags of `invoke up`, and values in any case. The result has their usual form.
+    Dots lead to a key below another: 'extraArgs.etcd.election-timeout=5000'.
 
     Raises:
         InvalidSpec: a word has no '=', its key is unknown, or the key does not allow its value.
@@ -21,18 +22,36 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     problems = []
     for pair in pairs:
-        word, equals, value = pair.partition("=")
-        key = key_of(word.strip())
+        _, equals, value = pair.partition("=")
+        key, *below = path_of(pair)
         if not equals:
             problems.append(f"'{pair}': write KEY=VALUE")
         elif key not in fields:
             problems.append(f"unknown key '{key}'{nearest(key, fields)}")
         else:
-            found[key] = value
+            nested: Any = value
+            for name in reversed(below):
+                nested = {name: nested}
+            found = merge(found, {key: nested})
     if problems:
         raise InvalidSpec("invalid cluster settings", evidence=problems, todo=["docs/configuration.md lists the keys"])
     usual = load(None, found).model_dump(by_alias=True)
     return {key: value if isinstance(usual[key], Mapping) else usual[key] for key, value in found.items()}
+
+
+def path_of(pair: str) -> list[str]:
+    """Return the keys before the '=' of a setting. The fourth is a label, which may have dots."""
+    key, *below = pair.partition("=")[0].strip().split(".", 3)
+    return [key_of(key), *below]
+
+
+def merge(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings of both, at every depth. If both have a value, the second counts."""
+    merged = {**first, **second}
+    for key in first.keys() & second.keys():
+        if isinstance(first[key], Mapping) and isinstance(second[key], Mapping):
+            merged[key] = merge(first[key], second[key])
+    return merged
 
 
 def words(settings: Mapping[str, Any]) -> list[str]:

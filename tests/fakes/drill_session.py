@@ -58,7 +58,7 @@ class Fakes:
     def close(self) -> None:
         self.closed += 1
 
-    def run(self, drill: Scenario, cluster: str, console: Console, *, slow: bool, watching: Any) -> tuple[Any, Path]:
+    def run(self, drill: Scenario, cluster: str, console: Console, *, slow: bool, **_: Any) -> tuple[Any, Path]:
         assert cluster == "the cluster"
         self.ran.append((drill.name, slow))
         match drill.title:

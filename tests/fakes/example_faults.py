@@ -49,6 +49,7 @@ FAULTS: tuple[Fault, ...] = (
     api.SilenceConnections(PLANES),
     api.SilenceHollowNodes(("hollow-1", "hollow-2")),
     api.SkewClock("worker-1", 60),
+    api.SlowDisk("control-plane-1", 500),
     api.SlowNetwork(("worker-1",), ("worker-2", "control-plane-1"), 100, 10),
     api.SlowService("shop/cart", 100, 0, ("worker-1", "worker-2"), ("10.96.0.9",), ((30080, "tcp"),)),
     api.StaticPod("worker-1", "by-file", "kind: Pod\n", "drill"),

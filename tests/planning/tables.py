@@ -76,7 +76,7 @@ _USED_GROUPS = (
     ("static-pods", "scale"),
     ("hello", "drain", "ha-failover", "cold-restart", "images"),
     ("network-policy", "partition", "pod-network", "slow-network"),
-    ("endpoint-failover",),
+    ("endpoint-failover", "slow-disk"),
 )
 _GUARD = "test_endpoints.py*the_guard"
 _LOST = "test_controller_drills.py*control_plane_lost"
@@ -122,6 +122,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/config/": ("test_production_cluster.py",),
     "kubedrill/kube/": ("test_applications.py",),
     "kubedrill/host/": ("test_slow_computer.py",),
+    "kubedrill/comparison/": ("test_comparison.py",),
     "kubedrill/system/": ("test_down.py",),
     "kubedrill/terminal/": ("test_manual.py",),
     "kubedrill/report/": ("browser/test_page.py",),
@@ -165,6 +166,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/scale.py": ("test_scale_drill.py",),
     "scenarios/selfhosting.py": ("test_drills.py*on_itself", "test_selfhosting_single.py"),
     "scenarios/silent_connections.py": (_CONTROLLERS.format("silent-connections"),),
+    "scenarios/slow_disk.py": ("test_slow_disk.py",),
     "scenarios/slow_network.py": ("test_slow_network.py",),
     "scenarios/static_pods.py": ("test_control_plane_drills.py*[static-pods",),
     "scenarios/upgrade.py": ("test_upgrade_drill.py",),

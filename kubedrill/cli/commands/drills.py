@@ -10,8 +10,10 @@ from pathlib import Path
 from kubedrill import report as reports
 from kubedrill.cli.commands import dropping, operations
 from kubedrill.cli.commands import endpoint as endpoints
+from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
+from kubedrill.comparison import series
 from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults import injection, whole_cluster
@@ -150,6 +152,8 @@ def scenario(
     elsewhere: Elsewhere | None = None,
     watching: Watching | None = None,
     endpoint: str | None = None,
+    repeat: str | None = None,
+    compare: str | None = None,
 ) -> int:
     """Run drills through pytest, and print a summary.
 
@@ -176,7 +180,7 @@ def scenario(
             todo=["see all drills: invoke scenario --list", "or run all: invoke scenario --all"],
         )
     if elsewhere:
-        if name or checkpoint or settings or endpoint or flags.get("fresh"):
+        if name or checkpoint or settings or endpoint or compare or flags.get("fresh"):
             raise InvalidSpec("--context names a cluster that exists", todo=["leave out the flags for new clusters"])
         require_shared([drill for drill in there if drill.name in names or everything], elsewhere.allow)
         elsewhere.check(watching or Watching())
@@ -198,9 +202,22 @@ def scenario(
     if watching and watching != Watching():
         watching.require_good()
         arguments.append(f"--drill-watching={watching.dumps()}")
+    if repeat is None and compare is None:
+        return _run_pytest(console, "drill_summary", folders, arguments)
+    planned = series.plan(repeat, compare, settings, endpoint or "")
+    has_services = watching and any(service.inside for service in watching.services)
+    choosing = {"--name": name, "--keep": flags.get("keep"), "--service": has_services}
+    series_flags.check(planned, [drill for drill in there if everything or drill.name in names], there, choosing)
+    arguments.append(f"--drill-repeat={planned.repeat}")
+    arguments += [f"--drill-compare={compare}"] if compare else []
+    arguments += ["--drill-fresh"] if planned.changes_clusters else []
+    return _run_pytest(console, "drill_series", folders, arguments)
+
+
+def _run_pytest(console: Console, plugin: str, folders: Sequence[Path], arguments: Sequence[str]) -> int:
     status = shell.interactive(
         [
-            *(sys.executable, "-m", "pytest", "--capture=no", "-p", "kubedrill.cli.drill_summary"),
+            *(sys.executable, "-m", "pytest", "--capture=no", "-p", f"kubedrill.cli.{plugin}"),
             # A file of drills may be named like a module that is imported already.
             "--import-mode=importlib",
             # pytest would write its cache into the root folder. If kubedrill is installed, that folder may belong to

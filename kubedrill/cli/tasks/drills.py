@@ -87,6 +87,8 @@ def _print_endpoint(flags: Mapping[str, Any]) -> None:
         "stop_when": "with --context: undo the fault after this much downtime: 'service 10s'",
         "target": "break a worker of this zone, or with this label: zone-b, disk=fast",
         "endpoint": "the API's load balancer: default, kubeadm, keepalived, kubespray, or a directory with your files",
+        "repeat": "run the drill so many times, and show medians and ranges (default with --compare: 5)",
+        "compare": "run variants in turn, and say which is better: endpoint=kubeadm,keepalived, or a key of --setting",
         "verbose": VERBOSE,
         **_WATCHING,
     },
@@ -100,6 +102,8 @@ def _print_endpoint(flags: Mapping[str, Any]) -> None:
         "allow": "api|nodes",
         "target": "ZONE|LABEL",
         "endpoint": "NAME|DIR",
+        "repeat": "N",
+        "compare": "KEY=A,B",
     },
 )
 def scenario(
@@ -129,6 +133,8 @@ def scenario(
     target: str = "",
     verbose: bool = False,
     endpoint: str | None = None,
+    repeat: str | None = None,
+    compare: str | None = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -162,6 +168,8 @@ def scenario(
         settings=setting,
         checkpoint=from_checkpoint,
         endpoint=endpoint,
+        repeat=repeat,
+        compare=compare,
         elsewhere=there if context or kubeconfig else None,
         watching=Watching.of(
             url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target

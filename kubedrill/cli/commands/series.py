@@ -1,0 +1,37 @@
+"""Check `scenario --repeat` and `--compare` before the first run: the last may begin in hours."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from kubedrill.cli.commands import endpoint
+from kubedrill.comparison.series import Series
+from kubedrill.errors import InvalidSpec
+from kubedrill.scenario import Scenario
+from kubedrill.scenario import settings as cluster_settings
+
+
+def check(series: Series, drills: Sequence[Scenario], known: Sequence[Scenario], flags: Mapping[str, object]) -> None:
+    """Raise InvalidSpec unless every variant can run.
+
+    Args:
+        flags: the values of those that choose a cluster, by their names.
+    """
+    if len(drills) != 1:
+        raise InvalidSpec("--repeat and --compare take one drill", todo=["name only one"])
+    given = [flag for flag, value in flags.items() if value]
+    if series.changes_clusters and given:
+        raise InvalidSpec(
+            f"each value of {series.key} gets a new cluster, which is removed afterwards",
+            todo=[f"leave out {given[0]}"],
+        )
+    for variant in series.variants:
+        if variant.endpoint:
+            endpoint.check(variant.endpoint, drills, known, variant.settings)
+    drill = series.widen(drills[0])
+    for variant in series.variants:
+        settings = cluster_settings.parse(variant.settings)
+        if reasons := drill.conflicts(settings):
+            what = f"{drill.name} cannot run with {' '.join(variant.settings)}"
+            raise InvalidSpec(what, evidence=[f"it {reason}" for reason in reasons])
+        drill.within(settings).spec("drill")

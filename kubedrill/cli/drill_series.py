@@ -1,0 +1,129 @@
+"""Pytest plugin for `--repeat` and `--compare`: one item for each run, and one table at the end.
+
+`invoke scenario` loads it in place of drill_summary.py. Each run takes the way of a single drill.
+"""
+
+from __future__ import annotations
+
+import math
+import secrets
+import statistics
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import groupby
+from pathlib import Path
+
+import pytest
+
+from kubedrill.cli import drill_summary
+from kubedrill.cli.drill_summary import Line, Summary
+from kubedrill.comparison import attempts, page, ranking, series, wording
+from kubedrill.comparison.attempts import Attempt
+from kubedrill.comparison.series import Series
+from kubedrill.matrix import config as matrix
+from kubedrill.scenario import Scenario, discovery, runner
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.pytest_plugin import DrillItem
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console, several
+from kubedrill.terminal.terminal_text import printable
+
+
+class SeriesSummary(Summary):
+    """Plugin that multiplies the only drill of a session, and saves the result after each run."""
+
+    def __init__(self, console: Console, planned: Series) -> None:
+        super().__init__(console)
+        self._series, self._turns = planned, planned.list_turns()
+        self._seeds = [secrets.randbelow(10**6) for _ in self._turns]
+        self._attempts: list[Attempt] = []
+        self._directory: Path | None = None
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        """Replace the drill by its runs."""
+        drills = [item for item in items if isinstance(item, DrillItem)]
+        items.clear()
+        if not drills:  # its file cannot be imported
+            return
+        drill, parent = self._series.widen(drills[0].drill), drills[0].parent
+        assert parent
+        for number, (variant, seed) in enumerate(zip(self._turns, self._seeds, strict=True), 1):
+            name = f"{drill.name}-{number}"
+            item = DrillItem.from_parent(parent, name=name, drill=_seeded(drill, seed))
+            item.settings, item.endpoint = variant.settings, variant.endpoint
+            item.shows_result = False
+            items.append(item)
+
+    def pytest_runtest_setup(self, item: DrillItem) -> None:
+        """Say how long the rest takes. Remove another variant's cluster, which would take CPU."""
+        done = len(self._attempts)
+        variant = self._turns[done]
+        title = f", {self._series.key}={variant.name}" if self._series.key else ""
+        left = several(math.ceil(self._estimate_minutes(item.drill)), "minute")
+        self._console.line(printable(f"run {done + 1} of {len(self._turns)}{title}; about {left} left"))
+        if done and self._turns[done - 1].settings != variant.settings:
+            item.pool.close()
+
+    def _estimate_minutes(self, drill: Scenario) -> float:
+        done = [attempt.seconds / 60 for attempt in self._attempts]
+        if done:
+            return statistics.mean(done) * (len(self._turns) - len(done))
+        names = [own.name for own in discovery.drills(discovery.own())]
+        minutes = matrix.load(drills=names).minutes
+        clusters = len(list(groupby(self._turns, key=lambda variant: variant.settings)))
+        of_drills = minutes.drills.get(drill.name, minutes.drill) * len(self._turns)
+        return of_drills * minutes.margin + clusters
+
+    def _record(self, item: pytest.Item, line: Line) -> None:
+        assert isinstance(item, DrillItem)
+        number = len(self._attempts)
+        attempt = Attempt(self._turns[number].name, line.verdict, line.reason)
+        attempt = replace(attempt, seed=self._seeds[number], seconds=round(line.with_cluster, 1))
+        if item.ended:
+            run, directory = item.ended
+            attempt = replace(attempt, report=directory.name, figures=attempts.list_figures(run))
+            self._console.line(printable(f"{line.verdict.upper()}: {line.reason}") + "\n")
+        self._attempts.append(attempt)
+        if self._directory is None:
+            self._directory = paths.new_folder(runner.runs(), after=f"-{item.drill.name}-series")
+        page.write(item.drill.name, self._series, self._rank(), self._directory)
+        if not item.ended or item.ended[0].cause == "other":
+            item.pool.close()  # broken clusters must not pile up beside their successors
+
+    def _rank(self) -> ranking.Ranking:
+        return ranking.rank([variant.name for variant in self._series.variants], self._attempts)
+
+    def _show(self, lines: Sequence[Line]) -> None:
+        console, ranked = self._console, self._rank()
+        if len(self._attempts) < len(self._turns):
+            console.line(f"stopped after {len(self._attempts)} of {several(len(self._turns), 'run')}")
+        if self._directory is None:
+            return
+        columns, rows = wording.tabulate(ranked)
+        console.table(list(map(printable, columns)), [list(map(printable, row)) for row in rows])
+        for text in (wording.LEGEND, "", *wording.conclude(ranked)):
+            console.line(printable(text))
+        console.line(f"page: {self._directory / page.PAGE}")
+        console.line(f"JSON: {self._directory / page.JSON}")
+
+
+def _seeded(drill: Scenario, seed: int) -> Scenario:
+    def body(lab: Lab) -> None:
+        lab.moments.seed(seed)
+        lab.fact("seed of the faults' moments", seed)
+        drill.body(lab)
+
+    return replace(drill, body=body)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the flags of `invoke scenario` that make a series."""
+    parser.addoption("--drill-repeat")
+    parser.addoption("--drill-compare")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Register the plugin."""
+    flags = [config.getoption(f"--drill-{name}") for name in ("repeat", "compare", "with", "endpoint")]
+    drill_summary.register(config, SeriesSummary(Console(), series.plan(*flags)))

@@ -1,0 +1,72 @@
+"""Write the page and the JSON of a series."""
+
+from __future__ import annotations
+
+import json
+import math
+from pathlib import Path
+from typing import Any
+
+from markupsafe import Markup
+
+from kubedrill.comparison import wording
+from kubedrill.comparison.attempts import Quantity
+from kubedrill.comparison.ranking import Ranking
+from kubedrill.comparison.series import Series
+from kubedrill.report.page import asset, policy, template
+from kubedrill.system import paths
+
+SCHEMA = 1
+PAGE, JSON = "index.html", "comparison.json"
+# Percent of a strip's width: 0, the largest finite value of a row, and 'never'.
+_ZERO, _LARGEST, _NEVER = 3, 85, 97
+
+
+def write(drill: str, series: Series, ranking: Ranking, directory: Path) -> None:
+    """Write both files into a directory beside those of the runs."""
+
+    def place(quantity: Quantity, value: float) -> float:
+        values = [run.figures.get(quantity, 0) for run in ranking.attempts]
+        largest = max([1, *filter(math.isfinite, values)])
+        return round(min(_ZERO + (_LARGEST - _ZERO) * value / largest, _NEVER), 1)
+
+    html = template("comparison.html").render(
+        drill=drill,
+        series=series,
+        ranking=ranking,
+        wording=wording,
+        place=place,
+        json=JSON,
+        style=Markup(asset("style.css")),
+        policy=policy([]),
+    )
+    paths.write_whole(directory / PAGE, html.encode("ascii", "xmlcharrefreplace").decode())
+    content = {"schema": SCHEMA, "drill": drill, "key": series.key, "repeat": series.repeat}
+    text = json.dumps(content | _as_data(ranking), indent=1, allow_nan=False)
+    paths.write_whole(directory / JSON, text + "\n")
+
+
+def _as_data(ranking: Ranking) -> dict[str, Any]:
+    runs = []
+    for attempt in ranking.attempts:
+        values = {quantity.name: _finite(value) for quantity, value in attempt.figures.items()}
+        runs.append({**vars(attempt), "figures": values})
+    figures = []
+    for quantity, row in ranking.figures.items():
+        for variant, figure in row.items():
+            spread = {key: _finite(getattr(figure, key)) for key in ("median", "low", "high")}
+            figures.append({**quantity._asdict(), "variant": variant, **spread})
+    winners = []
+    for lead in ranking.leads if ranking.is_decided else ():
+        winners.append({"figure": lead.quantity.name, "better": lead.better, "worse": lead.worse})
+    return {
+        "variants": ranking.variants,
+        "runs": runs,
+        "figures": figures,
+        "winners": winners,
+        "runs_that_decide": ranking.runs_that_decide,
+    }
+
+
+def _finite(value: float) -> float | None:
+    return round(value, 3) if math.isfinite(value) else None

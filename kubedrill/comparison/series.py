@@ -1,0 +1,85 @@
+"""Plan the runs of `--repeat` and `--compare`: the variants, and their order."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.scenario import Scenario, endpoint_swap
+from kubedrill.scenario import settings as cluster_settings
+
+ENDPOINT = "endpoint"
+DEFAULT_RUNS, MOST_RUNS, MOST_VARIANTS = 5, 100, 6
+
+
+@dataclass(frozen=True)
+class Variant:
+    """The values of `--setting` and `--endpoint` for some runs. Its name is unique in a series."""
+
+    name: str
+    settings: tuple[str, ...]
+    endpoint: str
+
+
+@dataclass(frozen=True)
+class Series:
+    """All runs of one command.
+
+    Args:
+        key: what the variants differ in; '' for `--repeat` alone.
+        repeat: the number of runs of each variant.
+    """
+
+    key: str
+    variants: tuple[Variant, ...]
+    repeat: int
+
+    @property
+    def changes_clusters(self) -> bool:
+        """Whether each variant needs a cluster of its own."""
+        return len({variant.settings for variant in self.variants}) > 1
+
+    def list_turns(self) -> list[Variant]:
+        """Return the variant of each run: A B B A A B.
+
+        A host that gets slower then favours no variant, and two runs in a row share a cluster.
+        """
+        turns: list[Variant] = []
+        for number in range(self.repeat):
+            turns += reversed(self.variants) if number % 2 else self.variants
+        return turns
+
+    def widen(self, drill: Scenario) -> Scenario:
+        """Return the drill with the nodes that any endpoint needs, so that all get one cluster."""
+        for variant in self.variants:
+            if variant.endpoint:
+                drill = replace(endpoint_swap.behind(drill, variant.endpoint), body=drill.body)
+        return drill
+
+
+def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpoint: str) -> Series:
+    """Return the series of these flags, or raise InvalidSpec."""
+    runs = str(DEFAULT_RUNS) if repeat is None else repeat
+    if runs not in map(str, range(1, MOST_RUNS + 1)):
+        raise InvalidSpec(f"--repeat takes a number from 1 to {MOST_RUNS}, not '{runs}'")
+    if compare is None:
+        return Series("", (Variant("all runs", tuple(settings), endpoint),), int(runs))
+    key, _, listed = (part.strip() for part in compare.partition("="))
+    values = [value.strip() for value in listed.split(",")]
+    if not all(values) or not 2 <= len(values) <= MOST_VARIANTS:
+        raise InvalidSpec(
+            f"--compare takes a key and 2 to {MOST_VARIANTS} values, not '{compare}'",
+            todo=["for example: --compare endpoint=kubeadm,keepalived"],
+        )
+    fixed = [cluster_settings.path_of(pair) for pair in settings]
+    if (key == ENDPOINT and endpoint) or cluster_settings.path_of(key) in fixed:
+        raise InvalidSpec(f"{key} is both set and compared", todo=["name it only in --compare"])
+    variants = []
+    for number, value in enumerate(values, 1):
+        name = value if values.count(value) == 1 else f"{value} #{number}"
+        if key == ENDPOINT:
+            variants.append(Variant(name, tuple(settings), value))
+        else:
+            variants.append(Variant(name, (*settings, f"{key}={value}"), endpoint))
+    return Series(key, tuple(variants), int(runs))

@@ -1,0 +1,20 @@
+"""The table of figures that a drill has measured itself, beside those of its probes. Pure."""
+
+from __future__ import annotations
+
+from kubedrill.results.run import Run
+
+
+def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
+    """Return the columns and rows of the readings; nothing if the drill has none."""
+    cells = {(item.fault, item.name): describe(item.value, item.unit) for item in run.readings}
+    names = list(dict.fromkeys(name for _, name in cells))
+    rows: list[tuple[str, ...]] = []
+    for fault in dict.fromkeys(fault for fault, _ in cells):
+        rows.append((fault, *(cells.get((fault, name), "-") for name in names)))
+    return [(("fault", *names), rows)] if rows else []
+
+
+def describe(value: float, unit: str) -> str:
+    """Return a number with its unit: '0.2 s', or '3' for a count."""
+    return f"{value:.1f} {unit}" if unit else f"{value:g}"

@@ -1,0 +1,108 @@
+"""A variant wins only if chance cannot explain it, and the page and the JSON say the same."""
+
+from __future__ import annotations
+
+import json
+import math
+import random
+from dataclasses import replace
+from itertools import combinations
+from pathlib import Path
+
+import pytest
+
+from kubedrill.comparison import attempts, page, series, wording
+from kubedrill.comparison.attempts import Attempt, Quantity
+from kubedrill.comparison.ranking import Ranking, rank
+from kubedrill.results.run import Failover, Reading, Run
+
+RECOVERY = Quantity("recovery")
+QUICK, SLOW = [1, 2, 3, 2, 1], [30, 31, 29, 30, 32]
+
+
+def ranked(**values: list[float | None]) -> Ranking:
+    runs = []
+    for variant, found in values.items():
+        for value in found:
+            figures = {} if value is None else {RECOVERY: value}
+            runs.append(Attempt(variant, "passed", report=f"run {len(runs)}", figures=figures))
+    return rank(list(values), runs)
+
+
+@pytest.mark.parametrize(
+    ("a", "b", "said"),
+    [
+        (QUICK, SLOW, "a is better than b in 1 figure"),
+        (SLOW, QUICK, "b is better than a in 1 figure"),
+        (QUICK, [math.inf] * 5, "a is better"),
+        (QUICK, [*SLOW[:4], None], "a is better"),
+        (QUICK[:3], SLOW[:3], "4 runs of each variant can tell: --repeat 4"),
+        (QUICK[:1], [], "--repeat 4"),
+        ([*QUICK[:4], 30], SLOW, "no winner"),
+        ([*QUICK[:4], None], SLOW, "no winner"),
+        ([math.inf] * 5, [math.inf] * 5, "no winner"),
+        ([1.0] * 5, [1.1] * 5, "no winner"),
+    ],
+)
+def test_conclusion(a: list[float | None], b: list[float | None], said: str) -> None:
+    ranking = ranked(a=a, b=b)
+    assert said in wording.conclude(ranking)[0]
+    assert ("better" in wording.tabulate(ranking)[0]) == ("is better" in said)
+
+
+@pytest.mark.parametrize(("runs", "figures"), [(3, 1), (4, 3), (5, 6), (5, 40)])
+def test_luck_wins_in_at_most_one_of_twenty_ways_to_label_the_runs(runs: int, figures: int) -> None:
+    noise = random.Random(1)
+    names = [Quantity(str(number)) for number in range(figures)]
+    measured = [{name: noise.uniform(0, 1000) for name in names} for _ in range(2 * runs)]
+    results = []
+    for first in combinations(range(2 * runs), runs):
+        labels = ["a" if number in first else "b" for number in range(2 * runs)]
+        pairs = zip(labels, measured, strict=True)
+        results.append(rank("ab", [Attempt(name, "passed", figures=got) for name, got in pairs]))
+    assert sum(bool(result.leads) for result in results) / len(results) == pytest.approx(results[0].chance)
+    assert sum(result.is_decided for result in results) / len(results) <= 0.05
+
+
+def test_figures_that_stand_still_or_move_together_cost_no_runs() -> None:
+    runs = []
+    for run in ranked(a=QUICK, b=SLOW).attempts:
+        figures = {Quantity(str(number)): run.figures[RECOVERY] * (number % 2) for number in range(40)}
+        runs.append(replace(run, figures=figures))
+    assert wording.conclude(rank("ab", runs)) == ["a is better than b in 20 figures"]
+
+
+def test_the_table_has_median_and_range_and_names_the_best() -> None:
+    _, rows = wording.tabulate(ranked(a=SLOW, b=QUICK, c=[50, math.inf, 60, 70, None]))
+    assert rows[1] == [
+        "recovery",
+        "30.0 s (29.0 to 32.0)",
+        "2.0 s (1.0 to 3.0)",
+        "65.0 s (50.0 to never), 4 of 5 runs",
+        "b",
+    ]
+
+
+def test_each_run_is_a_dot_with_a_link_and_names_stay_text(tmp_path: Path) -> None:
+    planned = series.plan(None, "endpoint=<b>,c", [], "")
+    page.write("drill", planned, ranked(**{"<b>": QUICK, "c": [math.inf] * 5}), tmp_path)
+    html = (tmp_path / page.PAGE).read_text()
+    assert html.count("<circle") == 10
+    assert html.count('href="../run%209/index.html"') == 2
+    assert "<b>" not in html
+    saved = json.loads((tmp_path / page.JSON).read_text())
+    assert saved["winners"] == [{"figure": "recovery", "better": "<b>", "worse": "c"}]
+    assert [figure["median"] for figure in saved["figures"]] == [2, None]
+
+
+def test_figures_keep_their_names_whichever_faults_an_endpoint_can_suffer() -> None:
+    back = Failover("it comes back", "", (0, 0, 2), is_return=True)
+    run = replace(
+        Run("drill", "", "failed", "", "", 1, {}, "", ""),
+        failovers=(Failover("the proxy dies", "", (None, 1, 1)), back),
+        readings=(Reading("slow", "new leaders", 1),),
+    )
+    figures = attempts.list_figures(run)
+    assert figures[Quantity("the proxy dies: new connections")] == math.inf
+    assert figures[Quantity("the proxy dies, undone: watches")] == 2
+    assert figures[Quantity("slow: new leaders", "")] == 1

@@ -1,0 +1,129 @@
+"""`--repeat` and `--compare`: what is refused, which runs there are, and how a series ends."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import drill_session
+import pytest
+from drill_session import Fakes, drills, write
+from endpoint_setups import variant
+
+from kubedrill.cli.commands import drills as command
+from kubedrill.endpoints import directory, layout
+from kubedrill.errors import InvalidSpec
+from kubedrill.results.run import Reading, Run
+from kubedrill.scenario import Scenario, runner, settings
+from kubedrill.scenario.moments import Moments
+from kubedrill.terminal.console import Console
+
+pytestmark = pytest.mark.signals
+pytest_plugins = ["pytester"]
+fakes = drill_session.fakes  # a fixture
+Play = Callable[..., tuple[pytest.RunResult, dict[str, Any]]]
+
+
+@pytest.fixture
+def play(pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatch) -> Play:
+    """Run a series whose runs end as given, and whose only figure is their number of workers."""
+
+    def series(endings: list[Any], *flags: str) -> tuple[pytest.RunResult, dict[str, Any]]:
+        def run(_drill: Scenario, workers: int, *_: object, **__: object) -> tuple[Run, Path]:
+            ending = endings.pop(0)
+            if not isinstance(ending, str):
+                raise ending
+            readings = (Reading("fault", "workers", workers),)
+            return Run("one", "", ending, "why", "", 1, {}, "", "", readings=readings), Path("run")
+
+        monkeypatch.setattr(fakes, "cluster", lambda drill: drill.needs["workers"])
+        monkeypatch.setattr(runner, "run", run)
+        monkeypatch.setattr(runner, "runs", lambda: pytester.path)
+        write(pytester, scenarios__a=drills(one="a title"))
+        result = pytester.runpytest("-s", "-p", "kubedrill.cli.drill_series", *flags, no_reraise_ctrlc=True)
+        return result, json.loads(next(pytester.path.glob("*/comparison.json")).read_text())
+
+    return series
+
+
+def test_variants_take_turns_and_one_cluster_runs_at_a_time(play: Play, fakes: Fakes) -> None:
+    result, saved = play(["passed"] * 8, "--drill-compare=workers=2,3", "--drill-repeat=4")
+    assert [run["figures"]["fault: workers"] for run in saved["runs"]] == [2, 3, 3, 2, 2, 3, 3, 2]
+    assert fakes.closed == 5
+    result.stdout.fnmatch_lines(["run 1 of 8, workers=2; about * minutes left", "2 is better than 3 in 1 figure"])
+
+
+@pytest.mark.parametrize(
+    ("ending", "verdict", "status"),
+    [
+        ("passed", "passed", 0),
+        ("inconclusive", "inconclusive", 3),
+        ("failed", "failed", 1),
+        (IndexError(), "failed", 1),
+    ],
+)
+def test_every_run_counts(play: Play, ending: object, verdict: str, status: int) -> None:
+    result, saved = play([ending, "passed"], "--drill-repeat=2")
+    assert [run["verdict"] for run in saved["runs"]] == [verdict, "passed"]
+    assert result.ret == status
+
+
+def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
+    result, saved = play(["failed", KeyboardInterrupt()], "--drill-repeat=5")
+    assert (len(saved["runs"]), fakes.closed) == (1, 1)
+    result.stdout.fnmatch_lines(["stopped after 1 of 5 runs", "runs*1 failed*"])
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        ({"repeat": "0"}, "from 1 to 100"),
+        ({"repeat": ""}, "from 1 to 100"),
+        ({"repeat": "2", "everything": True}, "one drill"),
+        ({"compare": "workers=2"}, "2 to 6 values"),
+        ({"compare": "endpoint=kubeadm,"}, "2 to 6 values"),
+        ({"compare": "endpoint=kubeadm,kubadm"}, "kubadm"),
+        ({"compare": "wrokers=2,3"}, "unknown key"),
+        ({"compare": "workers=2,1"}, "needs workers 2 or more"),
+        ({"compare": "workers=2,3", "name": "mine"}, "leave out --name"),
+        ({"compare": "control-planes=3,5", "settings": ["controlPlanes=3"]}, "both set and compared"),
+    ],
+)
+def test_a_mistake_is_refused_before_the_first_run(
+    given: dict[str, Any], said: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(command.shell, "interactive", lambda _: 0)
+    with pytest.raises(InvalidSpec, match=said):
+        command.scenario(Console(), ["ha-failover"], **{"everything": False, "name": "", "flags": {}, **given})
+
+
+def test_a_flag_joins_those_of_the_drill_and_is_never_ignored() -> None:
+    given = settings.parse(["extraArgs.etcd.election-timeout=5000", "extraArgs.scheduler.v=2"])
+    needs = {"extraArgs": {"etcd": {"election-timeout": "2000", "log-level": "warn"}}}
+    assert Scenario("a", "", "", print, needs).conflicts(given)
+    lenient = Scenario("a", "", "", print, needs, prefers=("extraArgs",))
+    assert not lenient.conflicts(given)
+    assert lenient.within(given).needs["extraArgs"] == {
+        "etcd": {"election-timeout": "5000", "log-level": "warn"},
+        "scheduler": {"v": "2"},
+    }
+
+
+def test_pauses_follow_from_the_seed_and_cover_the_slowest_check(tmp_path: Path) -> None:
+    endpoint = SimpleNamespace(swapped=layout.arrange(directory.read(variant("slow-checks", tmp_path))))
+
+    def list_pauses(seed: int | None) -> list[float]:
+        pauses: list[float] = []
+        moments = Moments(pauses.append, endpoint)
+        if seed is not None:
+            moments.seed(seed)
+        for _ in range(200):
+            moments.pause()
+        return pauses
+
+    assert list_pauses(None) == []
+    assert list_pauses(1) == list_pauses(1) != list_pauses(2)
+    assert {int(pause) for pause in list_pauses(1)} == set(range(15))
