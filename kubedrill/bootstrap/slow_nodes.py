@@ -93,11 +93,13 @@ def grace(slow: float) -> dict[str, str]:
 
 
 def kubelet(slow: float) -> dict[str, Any]:
-    """Return fields of the kubelet's configuration. As with the grace period, leases of nodes last longer."""
+    """Return fields of the kubelet's configuration.
+
+    Heartbeats keep their interval: a drill or a user may set a short grace period.
+    """
     if slow == 1:
         return {}
     return {
-        "nodeLeaseDurationSeconds": min(120, round(40 * slow)),
         "runtimeRequestTimeout": "15m0s",
         # Nothing is evicted here, so nobody needs the disk usage of each container every ten seconds.
         "localStorageCapacityIsolation": False,

@@ -113,7 +113,7 @@ def test_a_slow_single_control_plane() -> None:
     assert "leader-elect-retry-period" not in manager
     assert manager["node-monitor-grace-period"] == "180s"
     assert arguments(cluster["scheduler"])["leader-elect"] == "false"
-    assert found["KubeletConfiguration"]["nodeLeaseDurationSeconds"] == 120
+    assert "nodeLeaseDurationSeconds" not in found["KubeletConfiguration"], "drills shorten the grace period"
 
 
 def test_several_slow_control_planes() -> None:
