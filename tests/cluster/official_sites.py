@@ -157,7 +157,7 @@ def _write_runc(root: Path, collected: bytes) -> None:
     with tarfile.open(fileobj=io.BytesIO(collected)) as tar:
         (member,) = [entry for entry in tar if entry.isfile() and entry.name.endswith("/runc")]
         member.name = f"runc.{facts.architecture()}"
-        tar.extract(member, folder, filter="data")
+        (folder / member.name).write_bytes(tar.extractfile(member).read())
     lines = f"{'0' * 64}  runc.s390x\n" + _checksum_line(folder / member.name)
     (folder / "runc.sha256sum").write_text(_SIGNED.format(lines))
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 import sys
 import sysconfig
-import tarfile
 import tempfile
 import tomllib
 from collections.abc import Iterator
@@ -100,8 +99,7 @@ def test_pytest_collects_its_drills(environment: Path, shipped: Path) -> None:
 
 def test_drills_of_a_released_version_are_collected(environment: Path, tmp_path: Path) -> None:
     """Unchanged, in a folder of their own: they import modules that have moved."""
-    with tarfile.open(RELEASED) as archive:
-        archive.extractall(tmp_path, filter="data")
+    shell.run(["tar", "--extract", "--no-same-owner", "--file", str(RELEASED)], cwd=tmp_path)
     pytest_here = [
         str(environment / "bin" / "python"),
         "-m",
@@ -118,8 +116,7 @@ def test_drills_of_a_released_version_are_collected(environment: Path, tmp_path:
 
 def test_drills_of_a_released_version_run_beside_its_own(environment: Path, tmp_path: Path) -> None:
     """Their files have the same names. Without a container engine, a drill begins and finds no cluster."""
-    with tarfile.open(RELEASED) as archive:
-        archive.extractall(tmp_path, filter="data")
+    shell.run(["tar", "--extract", "--no-same-owner", "--file", str(RELEASED)], cwd=tmp_path)
     nothing = {"DOCKER_HOST": f"unix://{tmp_path}/none", "XDG_STATE_HOME": str(tmp_path)}
     argv = [str(environment / "bin" / "kubedrill"), "scenario", "hello", "--name", "nowhere"]
     result = shell.run(argv, cwd=tmp_path, env=nothing, check=False, timeout=120)

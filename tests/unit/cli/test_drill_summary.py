@@ -48,7 +48,7 @@ class Pool:
         self.console.line("clusters are taken down")
 
 
-def run(drill, cluster, console, *, slow, watching):
+def run(drill, cluster, console, *, slow, watching, summary):
     if drill.title == "ctrl-c":
         raise KeyboardInterrupt
     if drill.title == "bug":

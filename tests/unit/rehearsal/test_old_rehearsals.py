@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,7 @@ from kubedrill.rehearsal.report import again
 from kubedrill.results import failures, sentences
 from kubedrill.results import run as runs
 from kubedrill.results.run import Sample
-from kubedrill.system import paths
+from kubedrill.system import paths, shell
 from rehearsed import CART
 
 ARCHIVE = paths.repository() / "tests" / "data" / "rehearsal-e8bfc682.tar.gz"
@@ -19,8 +18,7 @@ ARCHIVE = paths.repository() / "tests" / "data" / "rehearsal-e8bfc682.tar.gz"
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(tmp_path, filter="data")
+    shell.run(["tar", "--extract", "--no-same-owner", "--file", str(ARCHIVE)], cwd=tmp_path)
     return tmp_path
 
 
