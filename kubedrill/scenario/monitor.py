@@ -181,8 +181,9 @@ class Monitor:
             # A lane with kept connections or slow requests sends fewer of them, and costs little.
             intervals = [pod_lane.lane.interval for pod_lane in self._pod_lanes()]
             lanes = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
-        self._wanted = every * slow
-        self._interval = max(interval(self._work(cost), lanes, free.cores), self._wanted)
+        # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear that.
+        self._wanted = every * (slow / speed.patience(slow))
+        self._interval = max(interval(self._work(cost), lanes, free.cores), every * slow)
         probes = "is 1 probe" if lanes == 1 else f"are {lanes} probes"
         but = f" (the Service: {self._wanted:g} s)" if self._hello_interval() < self._interval else ""
         return (

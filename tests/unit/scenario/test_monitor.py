@@ -223,12 +223,13 @@ def test_a_lane_that_is_never_answered_ends_a_run_before_it_begins(
     assert monitor.names() == []
 
 
+@pytest.mark.parametrize(("slow", "others"), [(1, 0.5), (6, 0.6)])
 def test_a_busy_host_does_not_thin_out_requests_that_fail_by_chance(
-    monitor: Monitor, monkeypatch: pytest.MonkeyPatch
+    monitor: Monitor, monkeypatch: pytest.MonkeyPatch, slow: float, others: float
 ) -> None:
     monkeypatch.setattr(module, "come_to_rest", lambda *_: Free(0, True))
-    monitor.dense = True
-    assert monitor.start("worker-1").startswith("every 0.5 s (the Service: 0.1 s): ")
+    monitor.dense, monitor._cluster.slow = True, slow
+    assert monitor.start("worker-1").startswith(f"every {others} s (the Service: 0.1 s): ")
     monitor.stop()
     assert [lane.name for lane in monitor.lanes() if lane.interval == 0.1] == ["service", "pod-service"]
 
