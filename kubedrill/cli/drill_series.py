@@ -78,6 +78,9 @@ class SeriesSummary(Summary):
     def _record(self, item: pytest.Item, line: Line) -> None:
         assert isinstance(item, DrillItem)
         number = len(self._attempts)
+        if not number and not item.ended and line.verdict == "inconclusive":
+            item.session.shouldfail = "the first run did not begin"
+            return
         attempt = Attempt(self._turns[number].name, line.verdict, line.reason)
         attempt = replace(attempt, seed=self._seeds[number], seconds=round(line.with_cluster, 1))
         if item.ended:
@@ -102,7 +105,7 @@ class SeriesSummary(Summary):
             return
         columns, rows = wording.tabulate(ranked)
         console.table(list(map(printable, columns)), [list(map(printable, row)) for row in rows])
-        for text in (wording.LEGEND, "", *wording.conclude(ranked)):
+        for text in (wording.explain_table(ranked), "", *wording.conclude(ranked)):
             console.line(printable(text))
         console.line(f"page: {self._directory / page.PAGE}")
         console.line(f"JSON: {self._directory / page.JSON}")

@@ -81,5 +81,6 @@ def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpo
         if key == ENDPOINT:
             variants.append(Variant(name, tuple(settings), value))
         else:
+            cluster_settings.parse([*settings, f"{key}={value}"])
             variants.append(Variant(name, (*settings, f"{key}={value}"), endpoint))
     return Series(key, tuple(variants), int(runs))

@@ -10,7 +10,7 @@ from kubedrill.comparison.ranking import Ranking
 from kubedrill.report.formatting import count
 from kubedrill.results import readings
 
-LEGEND = (
+_LEGEND = (
     "median (range); never: requests failed until the fault was undone; figures that were 0 in every run are left out"
 )
 
@@ -19,6 +19,13 @@ def list_shown(ranking: Ranking) -> list[Quantity]:
     """Return the quantities that were not 0 in every run."""
     rows = ranking.figures.items()
     return [quantity for quantity, row in rows if any(figure.high for figure in row.values())]
+
+
+def explain_table(ranking: Ranking) -> str:
+    """Return how to read the figures, or why there are none."""
+    if list_shown(ranking):
+        return _LEGEND
+    return "each figure was 0 in every run" if ranking.figures else "no run has measured anything"
 
 
 def tabulate(ranking: Ranking) -> tuple[list[str], list[list[str]]]:

@@ -71,6 +71,12 @@ def test_every_run_counts(play: Play, ending: object, verdict: str, status: int)
     assert result.ret == status
 
 
+def test_a_cluster_that_cannot_be_used_is_refused_once(pytester: pytest.Pytester, fakes: Fakes) -> None:
+    write(pytester, scenarios__a=drills(one="no cluster"))
+    result = pytester.runpytest("-s", "-p", "kubedrill.cli.drill_series", "--drill-repeat=3")
+    assert (result.ret, str(result.stdout).count("cannot be used")) == (3, 1)
+
+
 def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
     result, saved = play(["failed", KeyboardInterrupt()], "--drill-repeat=5")
     assert (len(saved["runs"]), fakes.closed) == (1, 1)
@@ -86,7 +92,7 @@ def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
         ({"compare": "workers=2"}, "2 to 6 values"),
         ({"compare": "endpoint=kubeadm,"}, "2 to 6 values"),
         ({"compare": "endpoint=kubeadm,kubadm"}, "kubadm"),
-        ({"compare": "wrokers=2,3"}, "unknown key"),
+        ({"compare": "wrokers=2,3", "name": "mine"}, "unknown key"),
         ({"compare": "workers=2,1"}, "needs workers 2 or more"),
         ({"compare": "workers=2,3", "name": "mine"}, "leave out --name"),
         ({"compare": "control-planes=3,5", "settings": ["controlPlanes=3"]}, "both set and compared"),
