@@ -69,13 +69,14 @@ def _swapped(lab: Lab, setup: SetUp) -> Iterator[None]:
     swap = install.SwapEndpoint(cluster, arranged, archive)
     endpoint.swapped = arranged
     lab.fact("API endpoint", setup.name)
-    with contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as afterwards, contextlib.ExitStack() as stack:
         with live_line.running("the set-up to serve the API"):
             stack.enter_context(inject(swap, cluster, Journal.of(cluster.spec.name)))
             for remark in sorted(swap.remarks):
                 lab.note(remark)
             _await_service(lab)
             _restart_clients(lab)
+        afterwards.callback(_restart_unready_kubelets, lab)
         lab.from_now()
         try:
             yield
@@ -122,6 +123,14 @@ def _restart_clients(lab: Lab) -> None:
 
     what = "every kube-proxy to read its Services"
     lab.expect_quietly(list_behind, lambda bad: (not bad, ", ".join(bad)), within=90, what=what, every=2)
+
+
+def _restart_unready_kubelets(lab: Lab) -> None:
+    """After a long outage, a kubelet's watch may pause for a minute before it sees that it is NotReady."""
+    with contextlib.suppress(KubedrillError):  # the check of the cluster's health follows
+        for node in lab.read(lab.api.nodes, within=10):
+            if not node.ready:
+                lab.node(node.name).run(["systemctl", "restart", "kubelet"], timeout=60)
 
 
 def _has_synced(node: Node) -> bool:
