@@ -125,6 +125,8 @@ def own_engine(*, pid_file: Path | None = None, systemd: bool | None = None) -> 
             evidence=[f"{file}: {pid or 'no process'}", f"DOCKER_HOST={os.environ.get('DOCKER_HOST', '')}"],
             todo=["if this machine has no systemd: stop that daemon, unset DOCKER_HOST, and run: invoke setup"],
         )
+    if not facts.is_root():
+        raise MissingPrerequisite("only root may stop Docker", todo=["run the command as root"])
     return pid
 
 

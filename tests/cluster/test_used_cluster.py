@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import used_cluster
-from drilling import DRILLS, drilled, passes
+from drilling import DRILLS, drilled, function, passes
 from used_cluster import API, AUDITED, belongings
 
 from kubedrill.addons import manager
@@ -93,5 +93,10 @@ def test_the_drill_passes(used: Cluster, console: Console, name: str) -> None:
     if name == "addon-manager":  # the drill leaves this image on the nodes
         manager.bring_image(used, console.say)
     before = belongings(used)
-    passes(used, console, name)
+    if name == "cold-restart-engine" and (why := function(name).__globals__["why_not"](used)):
+        run = drilled(used, console, DRILLS[name])
+        assert (run.verdict, run.faults) == ("inconclusive", ())
+        assert why in run.reason
+    else:
+        passes(used, console, name)
     assert belongings(used) == before

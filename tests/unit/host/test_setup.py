@@ -348,6 +348,10 @@ def test_a_dockerd_is_told_to_end_and_waited_for(tmp_path: Path, monkeypatch: py
     monkeypatch.delenv("DOCKER_HOST", raising=False)
     monkeypatch.setattr(os, "kill", lambda pid, number: sent.append((pid, number)))
     monkeypatch.setattr(facts, "process_name", lambda pid: None if sent and ends else "dockerd")
+    monkeypatch.setattr(facts, "is_root", lambda: False)
+    with pytest.raises(MissingPrerequisite, match="only root"):
+        dockerd.stop_engine(pid_file=file, systemd=False, within=0.05)
+    monkeypatch.setattr(facts, "is_root", lambda: True)
     if ends:
         dockerd.stop_engine(pid_file=file, systemd=False, within=1)
     else:
