@@ -29,7 +29,6 @@ VARIANTS = {
     "small-weight": ("kubeadm", [*_QUICK, _GAP]),
     "large-weight": ("kubeadm", [*_QUICK, _GAP, ("**/keepalived.conf", "weight -2", "weight -60")]),
     "deaf-peers": ("kubeadm", [*_QUICK, ("first/*", "router_id 51", "router_id 52")]),
-    "quick-nginx": ("kubespray", [("*.conf", "connect_timeout 1s", "connect_timeout 500ms")]),
     "typo-haproxy": ("kubeadm", [("*.cfg", "retries", "retrys")]),
     "typo-keepalived": ("kubeadm", [("first/*", "priority", "prority")]),
     "typo-nginx": ("kubespray", [("*.conf", "least_conn", "least_con")]),
