@@ -95,10 +95,14 @@ def _last_resort(control_planes: Mapping[str, str]) -> str:
 
     /readyz fails if etcd takes 2 s, so a slow etcd fails it on all servers at once. They still
     serve, slowly. This check leaves etcd out, and still excludes servers that start or stop.
+
+    Once a server is ready, its second entry closes all connections that were made here. They would
+    otherwise stay open when their server loses etcd.
     """
     lines = [
         "backend last-resort",
         "balance roundrobin",
+        "option allbackups",
         "timeout connect 2s",  # it also limits a check's handshake with an overloaded server
         "option httpchk",
         "http-check send meth GET uri /readyz?exclude=etcd&exclude=etcd-readiness",
@@ -107,7 +111,9 @@ def _last_resort(control_planes: Mapping[str, str]) -> str:
         "default-server observe layer4 error-limit 1 on-error sudden-death",
     ]
     for name, address in control_planes.items():
-        lines.append(f"server {name} {address}:{API_PORT} check check-ssl verify none")
+        lines.append(f"server {name} {address}:{API_PORT} check check-ssl verify none backup")
+        ready = f"track control-planes/{name} on-marked-up shutdown-backup-sessions"
+        lines.append(f"server {name}:ready {address}:{API_PORT} {ready}")
     return "\n    ".join(lines)
 
 

@@ -72,7 +72,10 @@ class Limit:
             raise InvalidSpec(
                 f"there is no probe '{shown(name)}'{nearest(shown(name), known)}",
                 evidence=[f"probes: {', '.join(known)}"],
-                todo=["begin the limit with one of these", "to sample a service of yours: --service shop/cart:8080/ready"],
+                todo=[
+                    "begin the limit with one of these",
+                    "to sample a service of yours: --service shop/cart:8080/ready",
+                ],
             )
         return cls(own[0] if own else LANES[name], duration(seconds.strip()))
 
