@@ -97,11 +97,14 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         fault: Fault = lab.endpoint.seal(Partition(leader, tuple(others), direction))
         lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
         with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
+            began = lab.now()
             tried += _while_cut(lab, leader, others, asked, direction)
             # One long cut is enough to see watches resume without the help of a repair. The others must stay
             # short: after a cut of 27 s, TCP repeats etcd's data only at 53 s, and watches are deaf until then.
             if not cuts:
                 controllers.await_resumed(predicted=WATCHES_END)
+                # Watches may resume early, before new connections from pods have recovered.
+                lab.hold(max(0, round(began + WATCHES_END - lab.now())))
                 recovery.await_requests(lab)
         cuts.append((words, lab.span()))
         _whole(lab)
