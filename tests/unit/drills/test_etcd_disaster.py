@@ -193,6 +193,9 @@ class TestRestore:
         (node.root / "healthy").unlink()
         return node
 
+    def test_heal_restores_with_a_higher_revision(self, cluster: Cluster) -> None:
+        assert restore(cluster, ONE, (TWO, THREE), bump=True)[0] in plan(cluster, QUORUM).undo
+
     def test_it_becomes_a_cluster_of_its_own(self, lost: Node, cluster: Cluster) -> None:
         command = restore(cluster, ONE, (TWO, THREE))[0]
         assert lost.do(command) == [0]

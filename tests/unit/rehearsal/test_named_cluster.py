@@ -1,0 +1,34 @@
+"""A rehearsal leaves the Helm releases and the API server of a named cluster as they were."""
+
+from __future__ import annotations
+
+import contextlib
+from unittest.mock import MagicMock
+
+import pytest
+from kubedrill.rehearsal.install import adjustments, admission, applier
+from kubedrill.scenario.run_verdict import Inconclusive
+
+
+def test_a_release_of_the_same_name_is_a_conflict(monkeypatch: pytest.MonkeyPatch) -> None:
+    lab, plan, helm = MagicMock(read=lambda read: read()), MagicMock(), MagicMock(namespace="shop")
+    plan.settings.timeout, helm.name = "1m", "cart"
+    lab.api.items.return_value = [{"metadata": {"name": "sh.helm.release.v1.cart.v17"}}]
+    monkeypatch.setattr(applier, "_find_existing", lambda *_: set())
+    installer = applier.Applier(lab, MagicMock(borrowed=True), MagicMock(), plan, stays=True)
+    with pytest.raises(Inconclusive, match=r"Helm release .*cart"):
+        installer._reserve([], [], [], helm)
+
+
+def test_the_api_server_loses_its_admission_flags(monkeypatch: pytest.MonkeyPatch) -> None:
+    lab, journalled = MagicMock(), MagicMock()
+    lab.cluster.spec.version.return_value = "v1.34.3"
+    monkeypatch.setattr(adjustments, "journalled", journalled)
+    monkeypatch.setattr(adjustments, "add_objects", lambda *_: contextlib.nullcontext())
+    monkeypatch.setattr(admission, "perform", MagicMock())
+    with admission.adapting(
+        lab, MagicMock(borrowed=True), {}, admission.Scope([], ()), stays=False
+    ):
+        assert "--feature-gates=MutatingAdmissionPolicy=true" in journalled.call_args.args[1].flags
+        journalled.return_value.__exit__.assert_not_called()
+    journalled.return_value.__exit__.assert_called_once()
