@@ -85,10 +85,11 @@ from kubedrill.scenario import bystanders, recovery, scenario, workload
 from kubedrill.scenario.containers import Container, containers
 from kubedrill.scenario.controller_probes import ControllerProbes
 from kubedrill.scenario.controllers import dns_placement
-from kubedrill.scenario.controllers.controller_check import ControllerCheck, check_controllers, is_users
+from kubedrill.scenario.controllers.controller_check import ControllerCheck, check_controllers
 from kubedrill.scenario.controllers.demands import Reaction
 from kubedrill.scenario.controllers.leaders import Leader, Leaders
 from kubedrill.scenario.controllers.watches import Interruption
+from kubedrill.scenario.controllers.workloads import is_users
 from kubedrill.scenario.disk_check import DiskCheck
 from kubedrill.scenario.failover_check import FailoverCheck
 from kubedrill.scenario.lab import Lab, names

@@ -17,5 +17,5 @@ def control_plane_lost(lab: Lab, *, seconds: float = 60) -> None:
             dead = lab.now()
             lab.hold(seconds)
         recovery.await_api(lab, within=180, predicted=10)
-        controllers.await_recovery(Interruption(since=dead, zero=lab.now()))
+        controllers.await_recovery(Interruption(since=dead, zero=lab.now(), is_silent=True))
         controllers.require_recovery()

@@ -14,5 +14,5 @@ def silent_connections(lab: Lab) -> None:
     with check_controllers(lab) as controllers:
         with lab.fault(SilenceConnections(tuple(names(lab.control_planes()))), role="runs an API server"):
             # The undo would let the old connections speak again, so everything must work before it.
-            controllers.await_recovery(Interruption(since=lab.now(), zero=lab.now()))
+            controllers.await_recovery(Interruption(since=lab.now(), zero=lab.now(), is_silent=True))
         controllers.require_recovery()

@@ -6,7 +6,7 @@ import contextlib
 import shlex
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
@@ -31,7 +31,7 @@ from kubedrill.kube import checks, client, network
 from kubedrill.kube.client import Kube
 from kubedrill.kube.missing_pods import MissingPods
 from kubedrill.providers import speed
-from kubedrill.providers.base import Node, Provider
+from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY, has_file
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Reporter
@@ -75,6 +75,7 @@ class BringUp:
         once_serving: gets the first control plane of a new cluster as soon as its API serves. It runs beside the joins.
         reset: nodes that exist, and must join again after a `kubeadm reset`.
         suspect: returns a reason, known from elsewhere, why the cluster does not become ready.
+        plane_files: each control plane gets them before kubeadm runs.
     """
 
     spec: ClusterSpec
@@ -89,6 +90,7 @@ class BringUp:
     once_serving: Callable[[Node], None] = lambda _: None
     reset: dict[str, Node] = field(default_factory=dict)
     suspect: Callable[[], KubedrillError | None] = lambda: None
+    plane_files: Sequence[File] = ()
 
     def __post_init__(self) -> None:
         self._keys = kubeadm_config.new_secrets()
@@ -311,7 +313,10 @@ class BringUp:
                 self._up.wait(
                     after.is_set, lambda yes: (yes, "still waiting"), within=KUBEADM, every=0.05, what="its turn"
                 )
-            return self._node(key)
+            made = self._node(key)
+            if self.plane_files and made.role == "control-plane":
+                made.write(self.plane_files)
+            return made
 
         nodes = {key: pool.submit(node, key) for key in keys}
         self._making += nodes.values()

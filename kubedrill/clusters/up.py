@@ -29,7 +29,7 @@ from kubedrill.images.bundle import Bundle
 from kubedrill.kube import network
 from kubedrill.kube.client import Kube
 from kubedrill.providers import record
-from kubedrill.providers.base import NetworkSpec, Node, Provider, ProviderHooks
+from kubedrill.providers.base import File, NetworkSpec, Node, Provider, ProviderHooks
 from kubedrill.providers.record import Endpoint, Task
 from kubedrill.system import paths, system_errors
 from kubedrill.system.locks import in_turn, only_one
@@ -51,6 +51,7 @@ def up(
     delete_data: bool = False,
     manifests: Sequence[Manifest] = (),
     once_serving: Callable[[Node], None] | None = None,
+    plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
 ) -> Cluster:
     """Create or repair a cluster, and wait until all nodes are Ready and flannel and CoreDNS work.
 
@@ -61,6 +62,7 @@ def up(
         delete_data: create nodes that have not joined again, even if volumes are on their disks.
         manifests: the user's, to apply as soon as the API serves.
         once_serving: gets the only control plane of a new cluster then, in place of the manifests.
+        plane_files: returns files that each control plane gets before kubeadm runs, such as patches.
 
     Raises:
         DataInTheWay: users have data on such a node, and nothing was deleted.
@@ -89,6 +91,7 @@ def up(
             delete_data=delete_data,
             manifests=manifests,
             once_serving=once_serving,
+            plane_files=plane_files,
             left=left,
         )
 
@@ -116,6 +119,7 @@ def finish(
     delete_data: bool = False,
     manifests: Sequence[Manifest] = (),
     once_serving: Callable[[Node], None] | None = None,
+    plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
     left: Hopeless | None = None,
 ) -> Cluster:
     """Do the work of `up`. The caller must hold the cluster's lock (`only_one`).
@@ -142,6 +146,7 @@ def finish(
         then_restore = _wake(place, cluster, existing, reset, console, left) if existing else None
         steps = bring_up(place, cluster, images, console, existing)
         steps.reset = reset
+        steps.plane_files = plane_files(spec) if plane_files else ()
         steps.suspect = fault_journals.suspect(left, cluster.limit(_SUSPECTED))
         if spec.control_planes == 1:  # further ones join without their taint
             steps.once_serving = once_serving or theirs.apply_early

@@ -17,7 +17,7 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.host.cpu import CpuTime
 from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.results import old_rehearsals
-from kubedrill.results.run import Cause, Cell, Verdict
+from kubedrill.results.run import Cause, Cell, Requirement, Verdict
 from kubedrill.scenario.run_verdict import Ending
 
 FILE = "rehearsal.json"
@@ -329,6 +329,7 @@ class RunOutcome:
     by_cells: bool = False
     left_out: Mapping[str, str] = field(default_factory=dict)
     by_requirements: bool = False
+    controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

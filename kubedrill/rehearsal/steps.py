@@ -5,7 +5,7 @@ Each step has a package of its name, and hands values to the next.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -34,34 +34,45 @@ def rehearse(
     name: str,
     keep: bool,
     out: Path | None,
+    show: Callable[[RehearsalResult], None] = lambda _: None,
 ) -> RehearsalResult:
-    """Rehearse on the cluster of that name, or on a new one, which `keep` leaves running."""
+    """Rehearse on the cluster of that name, or on a new one, which `keep` leaves running.
+
+    Args:
+        show: gets the result before the cluster is removed.
+    """
     plan = rehearsal_plan.read(settings, drills)  # 1. plan
-    with result_files.reserve(out):
-        with prepare_site(plan, console, name=name, keep=keep) as site:
-            twice = settings.with_fixes and plan.manifests.has_fixes
-            result = _rehearse_once(plan, site, is_last=not twice)
-            fixed = None
-            if twice and result.run.cells:
-                console.say("the same events again, with the fixes")
-                fixed = _rehearse_once(plan.with_fixes(), site, is_last=True)
+    with result_files.reserve(out), prepare_site(plan, console, name=name, keep=keep) as site:
+        twice = settings.with_fixes and plan.manifests.has_fixes
+        result = _rehearse_once(plan, site, is_last=not twice)
+        fixed = None
+        if twice and result.run.cells:
+            console.say("the same events again, with the fixes")
+            fixed = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))
-        return result_files.finish(plan, result, fixed, out)
+        result = result_files.finish(plan, result, fixed, out)
+        show(result)
+    return result
 
 
 def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> RehearsalResult:
     """Run the release, the other events, and each drill. Return the first, with all cells."""
     results = []
     remarks = []
-    for number, (part, drill) in enumerate(plan.runs, 1):
-        stays = is_last and number == len(plan.runs) and not site.borrowed
-        result = _run(part, site, drill, stays=stays)
+    kept = None
+    for number, (part, drill) in enumerate(plan.runs):
+        rest = [later for _, later in plan.runs[number:]]
+        # With a restart of the API server between them, a drill would miss the first watches.
+        is_shared = site.is_audited and all(later and later.controllers for later in rest)
+        stays = is_last and not site.borrowed and (is_shared or len(rest) == 1)
+        result, installed = _run(part, site, drill, kept, stays=stays, is_last=len(rest) == 1)
+        kept = installation.keep(installed, result.run) if stays and installed else None
         # A pull request that repairs the application must be able to pass.
         if result.old_version_failed and not plan.settings.event:
             remarks.append(notes.bare(result.run))
             continue
         results.append(result)
-        if part is plan and drill is None and not result.run.cells:
+        if (part is plan and drill is None and not result.run.cells) or (stays and not kept):
             break  # the application does not even start
     first, *later = results
     first = replace(first, run=notes.add_notes(first.run, remarks))
@@ -73,10 +84,17 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
 
 
 def _run(
-    plan: RehearsalPlan, site: Site, drill: Scenario | None, *, stays: bool
-) -> RehearsalResult:
+    plan: RehearsalPlan,
+    site: Site,
+    drill: Scenario | None,
+    kept: installation.Installed | None,
+    *,
+    stays: bool,
+    is_last: bool,
+) -> tuple[RehearsalResult, installation.Installed | None]:
     """Run the events, or one drill. If `stays`, the application is not removed afterwards."""
     played = Played()
+    installed = None
     more_samples: player.MoreSamples = {}
     old_version_failed = False
 
@@ -89,10 +107,10 @@ def _run(
             raise
 
     def install_and_play(lab: Lab) -> None:
-        nonlocal plan, played, more_samples
+        nonlocal plan, installed, played, more_samples
         with (
-            player.prepare_drill(lab, plan.settings, drill),
-            installation.install(lab, plan, site, stays=stays) as installed,  # 2. install
+            player.prepare_drill(lab, plan, drill, borrowed=site.borrowed),
+            installation.install(lab, plan, site, kept, stays=stays) as installed,  # 2. install
         ):
             plan = installed.plan
             played, more_samples = player.play(lab, installed, drill)  # 3. play
@@ -100,7 +118,7 @@ def _run(
                 adjustments.begin_clean_up(lab)
 
     scenario = player.as_drill(body, drill)
-    parts = player.runner_parts(drill, cluster_goes=stays and not site.kept)
+    parts = player.runner_parts(drill, cluster_goes=stays and is_last and not site.kept)
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
         measured = player.add_samples(measured, more_samples)
         evidence = Evidence(
@@ -108,4 +126,4 @@ def _run(
         )
         run = verdict.judge(measured.run, measured.samples, evidence)  # 4. judge
         result = result_files.keep(measured, run, evidence, site.console)  # 5. report
-    return replace(result, old_version_failed=old_version_failed)
+    return replace(result, old_version_failed=old_version_failed), installed

@@ -181,7 +181,7 @@ def markdown(run: Run) -> str:
     """Return the result for a pull request or a job's summary."""
     first = sentences.verdict(run)
     parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", plain(first), ""]
-    for columns, rows in controllers.list_tables(run.requirements):
+    for columns, rows in controllers.list_tables(run):
         parts += [f"| {' | '.join(columns)} |", "|---" * len(columns) + "|"]
         parts += [*(f"| {' | '.join(map(plain, row))} |" for row in rows), ""]
     parts += _markdown(run.cells)

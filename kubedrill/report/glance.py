@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from kubedrill.report import figures
 from kubedrill.report.formatting import count, milliseconds
 from kubedrill.results import controllers
+from kubedrill.results.cell_sentences import SHALLOW
 from kubedrill.results.old_requirements import read_found
 from kubedrill.results.requirement_sentences import allowed, outage, seconds, subject, when
 from kubedrill.results.rulings import RECOVERY_TIME
@@ -67,7 +68,7 @@ def first_figures(run: Run) -> list[Figure]:
     else:
         others = [*others, *_requirements(run)][-2:]
         spare = []
-    return [*outages[: MOST - len(others)], *others, *spare, _duration(run)][:MOST]
+    return [*_of_controllers(run), *outages[: MOST - len(others)], *others, *spare, _duration(run)][:MOST]
 
 
 def intended_outages(run: Run) -> list[Intended]:
@@ -241,8 +242,11 @@ def _duration(run: Run) -> Figure:
 
 
 def _of_rehearsal(run: Run) -> list[Figure]:
-    found = [*_of_controllers(run), *_checks(run.cells, "")]
-    measured = [cell for cell in run.cells if cell.requests and cell.state != "not measured"]
+    # A deaf operator's pod is ready, so its figures would read like a pass.
+    drills = controllers.group_by_drill(run)
+    others = [cell for cell in run.cells if not (cell.event in drills and _tells_nothing(cell))]
+    found = [*_of_controllers(run), *_checks(others, "")]
+    measured = [cell for cell in others if cell.requests and cell.state != "not measured"]
     if measured:
         worst = max(measured, key=lambda cell: (cell.downtime, cell.failed))
         found.append(_outage_of(worst))
@@ -252,9 +256,15 @@ def _of_rehearsal(run: Run) -> list[Figure]:
     return [*found, *_checks(run.with_fixes, "with the fixes")][:MOST]
 
 
+def _tells_nothing(cell: Cell) -> bool:
+    return cell.kind in SHALLOW and not cell.failed
+
+
 def _of_controllers(run: Run) -> list[Figure]:
-    words = {"met": "passed", "not met": "failed", "undecided": "undecided"}
-    states = [words[item.state] for item in run.requirements if controllers.read([item])]
+    states = []
+    for requirements in controllers.group_by_drill(run).values():
+        verdicts = controllers.list_verdicts(requirements)
+        states += [_JUDGED[state] for _, state in verdicts if state in _JUDGED]
     if not states:
         return []
     return [replace(_tally(states, "checks", bad="failed", good="passed"), subject="of controllers")]

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from xml.etree import ElementTree
 
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain
-from kubedrill.results.run import LaneFigures, Run, Step
+from kubedrill.results import controllers
+from kubedrill.results.run import CellState, LaneFigures, Run, Step
 from kubedrill.terminal.program_name import hinted
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
@@ -47,27 +48,32 @@ def xml(run: Run) -> bytes:
         unmet = [f"{item.state}: {item.text} (measured: {item.measured})" for item in run.requirements if not item.ok]
         problem.text = _clean("\n".join([run.reason, *unmet]))
     ElementTree.SubElement(case, "system-out").text = _clean("\n".join(map(_line, run.steps)))
-    _add_cells(suite, run)
+    for cell in run.cells:
+        _add_case(suite, (cell.service, cell.event), cell.state, ", ".join(cells.lines(cell)), cell.notes)
+    for drill, requirements in controllers.group_by_drill(run).items():
+        for item, state in controllers.list_verdicts(requirements):
+            kind = "controller" if isinstance(item, controllers.Unmeasured) else item.KIND
+            _add_case(suite, (item.name, f"{drill}: {kind}"), state, item.describe(), ())
     _add_left_out(suite, run)
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return document + b"\n"
 
 
-def _add_cells(suite: ElementTree.Element, run: Run) -> None:
-    """Add a test case for each cell of a rehearsal."""
+def _add_case(
+    suite: ElementTree.Element, names: tuple[str, str], state: CellState, said: str, notes: Sequence[str]
+) -> None:
+    """Add the test case of a cell or of a controller. `names` are those of its class and its own."""
     elements = {"failed": "failure", "undecided": "error", "not hit": "skipped", "not played": "skipped"}
     elements["not measured"] = "skipped"
-    for cell in run.cells:
-        case = ElementTree.SubElement(suite, "testcase", classname=_clean(cell.service), name=_clean(cell.event))
-        said, element = _clean(", ".join(cells.lines(cell))), elements.get(cell.state)
-        if element:
-            ElementTree.SubElement(case, element, message=said).text = _clean("\n".join(cell.notes))
-        else:
-            ElementTree.SubElement(case, "system-out").text = said
-        for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
-            if count:
-                suite.set(count, str(int(suite.attrib[count]) + 1))
+    case = ElementTree.SubElement(suite, "testcase", classname=_clean(names[0]), name=_clean(names[1]))
+    if element := elements.get(state):
+        ElementTree.SubElement(case, element, message=_clean(said)).text = _clean("\n".join(notes))
+    else:
+        ElementTree.SubElement(case, "system-out").text = _clean(said)
+    for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
+        if count:
+            suite.set(count, str(int(suite.attrib[count]) + 1))
 
 
 def _add_left_out(suite: ElementTree.Element, run: Run) -> None:

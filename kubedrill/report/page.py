@@ -45,7 +45,7 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         badges={"met": "passed", "not met": "failed", "undecided": "inconclusive"},
         tables=_tables(run),
         drill_tables=[
-            *controllers.list_tables(run.requirements),
+            *controllers.list_tables(run),
             *failovers.list_tables(run),
             *readings.list_tables(run),
         ],

@@ -17,6 +17,8 @@ from kubedrill.results.run import Cell, Run
 # No container of a workload is killed or crashes.
 CONTAINERS = "containers"
 CHECK = "check"
+# The workload works again as a controller. The first note of its cell has the verdict.
+CONTROLLER = "controller"
 
 # The rows that are checks.
 VERIFY = "--verify"
@@ -133,6 +135,8 @@ def outage(cell: Cell) -> float:
 
 def _harm(cell: Cell) -> str:
     during = f"during {cell.event}"
+    if cell.missed == (CONTROLLER,):
+        return f"{during}, {cell.notes[0]}"
     if cell.kind == CHECK:
         what = f"after {cell.event}," if cell.service == VERIFY else f"the {cell.event} did not complete:"
         if cell.problem == "harmed":
@@ -158,7 +162,7 @@ def _harm(cell: Cell) -> str:
 def _limit(cell: Cell) -> str:
     """Return what a cell was allowed, in brackets after a space, in the unit of its `_harm`."""
     kind = main_limit(cell)
-    if cell.kind == CHECK or cell.missed == (CONTAINERS,):
+    if cell.kind == CHECK or cell.missed in ((CONTAINERS,), (CONTROLLER,)):
         return ""
     if not kind or cell.state == "no limit":  # reports of e010544 have no limits
         return "" if cell.state in ("failed", "undecided") else " (no limit was set)"

@@ -5,38 +5,44 @@ Each finding is stored as the `rule` of a requirement, so a report needs no key 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from typing import ClassVar
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import ClassVar, NamedTuple
 
 from pydantic import TypeAdapter
 
-from kubedrill.results.run import Requirement
+from kubedrill.results.controller_advice import RELIST, Symptom, find_remedy
+from kubedrill.results.run import CellState, Requirement, Run
 
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")
 REACTION_COLUMNS = ("reaction", "before the fault", "after it")
-_RELIST = (
-    "restore etcd with `etcdutl snapshot restore --bump-revision 1000000000 --mark-compacted`, "
-    "or restart every controller after a restore"
-)
-_ANY_CLIENT = (
-    "give each request a timeout in the client or HTTP/2 pings, and open a watch again after every end or error"
-)
-# By a pattern of the user agent.
-_REMEDIES = {
-    r"kopf/(0\.|1\.([0-9]|[1-3][0-9]|4[0-3])\.)": (
-        "upgrade kopf to 1.44.0 or later, or set settings.watching.client_timeout"
-    ),
-    r"kopf/": "lower settings.watching.inactivity_timeout, or set client_timeout there",
-    r"OpenAPI-Generator/.*/python": (
-        "pass _request_timeout=60 to Watch.stream and to every other call, and open the watch again in a loop"
-    ),
-    r"fabric8-kubernetes-client": "use an informer, and keep kubernetes.websocket.ping.interval on",
-    r"Kubernetes Java Client": "give the ApiClient's OkHttpClient a pingInterval or a readTimeout",
-    r"\S+ \(\w+/\w+\) kubernetes/": (
-        "use an informer of client-go 0.20 or later, and leave HTTP/2 and its health check on"
-    ),
+_UNMEASURED = "not measured"
+_MARKS = {"failed": ": FAIL", "undecided": ": UNDECIDED", "known": ": known"}
+
+
+class NoEvidence(StrEnum):
+    """Why a workload has no verdict."""
+
+    NO_REQUEST = "no-request"
+    FORBIDDEN = "forbidden"
+    LATE = "late"
+    RARE = "rare"
+    WAITING = "waiting"
+    ENDED = "ended"
+    NOT_FROZEN = "not-frozen"
+    LOST = "lost"
+
+
+_REASONS = {
+    NoEvidence.NO_REQUEST: "no watch or list with its pod's token",
+    NoEvidence.FORBIDDEN: "the API forbids its requests",
+    NoEvidence.LATE: "it began only after the fault",
+    NoEvidence.RARE: "it reads too rarely",
+    NoEvidence.WAITING: "its wait for one object shows no end",
+    NoEvidence.ENDED: "its pods have ended",
+    NoEvidence.NOT_FROZEN: "it holds no Lease",
+    NoEvidence.LOST: "it stopped at kubedrill's own restart",
 }
 
 
@@ -54,6 +60,8 @@ class DeafPod:
     kinds: tuple[str, ...]
     agent: str
     is_stale: bool = False
+    symptom: Symptom = Symptom.SILENT
+    selectors: str = ""
 
 
 @dataclass(frozen=True)
@@ -62,6 +70,9 @@ class ControllerRow:
 
     Args:
         after: until the last watch was open again; None if one never was.
+        polls: whether it has no watch, and is judged by its lists.
+        slow_agent: the user agent of the last watch, if that had to notice a silence.
+        known: what a baseline accepts beyond the limit.
     """
 
     KIND: ClassVar = "controller"
@@ -71,11 +82,14 @@ class ControllerRow:
     limit: float
     restarts: int = 0
     deaf: tuple[DeafPod, ...] = ()
+    polls: bool = False
+    slow_agent: str | None = None
+    known: float = 0
 
     @property
     def is_ok(self) -> bool:
         """Whether all watches were open again in time."""
-        return self.after is not None and self.after <= self.limit
+        return self.after is not None and self.after <= max(self.limit, self.known)
 
     def describe_wanted(self) -> str:
         """Return what must be true."""
@@ -84,21 +98,65 @@ class ControllerRow:
     def describe(self) -> str:
         """Return what was so, with the remedy for a failure."""
         if self.after is not None:
-            return f"{self.name} watched again after {self.after:.0f} s (allowed: {self.limit:g} s)"
+            did = "listed" if self.polls else "watched"
+            text = f"{self.name} {did} again after {self.after:.0f} s {_describe_limit(self)}"
+            if self.is_ok:
+                return text
+            if self.slow_agent is None:
+                return f"{text}; fix: shorten its pauses between tries"
+            return f"{text}; fix: {find_remedy(Symptom.SILENT, self.slow_agent)}"
         first = self.deaf[0]
         others = f", like {len(self.deaf) - 1} more of {self.name}" if self.deaf[1:] else ""
         if first.is_stale:
             what = f"kept its cache of {_list(first.kinds)} from before the restore{others}"
-            return f"{first.name} {what}; fix: {_RELIST}"
-        what = f"no longer watches {_list(first.kinds)}{others} (waited: {self.limit:g} s)"
-        return f"{first.name} {what}; fix: {find_remedy(first.agent)}"
+            return f"{first.name} {what}; fix: {RELIST}"
+        does = "lists" if first.symptom is Symptom.NO_POLL else "watches"
+        kinds = " with ".join(filter(None, [_list(first.kinds), first.selectors]))
+        what = f"no longer {does} {kinds}{others} (waited: {max(self.limit, self.known):g} s)"
+        return f"{first.name} {what}; fix: {find_remedy(first.symptom, first.agent)}"
 
     def list_cells(self) -> tuple[str, ...]:
         """Return the row of the table."""
         deaf = [kind for pod in self.deaf for kind in pod.kinds]
         first, *more = dict.fromkeys([*deaf, *self.kinds])
         kinds = f"{first} and {len(more)} more" if more else first
-        return self.name, kinds, _describe_time(self.after, self.is_ok), str(self.restarts or "")
+        kinds += " (polls)" if self.polls else ""
+        return self.name, kinds, _describe_time(self.after), str(self.restarts or "")
+
+
+@dataclass(frozen=True)
+class Unmeasured:
+    """A workload without a verdict. If it `is_doubt`, the run cannot pass."""
+
+    KIND: ClassVar = "unmeasured"
+    name: str
+    reason: NoEvidence
+    is_doubt: bool = False
+
+    @property
+    def is_ok(self) -> bool:
+        """Whether the run can pass without it."""
+        return not self.is_doubt
+
+    def describe_wanted(self) -> str:
+        """Return what must be true."""
+        return f"{self.name} is measured" + ("" if self.is_doubt else ", or another workload is")
+
+    def describe(self) -> str:
+        """Return why it was not measured, and for a doubt what helps."""
+        text = f"{self.name} was {_UNMEASURED}: {_REASONS[self.reason]}"
+        if self.reason is NoEvidence.LOST:
+            return (
+                f"{text} of the API server, and may still be deaf; restart it, and test it with "
+                "`invoke rehearse --event api-outage`"
+            )
+        if self.is_doubt:
+            return f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml"
+        return text
+
+    def list_cells(self) -> tuple[str, ...]:
+        """Return the row of the table."""
+        return self.name, f"({_REASONS[self.reason]})", _UNMEASURED, ""
 
 
 @dataclass(frozen=True)
@@ -147,11 +205,13 @@ class ReactionTime:
     after: float | None
     limit: float
     problem: str = ""
+    known: float = 0
+    is_measured: bool = True
 
     @property
     def is_ok(self) -> bool:
         """Whether the effect came in time."""
-        return self.after is not None and self.after <= self.limit
+        return self.after is not None and self.after <= max(self.limit, self.known)
 
     def describe_wanted(self) -> str:
         """Return what must be true."""
@@ -159,26 +219,32 @@ class ReactionTime:
 
     def describe(self) -> str:
         """Return what was so."""
+        if not self.is_measured:
+            return f'"{self.name}" was {_UNMEASURED}: {self.problem}'
         if self.after is None:
             why = f": {self.problem}" if self.problem else ""
             return f'"{self.name}" did not happen within {self.limit:g} s{why}'
-        return f'"{self.name}" took {self.after:.0f} s (allowed: {self.limit:g} s)'
+        return f'"{self.name}" took {self.after:.0f} s {_describe_limit(self)}'
 
     def list_cells(self) -> tuple[str, ...]:
         """Return the row of the table."""
         before = "" if self.before is None else f"{self.before:.0f} s"
-        return self.name, before, _describe_time(self.after, self.is_ok)
+        return self.name, before, _describe_time(self.after) if self.is_measured else _UNMEASURED
 
 
-Observation = ControllerRow | RestartCount | ReactionTime
-_TYPES: dict[str, type[Observation]] = {kind.KIND: kind for kind in (ControllerRow, RestartCount, ReactionTime)}
+Observation = ControllerRow | Unmeasured | RestartCount | ReactionTime
+_TYPES: dict[str, type[Observation]] = {
+    kind.KIND: kind for kind in (ControllerRow, Unmeasured, RestartCount, ReactionTime)
+}
 
 
 def as_requirement(observation: Observation) -> Requirement:
     """Return an observation as a report stores it."""
     adapter = TypeAdapter(type(observation))
     rule = {"kind": observation.KIND, **adapter.dump_python(observation, mode="json")}
-    return Requirement(observation.describe_wanted(), observation.describe(), observation.is_ok, rule)
+    requirement = Requirement(observation.describe_wanted(), observation.describe(), observation.is_ok, rule)
+    lacks_evidence = isinstance(observation, Unmeasured) or not rule.get("is_measured", True)
+    return replace(requirement, undecided="other") if lacks_evidence and not requirement.ok else requirement
 
 
 def read(requirements: Iterable[Requirement]) -> list[Observation]:
@@ -190,34 +256,77 @@ def read(requirements: Iterable[Requirement]) -> list[Observation]:
     return observations
 
 
-def list_tables(
-    requirements: Iterable[Requirement],
-) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
-    """Return the columns and rows of the table of controllers, and of that of reactions."""
-    observations = read(requirements)
-    tables: list[tuple[Sequence[str], list[Sequence[str]]]] = [
-        (
-            CONTROLLER_COLUMNS,
-            [item.list_cells() for item in observations if isinstance(item, ControllerRow)],
-        ),
-        (
-            REACTION_COLUMNS,
-            [item.list_cells() for item in observations if isinstance(item, ReactionTime)],
-        ),
-    ]
-    return [(columns, rows) for columns, rows in tables if rows]
+class ControllerVerdict(NamedTuple):
+    """An observation with its state. Every output takes its words from these."""
+
+    observation: Observation
+    state: CellState
+
+
+def list_verdicts(requirements: Iterable[Requirement]) -> list[ControllerVerdict]:
+    """Return the observations among the requirements of a run, each with its state."""
+    verdicts = []
+    for requirement in requirements:
+        for item in read([requirement]):
+            state: CellState = "ok"
+            if not requirement.ok:
+                state = "undecided" if requirement.undecided else "failed"
+            elif isinstance(item, Unmeasured):
+                state = "not measured"
+            elif not isinstance(item, RestartCount) and (item.after or 0) > item.limit:
+                state = "known"
+            verdicts.append(ControllerVerdict(item, state))
+    return verdicts
+
+
+def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
+    """Return the requirements on controllers of a run, and of the later drills of its rehearsal."""
+    own = tuple(item for item in run.requirements if item.kind in _TYPES)
+    return {**({run.drill: own} if own else {}), **run.later_controllers}
+
+
+def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
+    """Return the columns and rows of each drill's table of controllers, and of that of reactions."""
+    tables: dict[Sequence[str], list[Sequence[str]]] = {}
+    for drill, requirements in group_by_drill(run).items():
+        verdicts = list_verdicts(requirements)
+        restarts = {item.name: state for item, state in verdicts if isinstance(item, RestartCount)}
+        for item, state in verdicts:
+            if isinstance(item, RestartCount):
+                continue
+            first, *others = REACTION_COLUMNS if isinstance(item, ReactionTime) else CONTROLLER_COLUMNS
+            cells = list(item.list_cells())
+            cells[2] += _MARKS.get(state, "")
+            if isinstance(item, ControllerRow):
+                cells[3] += _MARKS.get(restarts.get(item.name, "ok"), "")
+            first += f" in {drill}" if run.later_controllers else ""
+            tables.setdefault((first, *others), []).append(cells)
+    return list(tables.items())
 
 
 def describe_pass(requirements: Iterable[Requirement]) -> str:
     """Return the sentence of a run that has passed; '' if it has no row of a controller."""
-    rows = [item for item in read(requirements) if isinstance(item, ControllerRow)]
+    observations = read(requirements)
+    rows = [item for item in observations if isinstance(item, ControllerRow)]
     if not rows:
         return ""
-    last = max(rows, key=lambda row: row.after or 0)
-    if len(rows) == 1:
-        return last.describe()
-    count = "both" if len(rows) == 2 else f"all {len(rows)}"
-    return f"{count} controllers watch again; as the last, {last.describe()}"
+    names = {row.name for row in rows}
+    text = max(rows, key=lambda row: row.after or 0).describe()
+    if len(names) > 1:
+        count = "both" if len(names) == 2 else f"all {len(names)}"
+        text = f"{count} controllers watch again; as the last, {text}"
+    unseen = sorted({item.name for item in observations if isinstance(item, Unmeasured)} - names)
+    return f"{text}; {_UNMEASURED}: {_list(unseen)}" if unseen else text
+
+
+def sum_up(requirements: Sequence[Requirement]) -> str:
+    """Return the verdict on the controllers alone, in one line."""
+    verdicts = list_verdicts(requirements)
+    for worst in ("failed", "undecided"):
+        if bad := [item for item, state in verdicts if state == worst]:
+            others = f"; also: {_list([item.name for item in bad[1:]])}" if bad[1:] else ""
+            return f"controllers{_MARKS[worst]}: {bad[0].describe()}{others}"
+    return f"controllers: PASS: {describe_pass(requirements) or 'each reaction came in time'}"
 
 
 def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[ReactionTime]) -> str:
@@ -237,12 +346,9 @@ def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[Reactio
     return ""
 
 
-def find_remedy(agent: str) -> str:
-    """Return what keeps the watches of a client library from going deaf."""
-    for pattern, remedy in _REMEDIES.items():
-        if re.match(pattern, agent):
-            return remedy
-    return _ANY_CLIENT
+def _describe_limit(timed: ControllerRow | ReactionTime) -> str:
+    known = f", or {timed.known:g} s by the baseline" if timed.known else ""
+    return f"(allowed: {timed.limit:g} s{known})"
 
 
 def _list(kinds: Sequence[str]) -> str:
@@ -251,6 +357,5 @@ def _list(kinds: Sequence[str]) -> str:
     return " and ".join(filter(None, [", ".join(kinds[:-1]), kinds[-1]]))
 
 
-def _describe_time(seconds: float | None, is_ok: bool) -> str:
-    text = "never" if seconds is None else f"{seconds:.0f} s"
-    return text if is_ok else f"{text}: FAIL"
+def _describe_time(seconds: float | None) -> str:
+    return "never" if seconds is None else f"{seconds:.0f} s"

@@ -29,7 +29,16 @@ OWN = "own-"
 _TABLES = ("cells", "with_fixes")
 _OF_ENDPOINTS = ("endpoint", "holders", "failovers")
 # Keys that are left out of a report if they are empty.
-_OPTIONAL = (*_TABLES, "failed_requests", "lanes_in_reason", "left_out", "summary", "readings", *_OF_ENDPOINTS)
+_OPTIONAL = (
+    *_TABLES,
+    "failed_requests",
+    "lanes_in_reason",
+    "left_out",
+    "summary",
+    "readings",
+    "later_controllers",
+    *_OF_ENDPOINTS,
+)
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -397,6 +406,7 @@ class Run:
         by_requirements: whether requirements alone explain a verdict other than passed; None in older reports.
         summary: what the drill has found out, in its own words. A pass begins with it.
         endpoint: the set-up of `--endpoint`; '' for the cluster's own load balancer.
+        later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
     """
 
     drill: str
@@ -434,6 +444,7 @@ class Run:
     holders: tuple[Holder, ...] = ()
     failovers: tuple[Failover, ...] = ()
     readings: tuple[Reading, ...] = ()
+    later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
 
 
 def save(run: Run, folder: Path) -> Path:
@@ -478,6 +489,8 @@ def load(folder: Path) -> Run:
     content["lanes_in_reason"] = tuple(content.get("lanes_in_reason", ()))
     content["parts"] = from_plain(content.get("parts", ()))
     content["requirements"] = tuple(map(_requirement, content["requirements"]))
+    later = content.get("later_controllers", {})
+    content["later_controllers"] = {drill: tuple(map(_requirement, later[drill])) for drill in later}
     content["figures"] = tuple(
         LaneFigures(
             **item

@@ -6,6 +6,7 @@ Pure. The sentence is derived from what a report stores, so older reports get on
 from __future__ import annotations
 
 from functools import partial
+from itertools import chain
 
 from kubedrill.results import cell_sentences, controllers, failovers, notes, old_requirements, plain_reasons
 from kubedrill.results import requirement_sentences as words
@@ -34,7 +35,8 @@ def details(run: Run) -> list[str]:
 
 
 def _lines(run: Run) -> list[str]:
-    of_controllers = controllers.describe_pass(run.requirements) if run.verdict == "passed" else ""
+    of_drills = chain.from_iterable(controllers.group_by_drill(run).values())
+    of_controllers = controllers.describe_pass(of_drills) if run.verdict == "passed" else ""
     if of_controllers and all(cell.kind == "pods" for cell in run.cells):
         return [of_controllers]
     if of_controllers:
@@ -43,6 +45,8 @@ def _lines(run: Run) -> list[str]:
         return [cell_sentences.verdict(run)]
     if run.verdict == "passed":
         return [_passed(run)]
+    if lines := _describe_later_controllers(run):
+        return lines
     missed = sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
     if missed and old_requirements.is_decided_by_requirements(run):
         return _describe_missed(run, missed)
@@ -52,6 +56,18 @@ def _lines(run: Run) -> list[str]:
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         return [f"this precondition does not hold: {reason}", *others]  # of `Lab.assume_true`
     return [*plain_reasons.reworded(reason).splitlines(), *others] or ["no reason was recorded"]
+
+
+def _describe_later_controllers(run: Run) -> list[str]:
+    """Return the lines of a rehearsal whose verdict is that of a later drill of controllers."""
+    if run.by_requirements or run.ended:
+        return []
+    state = "not met" if run.verdict == "failed" else "undecided"
+    lines: list[str] = []
+    for drill, items in run.later_controllers.items():
+        for item in (item for item in items if item.state == state):
+            lines.append(f"{'also: ' if lines else ''}in {drill}, {requirement(run, item)}")
+    return lines
 
 
 def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:

@@ -5,14 +5,15 @@ from __future__ import annotations
 import itertools
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 
 from kubedrill.clusters import checkpoints, cluster, down, fault_journals, status, up
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
 from kubedrill.faults.journal import Journal
-from kubedrill.providers.base import Node
+from kubedrill.providers.base import File, Node
 from kubedrill.scenario import Scenario, support
 from kubedrill.system import locks
 from kubedrill.system.locks import only_one
@@ -34,6 +35,7 @@ class Pool:
         merge: make a kept cluster the current context of the user's kubeconfig.
         instead: how to get a new cluster if the named one cannot be used, if not with `scenario --fresh`.
         once_serving: gets the control plane of a new cluster while its workers join.
+        plane_files: as in `up`.
     """
 
     def __init__(
@@ -48,10 +50,12 @@ class Pool:
         verbose: bool = False,
         instead: str = "",
         once_serving: Callable[[Node], None] | None = None,
+        plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
     ) -> None:
         self.console = Console(show_commands=show_commands, verbose=verbose)
         self._instead = instead
         self._once_serving = once_serving
+        self._plane_files = plane_files
         self._name, self._fresh, self._keep, self._checkpoint = name, fresh, keep, checkpoint
         self._merge = merge and keep
         self._place: Platform | None = None
@@ -97,7 +101,14 @@ class Pool:
         support.require(self._place, drill, spec, lacks)
         self._made.append(name)
         program_name.about(name)
-        new = up.up(self._place, spec, self.console, merge=self._merge, once_serving=self._once_serving)
+        new = up.up(
+            self._place,
+            spec,
+            self.console,
+            merge=self._merge,
+            once_serving=self._once_serving,
+            plane_files=self._plane_files,
+        )
         support.require(self._place, drill, spec, support.lacks_of_cluster(new, drill.kernel))
         return new
 

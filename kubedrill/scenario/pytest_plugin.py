@@ -282,6 +282,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     """Prepare the pool of clusters if there are drills to run, and the clean-up after whatever ends this process."""
     if not _has_drills(session):
         return
+    from kubedrill.scenario.controllers import audit_log
     from kubedrill.scenario.pool import Pool
     from kubedrill.system import endings
 
@@ -289,7 +290,11 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     stack.enter_context(endings.heeded())
     session.config.add_cleanup(stack.close)
     option = session.config.getoption
+    # Other drills, and the user of a kept cluster, may want an audit log of their own.
+    drills = [item for item in session.items if isinstance(item, DrillItem)]
+    is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
     session.stash[_POOL] = Pool(
+        plane_files=audit_log.as_files if is_audited and not option("--drill-keep") else None,
         name=option("--drill-cluster"),
         fresh=option("--drill-fresh"),
         keep=option("--drill-keep"),

@@ -77,7 +77,7 @@ def show_verdict(run: Run, console: Console) -> None:
 
 def show_controllers(run: Run, console: Console) -> None:
     """Print the tables of controllers and of reactions, if the drill has tested any."""
-    for columns, rows in controllers.list_tables(run.requirements):
+    for columns, rows in controllers.list_tables(run):
         console.table(columns, [[printable(cell) for cell in row] for row in rows])
         console.line()
 

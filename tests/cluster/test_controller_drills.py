@@ -17,7 +17,7 @@ from kubedrill.results import controllers, sentences
 from kubedrill.results.controllers import ControllerRow, ReactionTime
 from kubedrill.results.run import Run
 from kubedrill.scenario import runner
-from kubedrill.scenario.controllers import audit_log
+from kubedrill.scenario.controllers import audit_switch
 from kubedrill.scenario.lab import Lab
 from kubedrill.terminal.console import Console
 
@@ -48,7 +48,7 @@ def beside_a_careless_controller(name: str) -> Callable[[Lab], None]:
     ]
 
     def body(lab: Lab) -> None:
-        with audit_log.switch_on(lab), lab.fault(Objects(to_yaml([dict(item) for item in objects]))):
+        with audit_switch.switch_on(lab), lab.fault(Objects(to_yaml([dict(item) for item in objects]))):
             function(name)(lab)
 
     return body

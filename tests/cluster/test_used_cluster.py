@@ -97,6 +97,11 @@ def test_the_drill_passes(used: Cluster, console: Console, name: str) -> None:
         run = drilled(used, console, DRILLS[name])
         assert (run.verdict, run.faults) == ("inconclusive", ())
         assert why in run.reason
+    elif DRILLS[name].controllers:  # the only workload is no controller
+        run = drilled(used, console, DRILLS[name])
+        assert run.verdict == "inconclusive"
+        missed = [item.text for item in run.requirements if not item.ok and item.undecided != "busy"]
+        assert missed == ["default/ledger is measured"], run.reason
     else:
         passes(used, console, name)
     assert belongings(used) == before

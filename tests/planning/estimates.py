@@ -93,6 +93,8 @@ TESTS: dict[str, float] = {
     "test_rehearse_charts.py*the_chart_itself": 150,
     "test_rehearse_charts.py": 70,
     "test_rehearse_install.py": 70,
+    "test_operator_shapes.py*frozen": 130,
+    "test_operator_shapes.py": 390,
     "test_rehearse_operators.py": 420,
     "test_rehearse_release.py": 80,
     "test_rehearse_verdicts.py": 180,

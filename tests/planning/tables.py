@@ -93,7 +93,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/providers/docker/node.py": ("contract/*[docker",),
     "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
     "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
-    "kubedrill/scenario/controllers/": (_CONTROLLERS.format("silent-connections"), _KOPF),
+    "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _CONTROLLERS.format("silent-connections"), _KOPF),
     "kubedrill/scenario/": ("test_probe_pod.py", "test_released_drills.py"),
     "kubedrill/results/": ("test_checker_in_container.py",),
     "kubedrill/probes/": ("test_probe_pod.py",),

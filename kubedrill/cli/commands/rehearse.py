@@ -17,6 +17,7 @@ from kubedrill.rehearsal.plan.preview import describe
 from kubedrill.rehearsal.plan.settings import KEYS, Settings, find_file, load
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.rehearsal.report import result_screen
+from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
@@ -33,12 +34,15 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
         raise InvalidSpec(what, todo=["leave one out"])
     further = _drills(settings.event)
     directory = Path(out) if out else None
+
+    def show(result: RehearsalResult) -> None:
+        result_screen.show(result.run, result.directory, console, result.adaptations)
+
     try:
-        result = steps.rehearse(settings, further, console, name=name, keep=keep, out=directory)
+        result = steps.rehearse(settings, further, console, name=name, keep=keep, out=directory, show=show)
     except NothingToRelease as error:
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
         return STATUS["inconclusive"]
-    result_screen.show(result.run, result.directory, console, result.adaptations, result.later)
     return STATUS[result.run.verdict]
 
 

@@ -12,26 +12,22 @@ from typing import Any, NamedTuple
 
 from kubedrill.application.objects import Located
 from kubedrill.application.pods import find_containers
-from kubedrill.config import versions
 from kubedrill.faults import api_server, perform
 from kubedrill.images import archives
 from kubedrill.kube import storage
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
 from kubedrill.providers.base import names
-from kubedrill.rehearsal.install import adjustments
+from kubedrill.rehearsal.install import adjustments, admission_api
+from kubedrill.rehearsal.install.admission_api import GROUP, KIND
 from kubedrill.rehearsal.install.fitting import UNITS, Fit
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.scenario.lab import Lab
 
-_GROUP = "admissionregistration.k8s.io"
-_KIND = "MutatingAdmissionPolicy"
 _NAME = "kubedrill-rehearsal"
 _MARK = "kubedrill.io/adapted"
 _CONTAINERS = ("containers", "initContainers")
 _AFFINITY = "affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution"
-# The first Kubernetes with the policy's beta version, and the first that has it switched on.
-_BETA, _STABLE = (1, 34), (1, 36)
 _OWNERS = "object.metadata.?ownerReferences.orValue([])"
 _STEM = 'o.name.substring(0, o.name.lastIndexOf("-"))'
 _HAS_HASH = 'object.metadata.?labels[?"pod-template-hash"].hasValue()'
@@ -184,15 +180,15 @@ def build_policies(
         }
         match = {"resourceRules": [rule], "namespaceSelector": {"matchExpressions": [among]}}
         name = f"{_NAME}-{resource}"
-        about = {"apiVersion": f"{_GROUP}/{version}", "metadata": {"name": name}}
+        about = {"apiVersion": f"{GROUP}/{version}", "metadata": {"name": name}}
         is_ours = scope.select_pods() if is_pod else scope.select_classes()
         spec = {
             "matchConstraints": match,
             "matchConditions": [{"name": "of-the-application", "expression": is_ours}],
             "reinvocationPolicy": "Never",
         }
-        policies.append({**about, "kind": _KIND, "spec": {**spec, "mutations": [*changes, mark]}})
-        policies.append({**about, "kind": f"{_KIND}Binding", "spec": {"policyName": name}})
+        policies.append({**about, "kind": KIND, "spec": {**spec, "mutations": [*changes, mark]}})
+        policies.append({**about, "kind": f"{KIND}Binding", "spec": {"policyName": name}})
     return policies
 
 
@@ -206,12 +202,11 @@ def adapting(
     stays: bool,
 ) -> Iterator[None]:
     """Mutate objects for the time of a block, unless the application `stays`."""
-    minor = versions.number(versions.minor_of(lab.cluster.spec.version()))
-    version = "v1alpha1" if minor < _BETA else "v1beta1" if minor < _STABLE else "v1"
+    version = admission_api.choose_version(lab.cluster.spec)
     with contextlib.ExitStack() as undo:
-        resources = lab.kubectl_retrying("api-resources", f"--api-group={_GROUP}").stdout
-        if _KIND not in resources.split():
-            _switch_on(lab, version, undo if site.borrowed else None)
+        resources = lab.kubectl_retrying("api-resources", f"--api-group={GROUP}").stdout
+        if KIND not in resources.split():
+            _switch_on(lab, undo if site.borrowed else None)
         # The policy of pods comes last, and `_await_effect` tries it.
         ordered = {key: mutations[key] for key in mutations if key != "pods"}
         ordered["pods"] = mutations.get("pods", ())
@@ -224,9 +219,9 @@ def adapting(
         yield
 
 
-def _switch_on(lab: Lab, version: str, undo: contextlib.ExitStack | None) -> None:
+def _switch_on(lab: Lab, undo: contextlib.ExitStack | None) -> None:
     nodes = tuple(names(lab.control_planes()))
-    flags = (f"--feature-gates={_KIND}=true", f"--runtime-config={_GROUP}/{version}=true")
+    flags = admission_api.list_flags(lab.cluster.spec)
     change = api_server.ApiServerFlags(nodes, "admission", flags)
     lab.say("restarting the API server with admission policies, which adapt the chart's pods")
     if undo is not None:

@@ -26,22 +26,61 @@ from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
+from kubedrill.results import controllers
+from kubedrill.results.run import Run
+from kubedrill.scenario.controllers.workloads import is_users, name_workloads
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 
 
 @dataclass(frozen=True)
 class Installed:
-    """An application that is ready, and its plan with the rows that the cluster has shown."""
+    """An application that is ready, and its plan with the rows that the cluster has shown.
+
+    Args:
+        doubtful: the controllers that a drill may have left deaf.
+    """
 
     application: Application
     start: Startup
     plan: RehearsalPlan
+    doubtful: frozenset[str] = frozenset()
+
+
+def keep(installed: Installed, run: Run) -> Installed:
+    """Return an application for the next drill, which must not inherit the harm of this one."""
+    verdicts = controllers.list_verdicts(run.requirements)
+    if all(state not in ("failed", "undecided") for _, state in verdicts):
+        return installed
+    rows = [item for item, _ in verdicts if isinstance(item, controllers.ControllerRow)]
+    return replace(installed, doubtful=frozenset(row.name for row in rows if is_users(row.name)))
+
+
+def _resume(lab: Lab, kept: Installed) -> tuple[Application, Startup]:
+    owned = [pod for pod in lab.read(lab.api.pods) if pod.owner]
+    doubtful: dict[str, list[str]] = {}
+    for pod, workload in name_workloads(owned).items():
+        if workload in kept.doubtful:
+            namespace, _, name = pod.partition("/")
+            doubtful.setdefault(namespace, []).append(name)
+    for namespace, pods in doubtful.items():
+        lab.say(f"replacing the controllers in {namespace}, since the last drill did not pass")
+        flags = (f"--namespace={namespace}", "--ignore-not-found", "--now")
+        lab.kubectl_retrying("delete", "pods", *flags, "--", *pods)
+    application = kept.application.in_run(lab)
+    start = Startup(lab, application, (), "an earlier drill has run on this application")
+    start.await_workloads(needs_pods=True)
+    return application, start
 
 
 @contextlib.contextmanager
-def install(lab: Lab, plan: RehearsalPlan, site: Site, *, stays: bool) -> Iterator[Installed]:
+def install(
+    lab: Lab, plan: RehearsalPlan, site: Site, kept: Installed | None = None, *, stays: bool
+) -> Iterator[Installed]:
     """Yield the application once it is ready, and remove it afterwards unless it `stays`.
+
+    Args:
+        kept: the application, if it has stayed from the last run.
 
     Raises:
         Inconclusive: the cluster is refused, lacks something, or the time ran out.
@@ -57,9 +96,11 @@ def install(lab: Lab, plan: RehearsalPlan, site: Site, *, stays: bool) -> Iterat
         if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
             undo.callback(kube_proxy.await_restart, lab)
         installer = Applier(lab, site, undo, plan, stays=stays)
-        if plan.needs.objects:
+        if plan.needs.objects and not kept:
             installer.install(plan.needs, is_judged=False)
-        if plan.upgrade:
+        if kept:
+            application, start = _resume(lab, kept)
+        elif plan.upgrade:
             release = Release(lab, installer, plan)
             application, start = release.install_old()
             application.release = release

@@ -11,13 +11,15 @@ from itertools import chain
 
 from kubedrill.clusters import load, loaded_images
 from kubedrill.clusters.cluster import Cluster, lab
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.faults.errors import Unsupported
 from kubedrill.images import archives
-from kubedrill.providers.base import Node
-from kubedrill.rehearsal.install import adjustments, kube_proxy
+from kubedrill.providers.base import File, Node
+from kubedrill.rehearsal.install import adjustments, admission_api, kube_proxy
 from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
 from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.controllers import audit_log
 from kubedrill.scenario.pool import Pool
 from kubedrill.system.locks import only_one
 from kubedrill.terminal.console import Console
@@ -57,6 +59,7 @@ class Site:
         borrowed: whether the user named the cluster. Nothing in it may be lost then.
         kept: whether the new cluster stays after the rehearsal.
         adaptations: the notes on how the manifests were changed for this cluster.
+        is_audited: whether it was created with the audit log for drills of controllers.
     """
 
     cluster: Cluster
@@ -65,6 +68,7 @@ class Site:
     borrowed: bool
     kept: bool
     adaptations: set[str] = field(default_factory=set)
+    is_audited: bool = False
 
 
 @contextlib.contextmanager
@@ -80,6 +84,8 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
     for drill in plan.drills:
         runner.build(drill, console)
     instead = "to rehearse on a new cluster, leave out --name"
+    # Other drills, and the user of a kept cluster, may want an audit log of their own.
+    is_audited = {drill.controllers for drill in plan.drills} == {True} and not (borrowed or keep)
     pool = Pool(
         name=name,
         fresh=not borrowed,
@@ -87,6 +93,7 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         merge=False,
         instead=instead,
         once_serving=partial(_adjust_early, moves_dns=not plan.tests_controllers),
+        plane_files=_list_audit_files if is_audited else None,
     )
     with contextlib.closing(pool), contextlib.ExitStack() as connections:
         with contextlib.ExitStack() as open_files, ThreadPoolExecutor(_AT_ONCE) as background:
@@ -106,10 +113,16 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
                 )
                 if borrowed and images:
                     loaded_images.remove_replaced(lab(console).provider, cluster, console)
-        yield Site(cluster, console, _names(images), borrowed, keep)
+        yield Site(cluster, console, _names(images), borrowed, keep, is_audited=is_audited)
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
             console.say(f"the cluster stays; to use it: {command}")
+
+
+def _list_audit_files(spec: ClusterSpec) -> list[File]:
+    """A chart may need admission policies, and a restart for them would be a fault of its own."""
+    flags = admission_api.list_flags(spec) if admission_api.is_off_by_default(spec) else ()
+    return audit_log.as_files(spec, flags)
 
 
 def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:

@@ -12,7 +12,8 @@ from dataclasses import replace
 from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
 from kubedrill.rehearsal.judge import containers, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
-from kubedrill.results import notes, recoveries
+from kubedrill.results import controllers, notes, recoveries
+from kubedrill.results.cell_sentences import CONTROLLER, SHALLOW
 from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
 from kubedrill.scenario import run_verdict
 from kubedrill.scenario.requirement_rules import AWAKE
@@ -40,13 +41,18 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     of_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
     of_cells = [claim.requirement for cell in judged for claim in cell.claims]
     own = _judge_run(judged, of_drill, evidence)
+    own = replace(
+        own, cells=tuple(_show_controller(cell, of_drill, evidence) for cell in own.cells)
+    )
 
     outcomes = [own, *evidence.later_runs]
     worst = min(outcomes, key=lambda outcome: WORST_FIRST.index(outcome.verdict))
     cells = tuple(cell for outcome in outcomes for cell in outcome.cells)
     reason = _count(cells) if worst.by_cells else worst.reason
     left_out = dict(evidence.played.left_out)
+    later_controllers: dict[str, tuple[Requirement, ...]] = {}
     for outcome in evidence.later_runs:
+        later_controllers.update(outcome.controllers)
         left_out.update(outcome.left_out)
     run = replace(
         notes.drop_failed_requests(run),
@@ -60,6 +66,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         by_cells=worst.by_cells,
         by_requirements=worst is own and own.by_requirements,
         left_out=left_out,
+        later_controllers=later_controllers,
     )
     remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
     return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
@@ -68,8 +75,32 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
 def outcome_of(run: Run) -> RunOutcome:
     """Return what a judged run adds to the first run of its rehearsal."""
     return RunOutcome(
-        run.verdict, run.cause, notes.bare(run), run.cells, run.by_cells, run.left_out
+        run.verdict,
+        run.cause,
+        notes.bare(run),
+        run.cells,
+        run.by_cells,
+        run.left_out,
+        controllers=controllers.group_by_drill(run),
     )
+
+
+def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evidence) -> Cell:
+    """Give a cell the verdict on its workload as a controller. A deaf pod is ready and healthy."""
+    if cell.kind not in SHALLOW or cell.state not in ("ok", "no limit"):
+        return cell
+    names = [row.service for row in evidence.rows if row.name == cell.service]
+    own = controllers.list_verdicts(item for item in of_drill if item.rule.get("name") in names)
+    for worst in ("failed", "undecided", "known", "not measured"):
+        for observation, state in own:
+            if state == worst:
+                text = observation.describe()
+                missed = (CONTROLLER,) if state in ("failed", "known") else ()
+                doubt = text if state == "undecided" else ""
+                return replace(
+                    cell, state=state, missed=missed, doubt=doubt, notes=(text, *cell.notes)
+                )
+    return cell
 
 
 def _judge_run(

@@ -21,6 +21,7 @@ class ControllerLimits:
 
     within: float = WITHIN
     restarts: int | None = None
+    is_firm: bool = False
 
 
 @dataclass(frozen=True)
@@ -46,7 +47,7 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
     if not _SHORTEST <= within <= _LONGEST:
         problem = f"{where}: within must be from 5s to 1h, not '{texts['within']}'"
         raise InvalidSpec(problem, todo=[example])
-    return ControllerLimits(within, None if restarts is None else int(restarts))
+    return ControllerLimits(within, None if restarts is None else int(restarts), "within" in texts)
 
 
 def read_reactions(entries: object, where: str) -> tuple[UserReaction, ...]:

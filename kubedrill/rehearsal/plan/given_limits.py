@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from pydantic import TypeAdapter
 
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.evidence import GivenLimit
-from kubedrill.results import failures, old_rehearsals
+from kubedrill.results import controllers, failures, old_rehearsals
 from kubedrill.results.cell_sentences import DOWNTIME
-from kubedrill.results.run import Cell
+from kubedrill.results.controllers import ControllerRow, ReactionTime
+from kubedrill.results.run import Cell, Requirement
 from kubedrill.scenario.stop_when import Limit
 
 ALL = "all"
@@ -89,11 +92,31 @@ def read_baseline(path: Path) -> tuple[Cell, ...]:
     Raises:
         InvalidSpec: the file cannot be read, or is not the report of a rehearsal.
     """
+    with _open_report(path) as report:
+        cells = map(old_rehearsals.upgrade_cell, report["cells"])
+        return TypeAdapter(tuple[Cell, ...]).validate_python(list(cells))
+
+
+def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
+    """Return by drill how long each controller and reaction took. What never came has no time."""
+    times: dict[str, dict[str, float]] = {}
+    with _open_report(path) as report:
+        stored = {report["drill"]: report["requirements"], **report.get("later_controllers", {})}
+        drills = TypeAdapter(dict[str, list[Requirement]]).validate_python(stored)
+        for drill, requirements in drills.items():
+            # A busy host's figure must not become the limit.
+            for item in controllers.read(each for each in requirements if not each.undecided):
+                if isinstance(item, ControllerRow | ReactionTime) and item.after:
+                    times.setdefault(drill, {})[item.name] = item.after
+    return times
+
+
+@contextlib.contextmanager
+def _open_report(path: Path) -> Iterator[dict[str, Any]]:
     todo = ["name the report.json of an earlier rehearsal, which --out keeps"]
     file = path / "report.json" if path.is_dir() else path
     try:
-        cells = map(old_rehearsals.upgrade_cell, json.loads(file.read_bytes())["cells"])
-        return TypeAdapter(tuple[Cell, ...]).validate_python(list(cells))
+        yield json.loads(file.read_bytes())
     except OSError as error:
         what = f"cannot read the baseline {path}: {error.strerror}"
         raise InvalidSpec(what, todo=todo) from error

@@ -36,7 +36,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     if plan.may_get_services:
         row_lines.append("and one for each Service that an operator creates")
     if plan.tests_controllers:
-        row_lines.append("and one for each controller that watches the API")
+        row_lines.append("and for each workload: it watches or lists again, as before the fault")
         row_lines += [f"the reaction: {reaction.name}" for reaction in plan.settings.reactions]
     place = (
         "on workers in drills of controllers" if plan.tests_controllers else "on the control plane"

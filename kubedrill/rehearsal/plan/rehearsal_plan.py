@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from kubedrill.application import charts, objects, omissions, rendering, versions
@@ -47,6 +47,7 @@ class RehearsalPlan:
         release: the plan of the events that need `--from`. They have a run of their own, first.
         upgrade: the new version, in such a plan. Its `manifests` are the old version.
         old_services: those of the old version, which `--within` may name, too.
+        controller_times: by drill, the seconds of each controller and reaction in the baseline.
     """
 
     settings: Settings
@@ -61,6 +62,7 @@ class RehearsalPlan:
     release: RehearsalPlan | None = None
     upgrade: Upgrade | None = None
     old_services: Sequence[str] = ()
+    controller_times: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
 
     @property
     def advice(self) -> tuple[Advice, ...]:
@@ -141,6 +143,8 @@ class RehearsalPlan:
         """
         needed = list(map(named, self.needs.inventory.services))
         found = rows.of_application(inventory, self.settings, operators=more_rows, needed=needed)
+        if not self.events and {drill.controllers for drill in self.drills} == {True}:
+            found = rows.as_controllers(found)
         controllers = [self.manifests.inventory, self.needs.inventory]
         doors = routing.find_doors(self.manifests.inventory, inventory.services, controllers)
         if self.upgrade:
@@ -238,6 +242,9 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     plan = RehearsalPlan(
         settings, manifests, needs, left_out, events, drills, UserLimits(baseline=baseline)
     )
+    if settings.baseline and plan.tests_controllers:
+        times = given_limits.read_controller_times(Path(settings.baseline).expanduser())
+        plan = replace(plan, controller_times=times)
     if found.old:
         services = [item for item in found.old.objects if item["kind"] == "Service"]
         placed = Manifests(services, settings.namespace).placed

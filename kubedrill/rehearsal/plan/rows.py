@@ -160,6 +160,14 @@ def of_application(
     return Rows(tuple(rows), chosen, unprobed, tuple(notes), measured)
 
 
+def as_controllers(found: Rows) -> Rows:
+    """Return the rows for drills of controllers, which do not judge how pods end."""
+    rows = []
+    for row in found.all:
+        rows.append(replace(row, request="it watches again") if row.kind is RowKind.PODS else row)
+    return replace(found, all=tuple(rows))
+
+
 def _find_measured(
     client: UserClient, inventory: Inventory, needed: Collection[str], *, operators: bool
 ) -> list[str] | None:

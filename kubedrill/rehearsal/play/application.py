@@ -85,6 +85,12 @@ class Application:
         everything = {**_PATHS, **_MORE_PATHS, **_SERVICES}
         self._foreign = {_uid(item) for item in lab.read(lambda: self._list(everything))}
 
+    def in_run(self, lab: Lab) -> Application:
+        """Return the same objects for another run."""
+        application = Application(lab, self.timeout, self.secrets)
+        application._foreign = self._foreign
+        return application
+
     @property
     def selector(self) -> str:
         """The field selector that leaves out the objects of the system and of drills."""

@@ -41,7 +41,7 @@ from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample, write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
-from kubedrill.scenario.controllers import audit_log
+from kubedrill.scenario.controllers import audit_switch, workloads
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.scenario.monitor import Monitor
@@ -97,15 +97,23 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
 
 
 @contextlib.contextmanager
-def prepare_drill(lab: Lab, settings: Settings, drill: Scenario | None) -> Iterator[None]:
+def prepare_drill(
+    lab: Lab, plan: RehearsalPlan, drill: Scenario | None, *, borrowed: bool
+) -> Iterator[None]:
     """Give a drill of controllers the user's demands, and an audit log from before their start."""
     if drill is None or not drill.controllers:
         yield
         return
+    settings = plan.settings
+    if borrowed:
+        lab.controllers.bystanders = set(workloads.name_workloads(lab.read(lab.api.pods)).values())
+    lab.controllers.has_requests = bool(settings.service or settings.clients)
+    lab.controllers.baseline = plan.controller_times.get(drill.name, {})
     lab.controllers.within = settings.controllers.within
+    lab.controllers.is_firm = settings.controllers.is_firm
     lab.controllers.restarts = settings.controllers.restarts
     lab.controllers.reactions = list_reactions(lab, settings)
-    with audit_log.switch_on(lab):
+    with audit_switch.switch_on(lab):
         yield
 
 

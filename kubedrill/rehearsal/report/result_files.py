@@ -40,7 +40,6 @@ class RehearsalResult:
     directory: Path
     old_version_failed: bool = False
     adaptations: frozenset[str] = frozenset()
-    later: Sequence[Run] = ()
 
 
 @contextlib.contextmanager
@@ -93,7 +92,6 @@ def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalR
         else:
             remarks.append(f"{result.run.drill}: {result.run.verdict}; {where}")
     joined = replace(first, run=notes.add_notes(first.run, remarks))
-    joined = replace(joined, later=[result.run for result in later])
     return write(joined) if later else joined
 
 

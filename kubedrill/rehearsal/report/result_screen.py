@@ -28,25 +28,23 @@ def show(
     directory: Path,
     console: Console,
     adaptations: Collection[str] = (),
-    later: Sequence[Run] = (),
 ) -> None:
     """Print the result of a rehearsal. With `--verbose`, print every cause, limit and note.
 
     Args:
         adaptations: those of the run's notes that tell of a change to the user's manifests.
-        later: the runs of further drills.
     """
     console.line()
-    for each in (run, *later):
-        if later and controllers.read(each.requirements):
-            console.line(f"{each.drill}:")
-        show_controllers(each, console)
+    show_controllers(run, console)
     show_table = _show_all if console.verbose else _show_table
-    # A deaf operator's pod is ready, so its row would read like a pass.
-    has_only_pods = all(cell.kind == "pods" and cell.state == "ok" for cell in run.cells)
-    if console.verbose or not (has_only_pods and controllers.read(run.requirements)):
+    # The tables above say all that is known of a controller whose pods stayed ready.
+    drills = controllers.group_by_drill(run)
+    told = [cell for cell in run.cells if cell.event in drills and cell.kind == "pods"]
+    others = [cell for cell in run.cells if cell not in told or cell.failed or cell.warnings]
+    if console.verbose or others:
         show_table(run.cells, console)
-    causes = [] if console.verbose else _main_causes(run.cells)
+    others = [cell for cell in others if cell_sentences.CONTROLLER not in cell.missed]
+    causes = [] if console.verbose else _main_causes(others)
     for line in causes:
         console.line(printable(line))
     if run.with_fixes:

@@ -1,220 +1,123 @@
-"""Switch on the audit log of the API servers, and read from it what controllers request."""
+"""The API servers' audit log for drills of controllers: its settings, and its reader."""
 
 from __future__ import annotations
 
-import contextlib
 import json
-import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
-from datetime import datetime
-from functools import partial
-from typing import Any
-from urllib.parse import parse_qs, urlsplit
+from collections.abc import Sequence
+from dataclasses import replace
 
-from kubedrill.application.omissions import join_some
-from kubedrill.errors import TimedOut
-from kubedrill.faults import api_server, perform
-from kubedrill.faults.injection import inject, require_no_clash
-from kubedrill.faults.journal import Journal
+from kubedrill.bootstrap import kubeadm_config
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.faults import api_server
 from kubedrill.kube import namespaces
-from kubedrill.kube.network import API_PORT
-from kubedrill.providers.base import names
-from kubedrill.scenario.controllers.demands import WITHIN
+from kubedrill.providers.base import File
+from kubedrill.scenario.controllers.api_requests import STATIC_PODS, WRITES, ApiRequest, parse
+from kubedrill.scenario.controllers.workloads import ContainerRun
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import live_line
-from kubedrill.system.wait import CheckResult
 
-KUBELET = "kubelet"
 _PURPOSE = "watches"
-_LOG = f"{api_server.name_directory(_PURPOSE)}/audit.log"
+_DIRECTORY = api_server.name_directory(_PURPOSE)
+_PATCH = f"{kubeadm_config.PATCHES}/kube-apiserver-{_PURPOSE}+json.json"
+# The time of the last fault that has cut all watches, by the node's clock.
+_CUT = f"{_DIRECTORY}/cut"
+_PREFIX = "audit-"
 _FLAGS = (
-    f"--audit-policy-file={api_server.name_directory(_PURPOSE)}/file",
-    f"--audit-log-path={_LOG}",
+    f"--audit-policy-file={_DIRECTORY}/file",
+    f"--audit-log-path={_DIRECTORY}/audit.log",
     # A killed drill leaves the log on. It then takes at most twice this size, in megabytes.
     "--audit-log-maxsize=100",
     "--audit-log-maxbackup=1",
 )
+_ACCOUNTS = "system:serviceaccounts"
+_UNLOGGED = ("system:masters", "kubeadm:cluster-admins", f"{_ACCOUNTS}:{namespaces.PROBES}")
 # The log has no content of any object: https://kubernetes.io/docs/tasks/debug/debug-cluster/audit/
 _POLICY = {
     "apiVersion": "audit.k8s.io/v1",
     "kind": "Policy",
     "omitStages": ["RequestReceived"],
     "rules": [
-        {"level": "None", "userGroups": ["system:masters", "kubeadm:cluster-admins"]},
+        {"level": "None", "userGroups": _UNLOGGED},
+        {"level": "None", "resources": [{"resources": ["pods/exec"]}]},  # its URL has the command
         {"level": "Metadata", "verbs": ["watch", "list"]},
-        {"level": "None", "userGroups": ["system:nodes"]},
-        {
-            "level": "Metadata",
-            "verbs": ["create", "update", "patch"],
-            "resources": [{"group": "coordination.k8s.io", "resources": ["leases"]}],
-        },
+        {"level": "Metadata", "verbs": WRITES, "userGroups": [_ACCOUNTS]},
+        {"level": "Metadata", "verbs": WRITES, "users": [f"system:{pod}" for pod in STATIC_PODS]},
     ],
 }
-_POD_NAME = "authentication.kubernetes.io/pod-name"
-_STATIC_PODS = ("kube-controller-manager", "kube-scheduler")
-# Without the watches of single objects: kubelets have some for each pod, and pods come and go.
-_WATCH_GAUGE = re.compile(r',resource="([^"]+)",scope="(?:cluster|namespace)".*"WATCH".* (\d+)')
 
 
-@dataclass(frozen=True)
-class ApiRequest:
-    """A request that the API has granted to a controller. Times are seconds of the run.
-
-    Args:
-        client: NAMESPACE/NAME of a pod, or 'kubelet of NODE'.
-        resource: with its group: 'deployments.apps'.
-        revision: the resourceVersion from which a watch goes on; 0 if it begins with all objects.
-        end: None while a watch is open, or if its API server died.
-    """
-
-    client: str
-    agent: str
-    verb: str
-    resource: str
-    namespace: str
-    name: str
-    revision: int
-    start: float
-    end: float | None = None
+def as_change(nodes: Sequence[str]) -> api_server.ApiServerFlags:
+    """Return the change that gives running API servers the log."""
+    return api_server.ApiServerFlags(tuple(nodes), _PURPOSE, _FLAGS, json.dumps(_POLICY), _PREFIX)
 
 
-def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]:
-    """Return the requests of controllers by their IDs.
-
-    Args:
-        zero: the start of the run by the node's clock.
-    """
-    requests = {}
-    for line in lines:
-        try:
-            entry = json.loads(line)
-        except ValueError:  # the power failed in the middle of a line
-            continue
-        client = _name_client(entry, node)
-        is_granted = entry.get("responseStatus", {}).get("code") in (101, 200, 201)
-        if client and is_granted and "objectRef" in entry:
-            requests[entry["auditID"]] = _read_request(entry, client, zero)
-    return requests
+def as_files(spec: ClusterSpec, more_flags: Sequence[str] = ()) -> list[File]:
+    """Return the files with which kubeadm gives new API servers the log, unless they have one."""
+    if any(name.startswith(_PREFIX) for name in spec.extra_args.get("apiserver", {})):
+        return []
+    additions: list[tuple[str, object]] = [
+        ("volumes", {"name": _PURPOSE, "hostPath": {"path": _DIRECTORY}}),
+        ("containers/0/volumeMounts", {"name": _PURPOSE, "mountPath": _DIRECTORY}),
+        *(("containers/0/command", flag) for flag in (*_FLAGS, *more_flags)),
+    ]
+    patch = [{"op": "add", "path": f"/spec/{path}/-", "value": value} for path, value in additions]
+    return [File(f"{_DIRECTORY}/file", json.dumps(_POLICY)), File(_PATCH, json.dumps(patch))]
 
 
-def _name_client(entry: Mapping[str, Any], node: str) -> str:
-    """Return '' for a person, and for kubedrill's probes."""
-    user = entry["user"].get("username", "")
-    program = entry.get("userAgent", "").partition("/")[0]
-    pod = entry["user"].get("extra", {}).get(_POD_NAME)
-    if user.startswith("system:node:"):
-        return f"{KUBELET} of {user.removeprefix('system:node:')}"
-    if not pod and program in _STATIC_PODS:  # each calls the API server of its own node
-        return f"{namespaces.SYSTEM}/{program}-{node}"
-    if pod and user.startswith("system:serviceaccount:"):
-        namespace = user.split(":")[2]
-        return "" if namespace == namespaces.PROBES else f"{namespace}/{pod[0]}"
-    return ""
-
-
-def _read_request(entry: Mapping[str, Any], client: str, zero: float) -> ApiRequest:
-    def read_time(key: str) -> float:
-        return datetime.fromisoformat(entry[key]).timestamp() - zero
-
-    target = entry["objectRef"]
-    query = parse_qs(urlsplit(entry["requestURI"]).query)
-    version = query.get("resourceVersion", [""])[0]
-    goes_on = version.isdecimal() and query.get("sendInitialEvents") != ["true"]
-    return ApiRequest(
-        client=client,
-        agent=entry.get("userAgent", ""),
-        verb=entry["verb"],
-        resource=".".join(filter(None, [target.get("resource"), target.get("apiGroup")])),
-        namespace=target.get("namespace", ""),
-        name=target.get("name", ""),
-        revision=int(version) if goes_on else 0,
-        start=read_time("requestReceivedTimestamp"),
-        end=None if entry["stage"] == "ResponseStarted" else read_time("stageTimestamp"),
-    )
+def is_built_in(lab: Lab) -> bool:
+    """Return whether the cluster was created with `as_files`."""
+    return not lab.control_planes()[0].run(["test", "-e", _PATCH], check=False, show=False).status
 
 
 class AuditLog:
-    """The audit logs of all API servers."""
+    """The audit logs of all API servers, as far as they concern the containers that run now."""
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Lab, containers: Sequence[ContainerRun]) -> None:
         self._lab = lab
+        self._starts = {run.pod: run.start for run in sorted(containers, key=lambda run: run.start)}
+        self._zeros: dict[str, float] = {}
+        self._cuts: dict[str, float] = {}
+        self._files: dict[str, str] = {}
         self._lines_read: Counter[str] = Counter()
         self._requests: dict[str, ApiRequest] = {}
+        for node in lab.control_planes():
+            asked = lab.now()
+            script = f"date +%s.%N; cat {_CUT} || true"
+            clock, *cuts = map(float, node.run(["sh", "-c", script], show=False).stdout.split())
+            zero = self._zeros[node.name] = clock - asked
+            server = self._starts[f"{namespaces.SYSTEM}/kube-apiserver-{node.name}"]
+            self._cuts[node.name] = max([server, *(cut - zero for cut in cuts)])
 
     def read(self) -> list[ApiRequest]:
         """Return all requests so far, in the order of their starts."""
         for node in self._lab.control_planes():
-            script = f"date +%s.%N; tail -n +{self._lines_read[node.name] + 1} {_LOG}"
-            asked = self._lab.now()
-            output = node.run(["sh", "-c", script], show=False).stdout
-            clock, *lines, _unfinished = output.split("\n")
-            self._lines_read[node.name] += len(lines)
-            for key, request in parse(lines, node.name, float(clock) - asked).items():
-                start = self._requests.get(key, request).start
-                self._requests[key] = replace(request, start=start)
-        return sorted(self._requests.values(), key=lambda request: request.start)
+            name = node.name
+            script = f"cd {_DIRECTORY} && echo audit*.log && cat audit*.log"
+            script += f" | tail -n +{self._lines_read[name] + 1}"
+            output = node.run(["env", "LC_ALL=C", "sh", "-c", script], show=False).stdout
+            files, *lines, _unfinished = output.split("\n")
+            self._lines_read[name] += len(lines)
+            if self._files.get(name, files) != files:  # a rotation may have deleted the first lines
+                self._lines_read[name] = 0
+            self._files[name] = files
+            cut = self._cuts[name]
+            for key, request in parse(lines, name, self._zeros[name]).items():
+                is_cut = request.is_open_at(cut)
+                self._requests[key] = replace(request, end=cut, is_cut=True) if is_cut else request
+        current = filter(self._is_current, self._requests.values())
+        return sorted(current, key=lambda request: request.start)
+
+    def _is_current(self, request: ApiRequest) -> bool:
+        """A leader may have restarted as a standby, and owes none of its old watches."""
+        started = self._starts.get(request.client)
+        last_seen = request.start if request.is_cut else request.end
+        return started is None or last_seen is None or last_seen > started
 
     def rewind(self) -> None:
         """Read from the beginning again: after a power cut, a log may have lost its end."""
         self._lines_read.clear()
 
-
-@contextlib.contextmanager
-def switch_on(lab: Lab) -> Iterator[None]:
-    """Let the API servers log watches for the time of a block, unless they do already."""
-    if lab.controllers.is_audited:
-        yield
-        return
-    nodes = tuple(names(lab.control_planes()))
-    change = api_server.ApiServerFlags(nodes, _PURPOSE, _FLAGS, json.dumps(_POLICY), "audit-")
-    lab.rollbacks.require_consent(change)
-    require_no_clash(lab.cluster, change)
-    before = lab.read(partial(_count_watches, lab))
-    lab.say("restarting the API server with an audit log, which tells who watches what")
-    with contextlib.ExitStack() as undoing, contextlib.ExitStack() as stack:
-        journal = Journal.of(lab.cluster.spec.name)
-        stack.enter_context(inject(change, lab.cluster, journal, note=lab.note))
-        try:
-            with live_line.running("the API server to restart"):
-                for node in nodes:
-                    for step in api_server.list_restart_steps(node):
-                        perform.mend(lab.cluster, step)
-            lab.say("waiting for all clients to open their watches again, which may take 2 minutes")
-            with live_line.running("clients to open their watches again"):
-                _await_watches(lab, before)
-            lab.from_now()
-            lab.controllers.is_audited = True
-            yield
-        finally:
-            lab.controllers.is_audited = False
-            lab.say("restarting the API server without its audit log")
-            undoing.enter_context(live_line.running("the API server to restart without its log"))
-
-
-def _count_watches(lab: Lab) -> Counter[str]:
-    counts: Counter[str] = Counter()
-    for node in lab.control_planes():
-        script = f"kubectl --server=https://{node.address}:{API_PORT} get --raw /metrics"
-        output = node.run(["sh", "-c", f"{script} | grep _longrunning_"], show=False).stdout
-        for resource, count in _WATCH_GAUGE.findall(output):
-            counts[resource] += int(count)
-    return counts
-
-
-def _await_watches(lab: Lab, before: Counter[str]) -> None:
-    """The log has only those watches that are opened again, so tell of any other."""
-
-    def are_open(now: Counter[str]) -> CheckResult:
-        missing = before - now
-        return not missing, join_some(sorted(missing))
-
-    try:
-        lab.expect_quietly(partial(_count_watches, lab), are_open, within=WITHIN, every=2)
-    except TimedOut:
-        if missing := are_open(lab.read(partial(_count_watches, lab)))[1]:
-            lab.note(
-                f"a controller may have no row: since the API server restarted for its audit log, "
-                f"there are fewer watches of {missing}"
-            )
+    def mark_cut(self, moment: float) -> None:
+        """Tell later drills that no watch has outlived a moment. The log may never show its end."""
+        for node in self._lab.control_planes():
+            node.write([File(_CUT, f"{moment + self._zeros[node.name]:f}\n")])

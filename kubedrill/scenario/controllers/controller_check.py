@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import namespaces
 from kubedrill.results import controllers
-from kubedrill.results.controllers import ControllerRow, Observation, ReactionTime, RestartCount
+from kubedrill.results.controllers import (
+    ControllerRow,
+    NoEvidence,
+    Observation,
+    ReactionTime,
+    RestartCount,
+    Unmeasured,
+)
 from kubedrill.scenario import requirement_rules, workload
-from kubedrill.scenario.controllers import audit_log, watches
-from kubedrill.scenario.controllers.audit_log import ApiRequest, AuditLog
+from kubedrill.scenario.controllers import audit_switch, coverage, watches, workloads
+from kubedrill.scenario.controllers.api_requests import ApiRequest
+from kubedrill.scenario.controllers.audit_log import AuditLog
 from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
 from kubedrill.scenario.controllers.reactions import BuiltInReactions, ReactionTimer
-from kubedrill.scenario.controllers.watches import Interruption, WatchComparison
+from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison
+from kubedrill.scenario.controllers.workloads import is_users
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.run_verdict import Inconclusive, busy
 from kubedrill.system import live_line
@@ -40,7 +47,7 @@ def check_controllers(lab: Lab) -> Iterator[ControllerCheck]:
     Raises:
         Inconclusive: a reaction does not work even before any fault.
     """
-    with audit_log.switch_on(lab):
+    with audit_switch.switch_on(lab):
         try:
             yield ControllerCheck(lab)
         finally:
@@ -56,7 +63,6 @@ class ControllerCheck:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        self._log = AuditLog(lab)
         lab.from_now()
         self.built_in = BuiltInReactions(lab, workload.run_hello(lab, 2))
         self._reactions = [*lab.controllers.reactions, *self.built_in.list_all()]
@@ -64,10 +70,13 @@ class ControllerCheck:
         lab.baseline(_BASELINE_SECONDS)
         resources = lab.kubectl("api-resources", "--no-headers", check=False).stdout
         self.workloads = lab.read(self._read_workloads)
-        self._starts = self.count_starts()
-        before = watches.list_open(lab.read(self.read_log))
-        self._comparison = WatchComparison(before, self.workloads, watches.read_kinds(resources))
-        self._rows: list[ControllerRow] = []
+        self._before = PodsAtFault(lab.now(), self.workloads, watches.read_kinds(resources))
+        containers = workloads.list_containers(lab)
+        self._starts = workloads.count_restarts(containers)
+        self._log = AuditLog(lab, containers)
+        lab.read(self.read_log)  # a power cut may take the end of the log
+        self._rows: list[ControllerRow | Unmeasured] = []
+        self._frozen: tuple[str, ...] = ()
         self._times: list[ReactionTime] = []
         self._waited = (0.0, 0.0)
 
@@ -76,25 +85,11 @@ class ControllerCheck:
         return self._log.read()
 
     def _read_workloads(self) -> dict[str, str]:
-        return watches.name_workloads(self._lab.api.pods())
+        return workloads.name_workloads(self._lab.api.pods())
 
     def count_starts(self) -> Counter[str]:
-        """Return how often the containers of each pod have restarted.
-
-        The nodes are asked, since a kubelet that has lost the API tells it only later.
-        """
-        attempts: dict[tuple[str, str], int] = {}
-        for node in (*self._lab.control_planes(), *self._lab.workers()):
-            output = node.run(["crictl", "ps", "--all", "--output=json"], show=False).stdout
-            for container in json.loads(output)["containers"]:
-                labels, about = container["labels"], container["metadata"]
-                pod = f"{labels['io.kubernetes.pod.namespace']}/{labels['io.kubernetes.pod.name']}"
-                key = (pod, about["name"])
-                attempts[key] = max(attempts.get(key, 0), about.get("attempt", 0))
-        counts: Counter[str] = Counter()
-        for (pod, _), attempt in attempts.items():
-            counts[pod] += attempt
-        return counts
+        """Return how often the containers of each pod have restarted."""
+        return workloads.count_restarts(workloads.list_containers(self._lab))
 
     def _try_reactions(self) -> dict[str, float | None]:
         lab = self._lab
@@ -107,7 +102,7 @@ class ControllerCheck:
                         "both commands use $KUBEDRILL_WORD, which is new for each try"
                     )
         with live_line.running("each reaction on the healthy cluster"):
-            within = lab.controllers.within + _SLACK
+            within = max((timer.patience for timer in timers), default=0) + _SLACK
             lab.expect_quietly(lambda: _poll(timers), _is_over, within=within, every=_POLL / 2)
         times = [timer.read() for timer in timers]
         for time in times:
@@ -120,41 +115,55 @@ class ControllerCheck:
 
         Args:
             more: reactions that could not be tried before the fault. If one has a longer limit,
-                all get it, since they may depend on that one.
+                all get it, since they may depend on that one, unless the user has set a limit.
         """
         lab = self._lab
         within = max([lab.controllers.within, *(reaction.within or 0 for reaction in more)])
-        limit = lab.cluster.limit(within)
+        limit = lab.cluster.limit(lab.controllers.choose_limit(within))
         reactions = [*more, *(replace(reaction, within=within) for reaction in self._reactions)]
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
         self._log.rewind()
+        self._frozen = fault.frozen
         is_watching = False
 
         def look() -> list[str]:
             nonlocal is_watching
             waiting = _poll(timers)
             if not is_watching:
-                now = lab.now()
-                self._rows = self._comparison.list_rows(
-                    self.read_log(), self._read_workloads(), fault, now=now, limit=limit
-                )
-                deaf = [row.name for row in self._rows if row.after is None]
-                is_watching = not deaf or now > fault.zero + limit + OVERTIME
-                waiting += [] if is_watching else deaf
+                waited = lab.now() - fault.zero
+                self._rows = self._list_rows(fault, limit)
+                awaited = [row.name for row in self._rows if waited < _find_patience(row, limit)]
+                is_watching = not awaited
+                waiting += awaited
             live_line.now(", ".join(waiting))
             return waiting
 
         lab.say(f"waiting up to {limit:g} s for controllers to watch and react again")
+        known = [lab.controllers.find_allowance(name, limit) for name in lab.controllers.baseline]
         with live_line.running("controllers to watch and react again"):
-            lab.expect_quietly(look, _is_over, within=within + _SLACK, every=_POLL)
+            lab.expect_quietly(look, _is_over, within=max([within, *known]) + _SLACK, every=_POLL)
         self._times = [timer.read(self._usual.get(timer.reaction.name)) for timer in timers]
         self._waited = (fault.zero, lab.now())
+        if not fault.frozen:
+            self._log.mark_cut(fault.since)
+
+    def _list_rows(self, fault: Interruption, limit: float) -> list[ControllerRow | Unmeasured]:
+        lab, now = self._lab, self._lab.now()
+        # An API server that shuts down ends watches before `since`.
+        starts = [span.injected for span in lab.spans if span.injected >= self._before.moment]
+        before = replace(self._before, moment=min([fault.since, *starts]))
+        comparison = WatchComparison(self.read_log(), before, self._read_workloads(), fault, now)
+        rows = comparison.list_rows(limit)
+        for number, row in enumerate(rows):
+            if isinstance(row, ControllerRow):
+                rows[number] = replace(row, known=lab.controllers.find_allowance(row.name, limit))
+        return rows
 
     def add_reactions(self, reactions: Sequence[Reaction]) -> None:
         """Time further reactions, after `await_recovery`."""
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
-        within = max(reaction.within or lab.controllers.within for reaction in reactions) + _SLACK
+        within = max(timer.patience for timer in timers) + _SLACK
         with live_line.running("further reactions"):
             lab.expect_quietly(lambda: _poll(timers), _is_over, within=within, every=_POLL)
         self._times += [timer.read() for timer in timers]
@@ -168,30 +177,37 @@ class ControllerCheck:
         lab = self._lab
         lab.verify()
         restarts = self._count_restarts()
-        rows = [replace(row, restarts=restarts[row.name]) for row in self._rows]
-        rows.sort(key=lambda row: not is_users(row.name))
-        lab.assume_true("the audit log shows watches", bool(rows), f"{len(rows)} controllers")
-        observations: list[Observation] = [*rows]
+        judged = [row for row in self._rows if isinstance(row, ControllerRow)]
+        rows = [replace(row, restarts=restarts[row.name]) for row in judged]
+        frozen = [self.workloads[pod] for pod in self._frozen]
+        lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
+        others = [row for row in self._rows if isinstance(row, Unmeasured)]
+        demands = lab.controllers
+        if demands.has_requests is None:
+            demands = replace(demands, has_requests=bool(lab.monitor.own))
+        found = coverage.add_doubts([*rows, *others], self.workloads, frozen, demands)
+        observations: list[Observation] = [*found]
         own = [row for row in rows if is_users(row.name)]
-        allowed = lab.controllers.restarts
-        if allowed is not None and counts_restarts:
+        if demands.restarts is not None and counts_restarts:
             lab.assume_true("a pod of yours watches the API", bool(own), f"{len(own)} workloads")
-            observations += [RestartCount(row.name, row.restarts, allowed) for row in own]
-        added = {reaction.name for reaction in lab.controllers.reactions}
+            observations += [RestartCount(row.name, row.restarts, demands.restarts) for row in own]
+        added = {reaction.name for reaction in demands.reactions}
         of_user = [time for time in self._times if time.name in added]
         if doubt := controllers.describe_unproven(own, of_user):
             lab.note(doubt)
         for observation in (*observations, *self._times):
             self._require(observation)
+        # On a named cluster, minutes of cleaning up come before the result.
+        lab.say(controllers.sum_up(lab.requirements))
         for lane in ("service", "pod-service", "pod-dns"):
             lab.require_downtime(lane, _LONGEST_OUTAGE)
             lab.require_failures(lane, _FAILED_PERCENT)
 
     def _count_restarts(self) -> Mapping[str, int]:
-        workloads = self.workloads | self._lab.read(self._read_workloads)
+        owners = self.workloads | self._lab.read(self._read_workloads)
         restarts: Counter[str] = Counter()
         for pod, count in (self.count_starts() - self._starts).items():
-            restarts[workloads.get(pod, pod)] += count
+            restarts[owners.get(pod, pod)] += count
         return restarts
 
     def _require(self, observation: Observation) -> None:
@@ -199,17 +215,19 @@ class ControllerCheck:
         lab = self._lab
         requirement = controllers.as_requirement(observation)
         excuse = lab.too_slow()
-        if isinstance(observation, RestartCount) or observation.after is not None:
+        is_timed = isinstance(observation, ControllerRow | ReactionTime) and observation.after
+        if is_timed or isinstance(observation, RestartCount):
             excuse = excuse or busy(lab.monitor.cores.taken([self._waited]))
-        if excuse and not requirement.ok:
+        if excuse and requirement.state == "not met":
             requirement = requirement_rules.excused(requirement, excuse.reason, excuse.cause)
         lab.add_requirement(requirement)
 
 
-def is_users(workload_or_pod: str) -> bool:
-    """Return whether NAMESPACE/NAME is no part of Kubernetes, nor of its add-ons."""
-    namespace, slash, _ = workload_or_pod.partition("/")
-    return bool(slash) and namespace not in namespaces.OF_THE_CLUSTER
+def _find_patience(row: ControllerRow | Unmeasured, limit: float) -> float:
+    """Return for how many seconds after the fault a row may still change."""
+    if isinstance(row, Unmeasured):
+        return limit if row.reason in (NoEvidence.RARE, NoEvidence.WAITING) else 0
+    return max(limit, row.known) + OVERTIME if row.after is None else 0
 
 
 def _poll(timers: Sequence[ReactionTimer]) -> list[str]:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 
+from kubedrill.results.controllers import ReactionTime
 from kubedrill.system.wait import CheckResult
 
 # Seconds. After an outage, client-go pauses for up to 60 s, learns that its revision is too old,
@@ -22,12 +23,14 @@ class Reaction:
 
     Args:
         within: seconds, if the reaction has a limit of its own.
+        conclude: corrects the result, if the end of the check is not the time of the effect.
     """
 
     name: str
     change: Callable[[str], object]
     check: Callable[[str], CheckResult]
     within: float | None = None
+    conclude: Callable[[ReactionTime], ReactionTime] | None = None
 
 
 @dataclass
@@ -36,11 +39,33 @@ class ControllerDemands:
 
     Args:
         within: seconds in which each watch must be open again, and each reaction must come.
+        is_firm: whether the user has set that limit, so that nothing may raise it.
         restarts: of the containers of each of the user's controllers; None for any number.
+        baseline: the seconds that each controller and reaction took in an earlier rehearsal.
+        bystanders: the workloads that were there before a rehearsal's own.
+        has_requests: whether the user has named requests to measure. None outside a rehearsal.
         is_audited: whether the API servers log watches already.
+        lost_pods: those that did not connect again after the restart for the audit log.
+        lost_resources: those that have fewer watches since then.
     """
 
     within: float = WITHIN
     restarts: int | None = None
     reactions: Sequence[Reaction] = ()
     is_audited: bool = False
+    is_firm: bool = False
+    baseline: Mapping[str, float] = field(default_factory=dict)
+    bystanders: Collection[str] = ()
+    has_requests: bool | None = None
+    lost_pods: Collection[str] = ()
+    lost_resources: Collection[str] = ()
+
+    def choose_limit(self, own: float | None) -> float:
+        """Return the limit of something that may have one of its own."""
+        limit = own or self.within
+        return min(limit, self.within) if self.is_firm else limit
+
+    def find_allowance(self, name: str, limit: float) -> float:
+        """Return the seconds that the baseline accepts of what was late there; else 0."""
+        before = self.baseline.get(name, 0)
+        return round(1.5 * before) if before > limit else 0

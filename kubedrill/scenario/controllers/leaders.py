@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
-from kubedrill.scenario.controllers import watches
-from kubedrill.scenario.controllers.audit_log import ApiRequest
+from kubedrill.results.controllers import ReactionTime
+from kubedrill.scenario.controllers.api_requests import WRITES, ApiRequest
 from kubedrill.scenario.controllers.controller_check import ControllerCheck
 from kubedrill.scenario.controllers.demands import Reaction
+from kubedrill.scenario.controllers.old_leader import LEASES, OldLeader, StandingDown
+from kubedrill.scenario.controllers.workloads import list_containers
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
-_LEASES = "leases.coordination.k8s.io"
 # Seconds in which a leader renews its Lease. OpenShift asks for 26.
 _RENEWAL = 30
+# Seconds for which an old leader must be quiet, once it can know that its Lease is lost.
+_QUIET = 15
+_NO_WORK = "neither leader had anything to write; add an entry to `reactions` in rehearse.yaml"
 
 
 @dataclass(frozen=True)
@@ -45,14 +50,17 @@ class Leader:
         return 2 * self.duration + 5
 
 
+def _is_renewal(request: ApiRequest) -> bool:
+    return request.resource == LEASES and request.verb in WRITES and request.is_granted
+
+
 def match_leaders(
     leases: Iterable[Object], requests: Iterable[ApiRequest], workloads: Mapping[str, str]
 ) -> list[Leader]:
     """Return each Lease whose last writer is a pod. Not every library names its pod in a Lease."""
     writers = {}
-    for request in requests:
-        if request.resource == _LEASES and request.verb in ("create", "update", "patch"):
-            writers[f"{request.namespace}/{request.name}"] = request.client
+    for request in filter(_is_renewal, requests):
+        writers[f"{request.namespace}/{request.name}"] = request.client
     leaders = []
     for lease in leases:
         name = f"{lease['metadata']['namespace']}/{lease['metadata']['name']}"
@@ -71,8 +79,14 @@ class Leaders:
     def __init__(self, lab: Lab, check: ControllerCheck) -> None:
         self._lab = lab
         self._check = check
-        self._starts = check.count_starts()
-        self._watches = watches.list_open(check.read_log())
+        self._running = self._list_running()
+        self._frozen = lab.now()
+        # For each leader that got a successor: whether that is a new process of its own pod.
+        self._has_restarted: dict[Leader, bool] = {}
+
+    def _list_running(self) -> set[tuple[str, str, int]]:
+        runs = list_containers(self._lab)
+        return {(run.pod, run.name, run.attempt) for run in runs if run.is_running}
 
     def list_all(self) -> list[Leader]:
         """Return the leaders, once each has renewed its Lease under the audit log."""
@@ -109,44 +123,77 @@ class Leaders:
                 held.append(f"{lease['metadata']['namespace']}/{lease['metadata']['name']}")
         return held
 
-    def _has_successor(self, leader: Leader) -> CheckResult:
+    def _read_holder(self, leader: Leader) -> str:
         namespace, _, name = leader.lease.partition("/")
         path = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
         leases = self._lab.api.items(path, fieldSelector=f"metadata.name={name}")
-        holder = leases[0]["spec"].get("holderIdentity") if leases else ""
-        if holder and holder != leader.identity:
-            return True, ""
-        fix = "" if leader.standbys else "; fix: run two pods, or add a liveness probe"
-        return False, f"{leader.pod} holds it{fix}" if holder else "nobody holds it"
+        return str(leases[0]["spec"].get("holderIdentity") or "") if leases else ""
+
+    def _has_retaken(self, leader: Leader) -> bool:
+        """A frozen process renews nothing, so such a renewal is that of its restarted container."""
+        for request in filter(_is_renewal, self._check.read_log()):
+            is_own = request.client == leader.pod and self._frozen + 1 < request.start
+            if is_own and f"{request.namespace}/{request.name}" == leader.lease:
+                return True
+        return False
 
     def expect_takeover(self, leader: Leader) -> Reaction:
-        """Return the reaction to a frozen leader. Without a standby, only a restart can help."""
-        within = leader.takeover_limit
-        if not leader.standbys:
-            within += self._lab.controllers.within
+        """Return the reaction to a leader that was just frozen. Alone, it needs a restart."""
+        self._frozen = self._lab.now()
+
+        def has_successor(_: str) -> CheckResult:
+            holder = self._read_holder(leader)
+            if not holder:
+                return False, "nobody holds it"
+            if holder == leader.identity and not self._has_retaken(leader):
+                fix = "" if leader.standbys else "; fix: run two pods, or add a liveness probe"
+                return False, f"{leader.pod} holds it{fix}"
+            self._has_restarted[leader] = self._has_retaken(leader)
+            return True, ""
+
+        within = leader.takeover_limit + (0 if leader.standbys else self._lab.controllers.within)
         name = f"another takes the Lease {leader.lease}"
-        return Reaction(name, lambda _: None, lambda _: self._has_successor(leader), within)
+        return Reaction(name, lambda _: None, has_successor, within)
 
     def expect_standing_down(self, leader: Leader) -> Reaction:
-        """Return the reaction of an old leader that wakes: it ends, or does as standbys do."""
-        of_standbys = {watch.resource for watch in self._watches if watch.client in leader.standbys}
-        woke = self._lab.now()
+        """Return the reaction of an old leader that wakes: it exits, or leaves work to the new."""
+        lab, woke = self._lab, self._lab.now()
+        deadline = woke + lab.cluster.limit(leader.duration)
+        old = OldLeader(leader.pod, leader.standbys, self._frozen, woke, deadline)
+        changes = [reaction.change for reaction in lab.controllers.reactions]
+        found, quiet_since = StandingDown(None), deadline
 
-        def has_stood_down(_: str) -> CheckResult:
-            has_successor, why = self._has_successor(leader)
-            if not has_successor:
-                return False, why
-            if self._check.count_starts()[leader.pod] != self._starts[leader.pod]:
+        def is_decided(_: str) -> CheckResult:
+            nonlocal found, quiet_since
+            survivors = {pod for pod, *_ in self._running & self._list_running()}
+            if leader.pod not in survivors or self._has_restarted.get(leader):
+                found = StandingDown(round(lab.now() - woke, 1))
                 return True, ""
-            requests = self._check.read_log()
-            own = {watch.resource for watch in self._watches if watch.client == leader.pod}
-            if own <= of_standbys:  # then only the Lease tells, if the old leader stays away
-                return self._lab.now() - woke > leader.duration, "it may take the Lease back"
-            still = {
-                item.resource for item in watches.list_open(requests) if item.client == leader.pod
-            }
-            left = sorted(still - of_standbys)
-            return not left, f"it still runs, and watches {', '.join(left[:3])}"
+            if lab.now() < deadline:
+                return False, "it still runs"
+            if self._read_holder(leader) == leader.identity:
+                has_lost_it = leader in self._has_restarted
+                found = StandingDown(None, "it has taken the Lease back" if has_lost_it else "")
+                return True, ""
+            while changes:  # give both leaders work
+                changes[-1](f"k{secrets.token_hex(4)}")
+                changes.pop()
+                quiet_since = lab.now()
+            seen = old.judge(self._check.read_log())
+            if not seen.work and lab.now() < quiet_since + lab.cluster.limit(_QUIET):
+                return False, "it still runs"
+            found = seen
+            return True, ""
+
+        def conclude(time: ReactionTime) -> ReactionTime:
+            if found.work:
+                problem = f"two leaders are active, since {leader.pod} goes on ({found.work})"
+                fix = "fix: exit as soon as the Lease cannot be renewed"
+                return replace(time, after=None, problem=f"{problem}; {fix}")
+            if found.after is not None:
+                return replace(time, after=found.after)
+            why = _NO_WORK if leader in self._has_restarted else "nobody took its Lease"
+            return replace(time, after=None, problem=time.problem or why, is_measured=False)
 
         name = f"the old leader of {leader.lease} stands down"
-        return Reaction(name, lambda _: None, has_stood_down, leader.takeover_limit)
+        return Reaction(name, lambda _: None, is_decided, leader.takeover_limit, conclude)

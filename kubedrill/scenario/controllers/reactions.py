@@ -27,8 +27,12 @@ class ReactionTimer:
         self._lab = lab
         self.reaction = reaction
         self.word = f"k{secrets.token_hex(4)}"
-        self._limit = lab.cluster.limit(reaction.within or lab.controllers.within)
-        self._since = lab.now()
+        self._limit = lab.cluster.limit(lab.controllers.choose_limit(reaction.within))
+        self._known = lab.controllers.find_allowance(reaction.name, self._limit)
+        # A conclusion needs its whole time of observation, whatever the limit.
+        needed = lab.cluster.limit(reaction.within or 0) if reaction.conclude else 0
+        self.patience = max(self._limit, self._known, needed) + OVERTIME
+        self._since: float | None = None
         self._is_changed = False
         self._took: float | None = None
         self._problem = ""
@@ -38,25 +42,27 @@ class ReactionTimer:
         """Make the change, or look for its effect. Only a look after all time gives up."""
         if self.is_over:
             return
-        is_late = self._lab.now() - self._since > self._limit + OVERTIME
+        if self._since is None:
+            self._since = self._lab.now()
+        is_late = self._lab.now() - self._since > self.patience
         try:
             if not self._is_changed:
                 self.reaction.change(self.word)
                 self._is_changed = True
-                self._since = self._lab.now()
                 return
-            looked = self._lab.now()
             has_effect, self._problem = self.reaction.check(self.word)
             if has_effect:
-                self._took = round(looked - self._since, 1)
+                self._took = round(self._lab.now() - self._since, 1)
         except KubedrillError as error:
             self._problem = error.what if self._is_changed else f"the change failed: {error.what}"
         self.is_over = is_late or self._took is not None
 
     def read(self, before: float | None = None) -> ReactionTime:
-        """Return the result so far."""
+        """Return the time from the first try of the change until the end of its check."""
+        name, conclude = self.reaction.name, self.reaction.conclude
         problem = self._problem if self._took is None else ""
-        return ReactionTime(self.reaction.name, before, self._took, self._limit, problem)
+        time = ReactionTime(name, before, self._took, self._limit, problem, self._known)
+        return conclude(time) if conclude else time
 
 
 class BuiltInReactions:

@@ -1,17 +1,22 @@
-"""Compare the watches that were open before a fault with those that are opened after it. Pure."""
+"""Judge each workload: has it taken up its habits again after a fault? Pure."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill.kube.client import PodSnapshot
-from kubedrill.results.controllers import ControllerRow, DeafPod
-from kubedrill.scenario.controllers.audit_log import KUBELET, ApiRequest
+from kubedrill.results.controller_advice import Symptom
+from kubedrill.results.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
+from kubedrill.scenario.controllers.api_requests import KUBELET, ApiRequest
+from kubedrill.scenario.controllers.habits import Habit, HabitKind, count_together, list_habits
+from kubedrill.scenario.controllers.workloads import is_drills, is_users
 
-# Seconds that a watch must stay open to count. The API server grants a watch from a revision that
-# is too old or too new, and ends it with an error within 3 s.
-LASTING = 4.0
+# Seconds. A watch from a revision that is too old ends at once.
+_AT_ONCE = 0.5
+_GONE, _FORBIDDEN = 410, 403
+_READS = ("watch", "list")
+_STEADY = (HabitKind.WATCHES, HabitKind.POLLS)
 
 
 @dataclass(frozen=True)
@@ -24,137 +29,204 @@ class Interruption:
         restored: the revision of the snapshot that etcd went back to, if it did.
         frozen: if only some clients lost their watches, these. Any pod of their workloads may
             take over.
+        is_silent: whether connections died without a word to their clients.
     """
 
     since: float
     zero: float
     restored: int | None = None
     frozen: tuple[str, ...] = ()
+    is_silent: bool = False
 
 
-def name_workloads(pods: Iterable[PodSnapshot]) -> dict[str, str]:
-    """Return NAMESPACE/NAME of the workload of each pod that has not ended."""
-    workloads = {}
-    for pod in pods:
-        kind, _, name = pod.owner.partition("/")
-        if kind == "ReplicaSet":
-            name = name.removesuffix(f"-{pod.labels.get('pod-template-hash')}")
-        elif kind == "Node":
-            name = pod.name.removesuffix(f"-{name}")
-        if pod.phase not in ("Succeeded", "Failed") and not pod.deleting:
-            workloads[f"{pod.namespace}/{pod.name}"] = f"{pod.namespace}/{name or pod.name}"
-    return workloads
-
-
-def list_open(requests: Iterable[ApiRequest]) -> list[ApiRequest]:
-    """Return the open watches, without those that a kubelet has for the volumes of its pods."""
-    watches = []
-    for request in requests:
-        is_for_pod = request.client.startswith(KUBELET) and request.namespace
-        if request.verb == "watch" and request.end is None and not is_for_pod:
-            watches.append(request)
-    return watches
-
-
-class WatchComparison:
-    """The watches of all controllers before a fault.
+@dataclass(frozen=True)
+class PodsAtFault:
+    """The pods at the last moment at which nothing was broken.
 
     Args:
         workloads: of `name_workloads`.
         kinds: the plural of the kind of each resource.
     """
 
-    def __init__(
-        self, before: Sequence[ApiRequest], workloads: Mapping[str, str], kinds: Mapping[str, str]
-    ) -> None:
-        self._workloads = dict(workloads)
-        self._kinds = kinds
-        self._before = [watch for watch in before if self._find_workload(watch.client)]
-        self._had = {(watch.client, _target(watch)) for watch in self._before}
+    moment: float
+    workloads: Mapping[str, str]
+    kinds: Mapping[str, str]
 
-    def list_rows(
+
+class WatchComparison:
+    """The requests before a fault, and those after it until now.
+
+    Args:
+        requests: in the order of their starts.
+        workloads: of `name_workloads`, now.
+    """
+
+    def __init__(
         self,
-        requests: Sequence[ApiRequest],
+        requests: Iterable[ApiRequest],
+        before: PodsAtFault,
         workloads: Mapping[str, str],
         fault: Interruption,
-        *,
         now: float,
-        limit: float,
-    ) -> list[ControllerRow]:
-        """Return a row for each workload that watched something and still has a pod."""
-        self._workloads |= workloads
-        living = {KUBELET, *workloads.values()}
-        by_workload: dict[str, list[ApiRequest]] = {}
-        for watch in self._before:
-            name = self._find_workload(watch.client)
-            if name in living and (not fault.frozen or watch.client in fault.frozen):
-                by_workload.setdefault(name, []).append(watch)
+    ) -> None:
+        self._before, self._fault, self._now = before, fault, now
+        self._living = dict(workloads)
+        self._requests: dict[str, list[ApiRequest]] = defaultdict(list)
+        for request in requests:
+            self._requests[request.client].append(request)
+            if request.client.startswith(f"{KUBELET} "):
+                self._living[request.client] = KUBELET
+        self._workloads = {**before.workloads, **self._living}
+        self._habits = {
+            pod: list_habits(self._requests[pod], before.moment) for pod in self._workloads
+        }
+
+    def list_rows(self, limit: float) -> list[ControllerRow | Unmeasured]:
+        """Return a row for each workload of the user's, and for each other one that watched."""
         rows = []
-        for name, watches in sorted(by_workload.items()):
-            own = [item for item in requests if self._find_workload(item.client) == name]
-            lasting = [item for item in own if _is_lasting_watch(item, now)]
-            delays = []
-            deaf: dict[str, list[tuple[ApiRequest, bool]]] = {}
-            for watch in watches:
-                is_gone = name != KUBELET and watch.client not in workloads
-                later = [item for item in lasting if self._replaces(item, watch, fault, is_gone)]
-                fresh = [item for item in later if _is_fresh(item, own, fault)]
-                if fresh:
-                    delays.append(max(0.0, fresh[0].start - fault.zero))
-                else:
-                    deaf.setdefault(watch.client, []).append((watch, bool(later)))
-            pods = tuple(self._describe_deaf(lost) for lost in deaf.values())
-            after = None if deaf else round(max(delays), 1)
-            rows.append(ControllerRow(name, self._list_kinds(watches), after, limit, deaf=pods))
+        for name in sorted(set(self._workloads.values())):
+            row = self._judge(name, limit)
+            if isinstance(row, ControllerRow) or (is_users(name) and not is_drills(name)):
+                rows.append(row)
         return rows
 
-    def _find_workload(self, client: str) -> str:
-        return KUBELET if client.startswith(f"{KUBELET} ") else self._workloads.get(client, "")
+    def _judge(self, name: str, limit: float) -> ControllerRow | Unmeasured:
+        pods = [pod for pod, workload in self._workloads.items() if workload == name]
+        hit = [pod for pod in pods if not self._fault.frozen or pod in self._fault.frozen]
+        if not hit:
+            return Unmeasured(name, NoEvidence.NOT_FROZEN)
+        if name not in self._living.values():
+            return Unmeasured(name, NoEvidence.ENDED)
+        habits = [habit for pod in hit for habit in self._habits[pod]]
+        certain = [habit for habit in habits if habit.kind is not HabitKind.UNKNOWN]
+        returns = {habit: self._find_return(habit, pods) for habit in certain or habits}
+        times = [time for time in returns.values() if time is not None]
+        after = round(max([self._fault.zero, *times]) - self._fault.zero, 1)
+        # Without a known period, a late request may be on time.
+        if not certain and (not times or after > limit):
+            return Unmeasured(name, NoEvidence.RARE if habits else self._explain_absence(hit))
+        lost: dict[str, list[Habit]] = defaultdict(list)
+        for habit in certain:
+            if returns[habit] is None and habit.kind is not HabitKind.WAITS:
+                lost[habit.last.client].append(habit)
+        if certain and not lost and None in returns.values() and after <= limit:
+            return Unmeasured(name, NoEvidence.WAITING)
+        slowest = max(returns, key=lambda habit: returns[habit] or 0)
+        return ControllerRow(
+            name,
+            self._list_kinds(returns),
+            None if lost else after,
+            limit,
+            deaf=tuple(map(self._describe_deaf, lost.values())),
+            polls=all(habit.last.verb == "list" for habit in returns),
+            slow_agent=slowest.last.agent if self._fault.is_silent else None,
+        )
 
-    def _replaces(
-        self, new: ApiRequest, old: ApiRequest, fault: Interruption, is_gone: bool
-    ) -> bool:
+    def _explain_absence(self, pods: Sequence[str]) -> NoEvidence:
+        reads = [request for pod in pods for request in self._requests[pod]]
+        reads = [request for request in reads if request.verb in _READS]
+        if any(request.is_granted for request in reads):
+            return NoEvidence.LATE
+        is_refused = any(request.status == _FORBIDDEN for request in reads)
+        return NoEvidence.FORBIDDEN if is_refused else NoEvidence.NO_REQUEST
+
+    def _find_return(self, habit: Habit, pods: Sequence[str]) -> float | None:
+        """Return when the pod, or one that has taken its place, had the habit again."""
+        times = []
+        for pod in pods:
+            working = [item for item in self._list_tries(habit, pod) if self._works(item, habit)]
+            fresh = [item for item in working if self._is_fresh(item)]
+            for request in fresh:
+                if habit.count == 1 or count_together(fresh, request.start) >= habit.count:
+                    times.append(request.start)
+                    break
+        return min(times, default=None)
+
+    def _list_tries(self, habit: Habit, pod: str) -> list[ApiRequest]:
         """Another pod counts if it has become the leader, but not if it has always watched."""
-        if _target(new) != _target(old):
+        old, fault = habit.last, self._fault
+        is_standby = bool(fault.frozen) and pod not in fault.frozen
+        watching = [other.last for other in self._habits[pod] if other.kind in _STEADY]
+        held = {request.key for request in watching if not request.is_cut}
+        is_peer = pod != old.client and old.client in self._living and not is_standby
+        if is_peer and ((old.key in held and not old.is_cut) or self._workloads[pod] == KUBELET):
+            return []
+        # Some user agents and selectors have the name of their pod.
+        old_name, name = old.client.partition("/")[2], pod.partition("/")[2]
+        key = tuple(part.replace(old_name, name) for part in old.key)
+        others = {other.last.key for other in self._habits[pod]} - {old.key}
+        tries = []
+        for request in self._requests[pod]:
+            is_new = request.start >= fault.since or (
+                is_standby and request.is_open_at(fault.since)
+            )
+            if not is_new or request.resource != old.resource:
+                continue
+            if habit.kind in _STEADY:
+                is_same = request.verb == old.verb and request.key in (key, old.key)
+            else:  # the next wait, or a last look at the object, shows that the pod has gone on
+                is_same = request.verb in _READS and request.key not in others
+            if is_same:
+                tries.append(request)
+        return tries
+
+    def _works(self, request: ApiRequest, habit: Habit) -> bool:
+        if not request.is_granted or _is_rejected(request):
             return False
-        if fault.frozen and new.client not in fault.frozen:
-            return new.end is None or new.start >= fault.since
-        has_taken_over = is_gone or (new.client, _target(new)) not in self._had
-        return new.start >= fault.since and (new.client == old.client or has_taken_over)
+        is_finished_wait = habit.kind not in _STEADY and request.end is not None
+        if request.verb == "list" or request.has_timed_out or is_finished_wait:
+            return True
+        return request.measure(self._now) >= max(habit.lasting, 0 if request.end else _AT_ONCE)
 
-    def _describe_deaf(self, lost: Sequence[tuple[ApiRequest, bool]]) -> DeafPod:
-        first = lost[0][0]
-        kinds = self._list_kinds([watch for watch, _ in lost])
-        return DeafPod(first.client, kinds, first.agent, all(is_stale for _, is_stale in lost))
+    def _is_fresh(self, watch: ApiRequest) -> bool:
+        """After a restore, a watch is worth nothing if it goes on from the lost history."""
+        fault = self._fault
+        if fault.restored is None or watch.revision <= fault.restored:
+            return True
+        for request in self._requests[watch.client]:
+            # Some libraries list under another user agent.
+            is_same = request.key._replace(agent=watch.agent) == watch.key and request.is_granted
+            has_all = request.verb == "list" or (request.verb == "watch" and not request.revision)
+            if is_same and has_all and fault.since <= request.start <= watch.start:
+                return True
+        return False
 
-    def _list_kinds(self, watches: Sequence[ApiRequest]) -> tuple[str, ...]:
+    def _describe_deaf(self, lost: Sequence[Habit]) -> DeafPod:
+        first = lost[0]
+        tries = self._list_tries(first, first.last.client)
+        working = [request for request in tries if self._works(request, first)]
+        symptom = Symptom.SILENT if self._fault.is_silent else Symptom.GAVE_UP
+        if self._fault.frozen:
+            symptom = Symptom.NO_SUCCESSOR
+        elif first.kind is HabitKind.POLLS:
+            symptom = Symptom.NO_POLL
+        elif sum(map(_is_rejected, tries)) > 2:
+            symptom = Symptom.LOOPS
+        elif first.last.is_cut:
+            symptom = Symptom.GAVE_UP
+        return DeafPod(
+            first.last.client,
+            self._list_kinds(lost),
+            first.last.agent,
+            is_stale=bool(working) and not any(map(self._is_fresh, working)),
+            symptom=symptom,
+            selectors=first.last.selectors if len(lost) == 1 else "",
+        )
+
+    def _list_kinds(self, habits: Iterable[Habit]) -> tuple[str, ...]:
         # Operators watch CRDs and Namespaces only to find their real subjects, which come first.
         def rank(kind: str) -> tuple[bool, str]:
             return kind in ("CustomResourceDefinitions", "Namespaces"), kind
 
-        kinds = {self._kinds.get(watch.resource, watch.resource) for watch in watches}
-        return tuple(sorted(kinds, key=rank))
+        resources = {habit.last.resource for habit in habits}
+        return tuple(sorted({self._before.kinds.get(name, name) for name in resources}, key=rank))
 
 
-def _target(request: ApiRequest) -> tuple[str, str, str]:
-    return request.resource, request.namespace, request.name
-
-
-def _is_lasting_watch(request: ApiRequest, now: float) -> bool:
-    end = now if request.end is None else request.end
-    return request.verb == "watch" and end - request.start >= LASTING
-
-
-def _is_fresh(watch: ApiRequest, requests: Sequence[ApiRequest], fault: Interruption) -> bool:
-    """After a restore, a watch is worth nothing if it goes on from a cache of the lost history."""
-    if fault.restored is None or watch.revision <= fault.restored:
-        return True
-    for request in requests:
-        is_same = (request.client, _target(request)) == (watch.client, _target(watch))
-        has_all_objects = request.verb == "list" or not request.revision
-        if is_same and has_all_objects and fault.since <= request.start <= watch.start:
-            return True
-    return False
+def _is_rejected(watch: ApiRequest) -> bool:
+    """Return whether a watch's revision was too old. The log has no error inside a response."""
+    is_brief = watch.end is not None and watch.end - watch.start < _AT_ONCE
+    has_revision = watch.verb == "watch" and watch.is_granted and watch.revision > 0
+    return watch.status == _GONE or (has_revision and is_brief)
 
 
 def read_kinds(api_resources: str) -> dict[str, str]:

@@ -25,7 +25,7 @@ def test_both_keys_are_read(tmp_path: Path) -> None:
         tmp_path,
         "controllers: {within: 2m, restarts: 0}\nreactions: [{name: a, change: b, effect: c}]",
     )
-    assert found.controllers == ControllerLimits(120, 0)
+    assert found.controllers == ControllerLimits(120, 0, is_firm=True)
     assert found.reactions == (UserReaction("a", "b", "c"),)
     assert found.file_directory == tmp_path
 

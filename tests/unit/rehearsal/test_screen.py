@@ -43,6 +43,7 @@ def test_six_services_fit_a_screen(tmp_path: Path, capsys: Capture) -> None:
 def with_a_controller(kind: RowKind) -> Run:
     run = judge(requests(), event("drain"), kind=kind)
     row = controllers.ControllerRow("shop/mirror", ("Pods",), 9, 150)
+    run = replace(run, drill="drain")
     return replace(run, requirements=(*run.requirements, controllers.as_requirement(row)))
 
 

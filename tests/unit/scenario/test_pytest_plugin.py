@@ -324,7 +324,7 @@ class TestPool:
         write(pytester, scenarios__a=drills(one="passed"), scenarios__b=drills(two="passed"))
         pytester.runpytest("scenarios", *arguments)
         usual = {"name": "", "fresh": False, "keep": False, "show_commands": False, "verbose": False, "checkpoint": ""}
-        assert fakes.pools == [{**usual, "instead": "", **settings}]
+        assert fakes.pools == [{**usual, "instead": "", "plane_files": None, **settings}]
         assert fakes.closed == 1
 
 

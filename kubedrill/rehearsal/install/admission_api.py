@@ -1,0 +1,29 @@
+"""The API of mutating admission policies, in each version of Kubernetes. Pure."""
+
+from __future__ import annotations
+
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
+
+GROUP = "admissionregistration.k8s.io"
+KIND = "MutatingAdmissionPolicy"
+# The first Kubernetes with the policy, with its beta version, and with it switched on.
+_ALPHA, _BETA, _STABLE = (1, 32), (1, 34), (1, 36)
+
+
+def choose_version(spec: ClusterSpec) -> str:
+    """Return the newest version of the API that a cluster can serve."""
+    minor = versions.number(versions.minor_of(spec.version()))
+    if minor < _BETA:
+        return "v1alpha1"
+    return "v1beta1" if minor < _STABLE else "v1"
+
+
+def is_off_by_default(spec: ClusterSpec) -> bool:
+    """Return whether a new cluster needs `list_flags`, and knows them."""
+    return _ALPHA <= versions.number(versions.minor_of(spec.version())) < _STABLE
+
+
+def list_flags(spec: ClusterSpec) -> tuple[str, ...]:
+    """Return the flags with which an API server serves the policies."""
+    return f"--feature-gates={KIND}=true", f"--runtime-config={GROUP}/{choose_version(spec)}=true"

@@ -1,0 +1,139 @@
+"""Read the requests of controllers from the lines of an audit log. Pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, NamedTuple
+from urllib.parse import parse_qsl, urlsplit
+
+from kubedrill.kube import namespaces
+
+KUBELET = "kubelet"
+STATIC_PODS = ("kube-controller-manager", "kube-scheduler")
+WRITES = ("create", "update", "patch", "delete", "deletecollection")
+_POD_NAME = "authentication.kubernetes.io/pod-name"
+
+
+class WatchKey(NamedTuple):
+    """What tells the watches of one pod apart."""
+
+    agent: str
+    resource: str
+    namespace: str
+    name: str
+    selectors: str
+
+
+@dataclass(frozen=True)
+class ApiRequest:
+    """A request of a controller. Times are seconds of the run.
+
+    Args:
+        client: NAMESPACE/NAME of a pod, or 'kubelet of NODE'.
+        resource: with its group: 'deployments.apps'.
+        revision: the resourceVersion from which a watch goes on; 0 if it begins with all objects.
+        end: None while a watch is open, or if its API server died.
+        timeout: its timeoutSeconds, or 0.
+        is_cut: whether an earlier fault or restart has ended it, unknown to the log.
+    """
+
+    client: str
+    agent: str
+    verb: str
+    resource: str
+    namespace: str
+    name: str
+    revision: int
+    start: float
+    end: float | None = None
+    selectors: str = ""
+    timeout: int = 0
+    status: int = 200
+    is_cut: bool = False
+
+    @property
+    def key(self) -> WatchKey:
+        """The same for a watch and its renewals."""
+        return WatchKey(self.agent, self.resource, self.namespace, self.name, self.selectors)
+
+    @property
+    def is_granted(self) -> bool:
+        """A watch may be granted, and then bring nothing but an error."""
+        return self.status < 300
+
+    @property
+    def has_timed_out(self) -> bool:
+        """Whether the server has ended the watch after its timeoutSeconds."""
+        return self.end is not None and 0 < 0.9 * self.timeout <= self.end - self.start
+
+    def is_open_at(self, moment: float) -> bool:
+        """Return whether the request had begun, and not ended."""
+        return self.start <= moment and (self.end is None or moment < self.end)
+
+    def measure(self, now: float) -> float:
+        """Return for how many seconds the request was open until now."""
+        return (now if self.end is None else min(now, self.end)) - self.start
+
+
+def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]:
+    """Return the requests of controllers by their IDs. A list of several pages is one request.
+
+    Args:
+        zero: the start of the run by the node's clock.
+    """
+    requests = {}
+    for line in lines:
+        try:
+            entry = json.loads(line)
+        except ValueError:  # the power failed in the middle of a line
+            continue
+        client = _name_client(entry, node)
+        query = dict(parse_qsl(urlsplit(entry["requestURI"]).query))
+        if client and "objectRef" in entry and "continue" not in query:
+            requests[entry["auditID"]] = _read_request(entry, query, client, zero)
+    return requests
+
+
+def _name_client(entry: Mapping[str, Any], node: str) -> str:
+    """Return '' for a person, and for kubedrill's probes."""
+    user = entry["user"].get("username", "")
+    program = entry.get("userAgent", "").partition("/")[0]
+    pod = entry["user"].get("extra", {}).get(_POD_NAME)
+    if user.startswith("system:node:"):
+        return f"{KUBELET} of {user.removeprefix('system:node:')}"
+    if not pod and program in STATIC_PODS:  # each calls the API server of its own node
+        return f"{namespaces.SYSTEM}/{program}-{node}"
+    if pod and user.startswith("system:serviceaccount:"):
+        namespace = user.split(":")[2]
+        return "" if namespace == namespaces.PROBES else f"{namespace}/{pod[0]}"
+    return ""
+
+
+def _read_request(
+    entry: Mapping[str, Any], query: Mapping[str, str], client: str, zero: float
+) -> ApiRequest:
+    def read_time(key: str) -> float:
+        return datetime.fromisoformat(entry[key]).timestamp() - zero
+
+    def read_number(key: str) -> int:
+        return int(query[key]) if query.get(key, "").isdecimal() else 0
+
+    target = entry["objectRef"]
+    terms = f"{query.get('labelSelector', '')},{query.get('fieldSelector', '')}".split(",")
+    return ApiRequest(
+        client=client,
+        agent=entry.get("userAgent", ""),
+        verb=entry["verb"],
+        resource=".".join(filter(None, [target.get("resource"), target.get("apiGroup")])),
+        namespace=target.get("namespace", ""),
+        name=target.get("name", ""),
+        revision=0 if query.get("sendInitialEvents") == "true" else read_number("resourceVersion"),
+        start=read_time("requestReceivedTimestamp"),
+        end=None if entry["stage"] == "ResponseStarted" else read_time("stageTimestamp"),
+        selectors=",".join(sorted(filter(None, terms))),
+        timeout=read_number("timeoutSeconds"),
+        status=entry.get("responseStatus", {}).get("code", 500),
+    )

@@ -1,0 +1,133 @@
+"""Derive from all that a pod did before a fault what it must do again after it. Pure."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from itertools import pairwise
+
+from kubedrill.scenario.controllers.api_requests import KUBELET, ApiRequest, WatchKey
+from kubedrill.scenario.controllers.workloads import is_users
+
+# Seconds that a watch must stay open to count. The API server grants a watch from a revision that
+# is too old or too new, and ends it with an error within 3 s.
+LASTING = 4.0
+# Seconds for which two watches must be open together. The log has an end a moment late.
+_TOGETHER = 0.5
+# Seconds. Informers set a timeoutSeconds of five minutes or more.
+_SHORT_TIMEOUT = 120
+# A watch of one such object ends with the object.
+_MORTAL = ("pods", "jobs.batch")
+
+
+class HabitKind(Enum):
+    """How a pod learns of changes."""
+
+    WATCHES = auto()
+    POLLS = auto()
+    # The fault has hit a wait for one object.
+    WAITS = auto()
+    # It has listed, or waited for one object. It may do that again, but need not.
+    UNKNOWN = auto()
+
+
+@dataclass(frozen=True)
+class Habit:
+    """Requests that a pod keeps making.
+
+    Args:
+        last: the last of them before the fault.
+        count: how many such watches it holds at once.
+        lasting: seconds that a new watch must stay open to count.
+    """
+
+    kind: HabitKind
+    last: ApiRequest
+    count: int = 1
+    lasting: float = LASTING
+
+
+def list_habits(requests: Sequence[ApiRequest], moment: float) -> list[Habit]:
+    """Return the habits of one client at a moment, from its requests in their order."""
+    earlier = [request for request in requests if request.start <= moment and request.is_granted]
+    watches = _group(earlier, "watch")
+    # A watch that comes again after the fault was only pausing.
+    single = [group[0] for group in _group(requests, "watch").values() if len(group) == 1]
+    finished = [item for item in single if item.end and item.end <= moment and not item.is_cut]
+    habits = list(_list_watch_habits(watches, finished, moment))
+    watched = {(key.resource, key.selectors) for key in watches}
+    has_watches = any(habit.kind is HabitKind.WATCHES for habit in habits)
+    for key, lists in _group(earlier, "list").items():
+        if is_users(lists[0].client) and (key.resource, key.selectors) not in watched:
+            # Beside a watch, lists may be a reaction to its events, and end with them.
+            polls = _goes_on(lists, moment) and (not has_watches or _is_regular(lists))
+            habits.append(Habit(HabitKind.POLLS if polls else HabitKind.UNKNOWN, lists[-1]))
+    return habits
+
+
+def count_together(watches: Iterable[ApiRequest], moment: float) -> int:
+    """Return how many of the watches were open at a moment, and stayed open a little longer."""
+    later = moment + _TOGETHER
+    return sum(watch.is_open_at(moment) and watch.is_open_at(later) for watch in watches)
+
+
+def _group(requests: Iterable[ApiRequest], verb: str) -> dict[WatchKey, list[ApiRequest]]:
+    groups: dict[WatchKey, list[ApiRequest]] = {}
+    for request in requests:
+        # A kubelet watches the volumes of its pods, which come and go.
+        is_for_pod = request.client.startswith(f"{KUBELET} ") and request.namespace
+        if request.verb == verb and not is_for_pod:
+            groups.setdefault(request.key, []).append(request)
+    return groups
+
+
+def _list_watch_habits(
+    groups: dict[WatchKey, list[ApiRequest]], finished: Sequence[ApiRequest], moment: float
+) -> Iterator[Habit]:
+    for watches in groups.values():
+        last = watches[-1]
+        is_open = any(watch.is_open_at(moment) for watch in watches)
+        if not is_users(last.client):
+            if is_open:
+                yield Habit(HabitKind.WATCHES, last)
+        elif len(watches) == 1 and _is_wait(last, finished, moment):
+            yield Habit(HabitKind.WAITS if is_open else HabitKind.UNKNOWN, last)
+        elif is_open or last.is_cut or last.has_timed_out or _goes_on(watches, moment):
+            # A pair of watches may be in the middle of a renewal.
+            moments = [moment - seconds for seconds in range(1, 6)]
+            count = max(1, *(count_together(watches, then) for then in moments))
+            ended = [watch.measure(moment) for watch in watches if not watch.is_open_at(moment)]
+            lasting = min(LASTING, max(ended) / 2) if ended[1:] else LASTING
+            yield Habit(HabitKind.WATCHES, last, count, lasting)
+        else:
+            yield Habit(HabitKind.UNKNOWN, last)
+
+
+def _is_wait(watch: ApiRequest, finished: Iterable[ApiRequest], moment: float) -> bool:
+    """Return whether a watch that was never renewed looks like a wait that ends by itself."""
+    if watch.name and (watch.resource in _MORTAL or 0 < watch.timeout <= _SHORT_TIMEOUT):
+        return True
+    for other in finished:
+        is_alike = (other.resource, bool(other.name)) == (watch.resource, bool(watch.name))
+        is_young = watch.measure(moment) < 2 * other.measure(moment) + LASTING
+        if other is not watch and is_alike and is_young and watch.selectors and other.selectors:
+            return True
+    return False
+
+
+def _list_periods(requests: Sequence[ApiRequest]) -> list[float]:
+    return [later.start - earlier.start for earlier, later in pairwise(requests)]
+
+
+def _goes_on(requests: Sequence[ApiRequest], moment: float) -> bool:
+    """Return whether requests were repeated, and the next one is not overdue."""
+    periods = _list_periods(requests)
+    return bool(periods) and moment - requests[-1].start < 1.5 * max(periods) + 2
+
+
+def _is_regular(requests: Sequence[ApiRequest]) -> bool:
+    periods = _list_periods(requests)[-5:]
+    usual = statistics.median(periods)
+    return sum(0.8 * usual < period < 1.2 * usual for period in periods) >= 3

@@ -1,0 +1,4 @@
+ARG BASE
+FROM $BASE AS shapes
+COPY shapes.py /
+ENTRYPOINT ["python3", "/shapes.py"]

@@ -1,0 +1,77 @@
+"""Every output of a rehearsal has each controller's verdict, from each of its drills."""
+
+from __future__ import annotations
+
+import contextlib
+from xml.etree import ElementTree
+
+import pytest
+from kubedrill.rehearsal import evidence
+from kubedrill.rehearsal.plan import given_limits
+from kubedrill.rehearsal.report.result_files import RehearsalResult
+from kubedrill.report import glance
+from kubedrill.results import controllers, sentences
+from kubedrill.results import run as runs
+from kubedrill.results.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
+from kubedrill.scenario import Scenario
+from kubedrill.scenario.controllers import audit_switch
+from scripted_cluster import ScriptedCluster, application
+
+NAME = "shop/mirror"
+SOUND = ControllerRow(NAME, ("Pods",), 9, 150)
+KNOWN = ControllerRow(NAME, ("Pods",), 300, 150, known=450)
+DEAF = ControllerRow(NAME, ("Pods",), None, 150, deaf=(DeafPod(f"{NAME}-1", ("Pods",), "x"),))
+UNSEEN = Unmeasured(NAME, NoEvidence.LATE, is_doubt=True)
+
+
+@pytest.fixture(autouse=True)
+def _without_a_log(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(audit_switch, "switch_on", contextlib.nullcontext)
+
+
+def rehearse(cluster: ScriptedCluster, *rows: controllers.Observation) -> RehearsalResult:
+    left = list(rows)
+
+    def body(lab: ScriptedCluster) -> None:
+        lab.requirements.append(controllers.as_requirement(left.pop(0)))
+
+    names = ("first", "second")[: len(rows)]
+    drills = [Scenario(name, "", "", body, controllers=True) for name in names]
+    return cluster.rehearse(application("mirror", 1)[0], drills=drills, event=names)
+
+
+@pytest.mark.parametrize("earlier", [(), (SOUND,)], ids=["the first drill", "a later drill"])
+@pytest.mark.parametrize(
+    ("row", "verdict", "state", "element", "mark"),
+    [
+        (DEAF, "failed", "failed", "failure", "FAIL"),
+        (UNSEEN, "inconclusive", "undecided", "error", "UNDECIDED"),
+        (KNOWN, "passed", "known", "system-out", "known"),
+    ],
+)
+def test_all_outputs_agree(
+    cluster: ScriptedCluster,
+    earlier: tuple[ControllerRow, ...],
+    row: ControllerRow,
+    verdict: str,
+    state: str,
+    element: str,
+    mark: str,
+) -> None:
+    result = rehearse(cluster, *earlier, row)
+    run = runs.load(result.directory)
+    assert evidence.load(result.directory).later_runs == result.evidence.later_runs
+    cell = run.cells[-1]
+    assert (run.verdict, cell.state) == (verdict, state)
+    assert sentences.verdict(run).endswith(row.describe())
+    cases = ElementTree.parse(result.directory / "junit.xml").findall(f".//*[@classname='{NAME}']")
+    assert [case[0].tag for case in cases if cell.event in case.attrib["name"]] == [element] * 2
+    summary = (result.directory / "summary.md").read_text().splitlines()
+    assert len([line for line in summary if line.startswith("|") and mark in line]) == 2
+    (tile,) = glance.first_figures(run)
+    assert tile.label == f"checks {state.replace('known', 'passed')}"
+
+
+def test_a_baseline_has_no_time_for_a_deaf_controller(cluster: ScriptedCluster) -> None:
+    directory = rehearse(cluster, DEAF, KNOWN).directory
+    assert given_limits.read_controller_times(directory) == {"second": {NAME: 300}}
