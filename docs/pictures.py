@@ -1,7 +1,9 @@
 """Take the manual's pictures from real runs. Needs Chromium and its driver.
 
-    python docs/pictures.py                  run two drills and a rehearsal, and take all pictures
+    python docs/pictures.py                  run two drills and a rehearsal, and take their pictures
     python docs/pictures.py RUN_DIRECTORY    take the picture of a report again, from a stored run
+
+The picture of a comparison needs its directory: that of the first command in failover-times.md.
 
 Run it in the root of a checkout.
 """
@@ -128,6 +130,11 @@ def kubedrill(*words: str, check: bool = True) -> None:
 
 def photograph_report(chrome: Chrome, folder: Path) -> None:
     """Photograph the verdict, the figures and the timeline of a stored run."""
+    if (folder / "comparison.json").exists():
+        resize(chrome, 800)
+        chrome.get((folder / "index.html").resolve().as_uri())
+        photograph(chrome, "comparison", down_to=".spread tbody:nth-of-type(7)")
+        return
     run = history.load(folder)
     if run.drill not in PICTURES:
         sys.exit(f"the manual has no picture of {run.drill}, only of {', '.join(PICTURES)}")
