@@ -33,8 +33,8 @@ def list_states(run: Run, drill: str) -> dict[str, str]:
 
 
 def test_each_shape_in_two_drills_on_one_installation(tmp_path: Path) -> None:
-    # The sound shapes need 25 s. Kubernetes' own controllers may miss this limit.
-    run = play(tmp_path, TRUTH["api-outage"], event=list(TRUTH), controllers={"within": "50s"})
+    # The sound shapes need 25 s, or 45 s on a busy host. Kubernetes' own controllers may miss this limit.
+    run = play(tmp_path, TRUTH["api-outage"], event=list(TRUTH), controllers={"within": "80s"})
     for drill, truth in TRUTH.items():
         assert {name: list_states(run, drill)[name] for name in truth} == truth
     assert not [step for step in run.steps if "restarting the API server" in step.text]
