@@ -179,7 +179,7 @@ class ControllerCheck:
         restarts = self._count_restarts()
         judged = [row for row in self._rows if isinstance(row, ControllerRow)]
         rows = [replace(row, restarts=restarts[row.name]) for row in judged]
-        frozen = [self.workloads[pod] for pod in self._frozen]
+        frozen = [name for pod, name in self.workloads.items() if pod in self._frozen]
         lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
         others = [row for row in self._rows if isinstance(row, Unmeasured)]
         demands = lab.controllers
