@@ -1,7 +1,6 @@
 """What cures a deaf controller, by what the audit log shows of it. Pure.
 
-A library's setting stands here only if it has cured that library in the drill. To try one, see
-tests/data/operators/libraries.
+A library's setting stands here only if it has cured tests/data/operators/libraries in the drill.
 """
 
 from __future__ import annotations
@@ -33,13 +32,23 @@ _FOR_ANY_CLIENT = {
     Symptom.NO_POLL: "give each request a timeout in the client, and go on after every error",
     Symptom.NO_SUCCESSOR: "run two pods, and let the new leader open all watches",
 }
+_KOPF = "set settings.watching.client_timeout = 60 and settings.networking.request_timeout = 30"
 _NODE = "start the informer again in informer.on('error')"
 # By a pattern of the user agent.
 _FOR_LIBRARIES = {
     Symptom.SILENT: {
-        r"kopf/(0\.|1\.([0-9]|[1-3][0-9]|4[0-3])\.)": "upgrade kopf to 1.44.0 or later",
+        r"kopf/(0\.|1\.([0-9]|[1-3][0-9]|4[0-3])\.)": f"upgrade kopf to 1.44.0 or later, or {_KOPF}",
+        r"kopf/": _KOPF,
         r"OpenAPI-Generator/.*/python": (
             "pass _request_timeout=60 to Watch.stream and to every other call, and open the watch again in a loop"
+        ),
+        r"fabric8-kubernetes-client": (
+            "add the dependency io.fabric8:kubernetes-httpclient-okhttp, which checks its pings"
+        ),
+        r"Kubernetes Java Client": "call ClientBuilder.setPingInterval with 15 s",
+        r"$": (
+            "give each request a timeout in the client; in kube-rs, which sends no user agent: "
+            "watcher::Config::timeout(30), and 40 s for kube::Config::read_timeout"
         ),
     },
     Symptom.GAVE_UP: {r"undici": _NODE},

@@ -236,9 +236,10 @@ def test_the_leader_is_the_last_pod_that_wrote_the_lease() -> None:
     [
         ("kopf/1.43.0", "upgrade kopf"),
         ("kopf/1.9.1", "upgrade kopf"),
-        ("kopf/1.45.2", "a timeout in the client"),
+        ("kopf/1.45.2", "client_timeout"),
         ("OpenAPI-Generator/31.0.0/python", "_request_timeout"),
-        ("fabric8-kubernetes-client/8.0.0", "a timeout in the client"),
+        ("fabric8-kubernetes-client/8.0.0", "kubernetes-httpclient-okhttp"),
+        ("", "in kube-rs"),
         ("curl/8.0", "a timeout in the client"),
     ],
 )

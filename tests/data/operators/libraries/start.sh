@@ -1,5 +1,5 @@
 #!/bin/sh
-# Start the controller $NAME. With the ending -cured, it has the settings that may cure it.
+# Start the controller $NAME. With the ending -cured, it follows kubedrill's advice.
 cd /app || exit
 java() { exec jre/bin/java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$@"; }
 kopf() { PYTHONPATH="kopf==$1" exec python3 -m kopf run --standalone --quiet --namespace default on_kopf.py; }
