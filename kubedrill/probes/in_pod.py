@@ -47,12 +47,14 @@ class PodLane:
             would turn any other name into several queries.
         own: whether the target is a service of the user's, as `OwnService.question` returns it.
         confidential: whether the pod gets the target from the Secret that `secret` returns.
+        reads_endpoints: whether the pod watches the EndpointSlices of the target.
     """
 
     lane: Lane
     target: str
     own: bool = False
     confidential: bool = False
+    reads_endpoints: bool = False
 
     def argument(self) -> str:
         """Return the lane as an argument of the program `probe`."""
@@ -150,7 +152,7 @@ def pod_manifest(
     """
     comfort = comfort or Comfort()
     aliases = [{"ip": address, "hostnames": [host]} for host, address in comfort.addresses.items()]
-    uses_api = any(lane.uses_api for lane in lanes)
+    uses_api = any(lane.uses_api or lane.reads_endpoints for lane in lanes)
     return to_yaml(
         [
             {

@@ -53,6 +53,7 @@ class OwnService:
         mode: KEPT or SLOW; '' for quick requests, each over a new connection. Only pods have modes.
         method: '' for GET. Only pods send another one, and a `body`.
         as_kubelet: whether pods send the request with the headers of a kubelet, and follow its redirects.
+        held_port: the name of the Service's port, to keep a request open on each pod that is stopping.
     """
 
     text: str = field(repr=False)
@@ -68,6 +69,7 @@ class OwnService:
     method: str = ""
     body: str = field(default="", repr=False)
     as_kubelet: bool = False
+    held_port: str | None = None
 
     @property
     def name(self) -> str:
@@ -112,6 +114,11 @@ class OwnService:
         """Return the service as the program `probe` reads it (cmd/probe/own.go)."""
         question = {"url": self.url, "good": self.good, "headers": dict(self.headers), "host": self.host}
         optional = {"mode": self.mode, "method": self.method, "body": self.body, "kubelet": self.as_kubelet}
+        if self.held_port is not None:
+            namespace, name = place(self)
+            path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
+            query = f"labelSelector=kubernetes.io/service-name%3D{name}"
+            question["endpoints"] = {"path": f"{path}?{query}", "port": self.held_port}
         return json.dumps(question | {key: value for key, value in optional.items() if value})
 
 
@@ -196,6 +203,12 @@ def port(service: OwnService, found: Mapping[str, Any] | None) -> int:
     assert parts, service.name
     ports = (found or {}).get("spec", {}).get("ports") or [{"port": 80}]
     return int(parts["port"] or ports[0]["port"])
+
+
+def holding(service: OwnService, found: Mapping[str, Any]) -> OwnService:
+    """Return a Service of the cluster with its `held_port`."""
+    names = {entry["port"]: entry.get("name", "") for entry in found["spec"].get("ports") or ()}
+    return replace(service, held_port=names.get(port(service, found)))
 
 
 def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:

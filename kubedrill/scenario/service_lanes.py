@@ -31,7 +31,7 @@ def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, o
     return [
         PodLane(hello, f"http://{host}/"),
         PodLane(Lane("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
-        *(PodLane(_lane(one, interval), one.question(), True, one.confidential) for one in services if one.inside),
+        *(_pod_lane(service, interval) for service in services if service.inside),
     ]
 
 
@@ -39,7 +39,7 @@ def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float, comfort:
     """Return the manifest of the pod that samples lanes, after those of the objects that it needs."""
     secret = in_pod.secret(lanes)
     needed = [secret] if secret else []
-    if any(lane.uses_api for lane in lanes):
+    if any(lane.uses_api or lane.reads_endpoints for lane in lanes):
         needed += api_from_pod.permissions()
     manifest = in_pod.pod_manifest(name, node, lanes, timeout=timeout, comfort=comfort)
     return f"{to_yaml(needed)}---\n{manifest}" if needed else manifest
@@ -54,6 +54,11 @@ def of_pod(lane: str, found: in_pod.PodSamples) -> Sequence[Sample]:
     first = next((number for number, one in enumerate(samples) if one.outcome == "ok"), 0)
     new = first and lane.startswith(OWN) and samples[first].start - samples[0].start <= _ADMITTED
     return samples[first:] if new else samples
+
+
+def _pod_lane(service: OwnService, interval: float) -> PodLane:
+    holds = service.held_port is not None
+    return PodLane(_lane(service, interval), service.question(), True, service.confidential, holds)
 
 
 def _lane(service: OwnService, interval: float) -> Lane:

@@ -170,6 +170,7 @@ class ScriptedCluster:
         monkeypatch.setattr(runner, "measure", self._measure)
         monkeypatch.setattr(pod_history, "record_pods", self._record_pods)
         monkeypatch.setattr(adjustments, "journalled", self._journalled)
+        monkeypatch.setattr(adjustments, "let_probes_watch_endpoints", lambda *_: contextlib.nullcontext())
         monkeypatch.setattr(applier, "UserManifests", self._apply)
         monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
         monkeypatch.setattr(installation.user_data, "evicted", at_risk)

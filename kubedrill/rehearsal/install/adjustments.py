@@ -26,7 +26,7 @@ from kubedrill.kube.selectors import Labels
 from kubedrill.kube.storage import CLASSES
 from kubedrill.kube.volumes import HOSTNAME
 from kubedrill.probes import manifest
-from kubedrill.probes.in_pod import Comfort
+from kubedrill.probes.in_pod import ACCOUNT, Comfort
 from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Offer
 from kubedrill.rehearsal.install.guards import ObjectKey
@@ -71,6 +71,15 @@ def add_objects(lab: Lab, console: Console, objects: Sequence[Object]) -> Iterat
         with console.keeping_no_commands():  # one may be a Secret
             lab.kubectl_retrying("apply", "--filename=-", stdin=as_yaml(objects))
         yield
+
+
+def let_probes_watch_endpoints(
+    lab: Lab, console: Console
+) -> contextlib.AbstractContextManager[None]:
+    """Let the probe pod see which pods are stopping, for the time of a block."""
+    rule = rbac.rule("discovery.k8s.io", "endpointslices", "watch")
+    subject = {"kind": "ServiceAccount", "name": ACCOUNT, "namespace": manifest.NAMESPACE}
+    return add_objects(lab, console, rbac.grant(ACCOUNT, [rule], subject))
 
 
 def begin_clean_up(lab: Lab) -> None:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from kubedrill.application.metadata import named
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
+from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.install import (
@@ -149,7 +150,15 @@ def _aim(
 
     for probe in plan.rows.in_probe_pod.values():
         add(probe)
-    kept = {row: add(probe) for row, probe in plan.rows.list_kept_probes().items()}
+    kept_probes = plan.rows.list_kept_probes()
+    held = [row for row in plan.rows.of_kind(RowKind.REQUEST) if row.service in services]
+    if held and not lab.controllers.is_audited:
+        undo.enter_context(adjustments.let_probes_watch_endpoints(lab, site.console))
+        for row in held:
+            kept_probes[row.name] = own_service.holding(
+                kept_probes[row.name], services[row.service]
+            )
+    kept = {row: add(probe) for row, probe in kept_probes.items()}
     plan = replace(plan, rows=plan.rows.with_kept_lanes(kept))
 
     workloads = {str(workload): workload for workload in inventory.workloads}

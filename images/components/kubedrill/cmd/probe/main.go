@@ -67,6 +67,10 @@ type lane struct {
 	mode     string
 }
 
+func (l lane) report(start time.Time, got answer) {
+	print(sample{l.name, calendar(start), calendar(time.Now()), got.outcome, got.detail, got.failure, l.mode, version})
+}
+
 // began ties the monotonic clock to the calendar once, so that a step of the calendar's clock bends no duration.
 var began = time.Now()
 
@@ -103,6 +107,13 @@ func parse(argument string, timeout time.Duration) (lane, error) {
 		return lane{parts[1], interval, askDNS(parts[3]).answer, ""}, nil
 	case "own":
 		ask, mode, err := askOwn(parts[3])
+		if service := new(own); json.Unmarshal([]byte(parts[3]), service) == nil && service.Endpoints != nil {
+			to, err := inCluster()
+			if err != nil {
+				return lane{}, err
+			}
+			go service.holdOnStopping(context.Background(), to, timeout, lane{name: parts[1], mode: mode}.report)
+		}
 		return lane{parts[1], interval, ask, mode}, err
 	case "api":
 		to, err := inCluster()
@@ -203,8 +214,7 @@ func run(ctx context.Context, l lane, timeout time.Duration, open *sync.WaitGrou
 				limit, cancel := context.WithTimeout(context.Background(), timeout)
 				defer cancel()
 				start := time.Now()
-				got := l.ask(limit)
-				print(sample{l.name, calendar(start), calendar(time.Now()), got.outcome, got.detail, got.failure, l.mode, version})
+				l.report(start, l.ask(limit))
 			}()
 		default:
 			// Passed over: a gap between two starts, which is reported as a stall.

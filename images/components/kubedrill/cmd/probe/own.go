@@ -42,6 +42,8 @@ type own struct {
 	Body    string            `json:"body"`
 	// Whether the request is that of a kubelet's probe: it has the kubelet's headers, and follows its redirects.
 	Kubelet bool `json:"kubelet"`
+	// With these, each stopping pod has an open request (stopping.go).
+	Endpoints *endpoints `json:"endpoints"`
 
 	// How many responses have outlasted their timeout, and whether one has ended.
 	endless atomic.Int32
