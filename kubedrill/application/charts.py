@@ -11,6 +11,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
 _API_VERSION = re.compile(r"([a-z0-9][a-z0-9.-]*/v|v)\d+\w*(/[A-Z]\w*)?", re.ASCII)
+_RELEASE = re.compile(r"[a-z0-9]([a-z0-9.-]{0,51}[a-z0-9])?")
 _KUBERNETES = re.compile(r"v?(1\.\d{1,3})(\.\d{1,3})?")
 
 
@@ -22,6 +23,7 @@ def of_flags(
     settings: Sequence[str] = (),
     api_versions: Sequence[str] = (),
     kubernetes: str = "",
+    release: str = "",
 ) -> list[Chart]:
     """Return the chart at a path; none if the path is ''.
 
@@ -33,11 +35,14 @@ def of_flags(
         InvalidSpec: a flag is not valid, or has no chart.
     """
     flags = {"values": values, "set": settings, "api-versions": api_versions}
-    for flag, given in {**flags, "kubernetes": kubernetes}.items():
+    for flag, given in {**flags, "kubernetes": kubernetes, "release-name": release}.items():
         if given and not path:
             raise InvalidSpec(f"--{flag} needs a chart", todo=["add --chart PATH"])
     if not path:
         return []
+    if release and not _RELEASE.fullmatch(release):
+        todo = ["write up to 53 lowercase letters, digits, hyphens and dots"]
+        raise InvalidSpec(f"--release-name: Helm takes no name '{release}'", todo=todo)
     further = [text.strip() for listed in api_versions for text in listed.split(",")]
     for text in further:
         if not _API_VERSION.fullmatch(text):
@@ -50,7 +55,7 @@ def of_flags(
         )
     served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *further]
     exact = f"{version[1]}{version[2] or '.0'}" if version else ""
-    return [Chart(path, values, served, settings=settings, kubernetes=exact)]
+    return [Chart(path, values, served, release, settings=settings, kubernetes=exact)]
 
 
 def list_custom_versions(items: Sequence[Object]) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import product
 from typing import NamedTuple
 
@@ -117,6 +117,23 @@ def find_backends(route: Object) -> Iterator[Backend]:
         if port.get("name") != "use-annotation":
             wanted = port.get("number") or port.get("name")
             yield Backend(namespace, backend["service"]["name"], wanted, (*path, "service"))
+
+
+def is_granted(route: Object, backend: Backend, items: Iterable[Object]) -> bool:
+    """Return whether a route may use a Service. In another namespace, that takes a grant."""
+    source = (route["kind"], route["metadata"]["namespace"])
+    for item in items if source[1] != backend.namespace else ():
+        if (item["kind"], item["metadata"]["namespace"]) != ("ReferenceGrant", backend.namespace):
+            continue
+        try:
+            spec = shapes.check_shape(item.get("spec"), {"from!": [dict], "to!": [dict]}, "spec")
+        except shapes.Misshapen:  # it grants nothing
+            continue
+        sources = [(entry.get("kind"), entry.get("namespace")) for entry in spec["from"]]
+        targets = [(entry.get("kind"), entry.get("name", backend.name)) for entry in spec["to"]]
+        if source in sources and ("Service", backend.name) in targets:
+            return True
+    return bool(source[1] == backend.namespace)
 
 
 def _find_ingress_backends(spec: Object) -> Iterator[tuple[Object, FieldPath]]:

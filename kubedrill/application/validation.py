@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 
 from kubedrill.application.metadata import labels_of
 from kubedrill.application.objects import FieldPath
@@ -20,6 +21,9 @@ from kubedrill.kube import selectors
 from kubedrill.kube.objects import Object
 
 _PORT_NAME = re.compile(r"(?=.*[a-z])(?=.{1,15}$)[a-z0-9]+(-[a-z0-9]+)*")
+_PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
+_ACTIONS = frozenset(("exec", "httpGet", "tcpSocket", "grpc", "sleep"))
+_POD = ("spec", "template", "spec")
 
 
 def check_spec(kind: str, spec: Object) -> Iterator[Refusal]:
@@ -54,15 +58,67 @@ def _check_containers(spec: Object) -> Iterator[Refusal]:
     volumes = [volume["name"] for volume in pod.get("volumes", ())]
     volumes += [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", ())]
     names = set()
-    for index, container in enumerate(pod["containers"]):
-        path = ("spec", "template", "spec", "containers", index)
+    yield from _check_unique("the volume", _list(pod, "volumes", "name"), (*_POD, "volumes"))
+    for volume in pod.get("volumes", ()):
+        yield from _check_one_of(volume.keys() - {"name"}, (*_POD, "volumes"))
+    for path, container in _list_containers(pod):
         if container["name"] in names:
             yield path, f"two containers have the name {container['name']}"
         names.add(container["name"])
         yield from _check_container(container, pod, path)
+        yield from _check_choices(container, path)
         for mount in container.get("volumeMounts", ()):
             if mount["name"] not in volumes:
                 yield (*path, "volumeMounts"), f"its pods have no volume {mount['name']} to mount"
+
+
+def _list_containers(pod: Object) -> Iterator[tuple[FieldPath, Object]]:
+    for key in ("initContainers", "containers"):
+        for index, container in enumerate(pod.get(key, ())):
+            yield (*_POD, key, index), container
+
+
+def find_repeated_keys(pod: Object) -> Iterator[Refusal]:
+    """Yield what only server-side apply refuses in the pod of a workload."""
+    for path, container in _list_containers(pod):
+        yield from _check_unique("the variable", _list(container, "env", "name"), (*path, "env"))
+        yield from _check_unique("port", _list_ports(container, "containerPort"), (*path, "ports"))
+
+
+def _check_choices(container: Object, path: FieldPath) -> Iterator[Refusal]:
+    """Find keys that stand twice, and fields that exclude each other."""
+    for field, key in (("ports", "name"), ("volumeMounts", "mountPath")):
+        yield from _check_unique(f"the {key}", _list(container, field, key), (*path, field))
+    for probe in _PROBES:
+        yield from _check_one_of(_ACTIONS.intersection(container.get(probe, ())), (*path, probe))
+    for hook in container.get("lifecycle", {}).values():
+        if isinstance(hook, dict):
+            yield from _check_one_of(_ACTIONS.intersection(hook), (*path, "lifecycle"))
+    for source in container.get("envFrom", ()):
+        yield from _check_one_of(source.keys() - {"prefix"}, (*path, "envFrom"))
+    for index, variable in enumerate(container.get("env", ())):
+        if isinstance(variable.get("valueFrom"), dict):
+            sources = [*variable["valueFrom"], *(["value"] if variable.get("value") else [])]
+            yield from _check_one_of(sources, (*path, "env", index))
+
+
+def _list(holder: Object, field: str, key: str) -> list[str]:
+    return [str(entry[key]) for entry in holder.get(field, ()) if key in entry]
+
+
+def _list_ports(holder: Object, key: str) -> list[str]:
+    return [f"{port[key]}/{port.get('protocol', 'TCP')}" for port in holder.get("ports", ())]
+
+
+def _check_unique(title: str, keys: Iterable[str], path: FieldPath) -> Iterator[Refusal]:
+    for key, count in Counter(keys).items():
+        if count > 1:
+            yield path, f"{title} {key} stands twice in {path[-1]}"
+
+
+def _check_one_of(fields: Iterable[str], path: FieldPath) -> Iterator[Refusal]:
+    if len(names := sorted(fields)) > 1:
+        yield path, f"{' and '.join(names)} exclude each other"
 
 
 def _check_container(container: Object, pod: Object, path: FieldPath) -> Iterator[Refusal]:
@@ -72,7 +128,7 @@ def _check_container(container: Object, pod: Object, path: FieldPath) -> Iterato
     for port in container.get("ports", ()):
         yield from _check_port(port["containerPort"], (*path, "ports"))
         yield from _check_port(port.get("name"), (*path, "ports"))
-    for probe in ("readinessProbe", "livenessProbe", "startupProbe"):
+    for probe in _PROBES:
         yield from _check_port(port_of(container.get(probe, {})), (*path, probe))
     match container.get("lifecycle"):
         case {"preStop": {"sleep": {"seconds": int(seconds)}}} if seconds > grace_period(pod):
@@ -92,6 +148,7 @@ def _check_service(spec: Object) -> Iterator[Refusal]:
     names = {port["name"] for port in ports if "name" in port}
     if len(ports) > 1 and len(names) < len(ports):
         yield ("spec", "ports"), "each of several ports needs a name of its own"
+    yield from _check_unique("port", _list_ports(spec, "port"), ("spec", "ports"))
     for index, port in enumerate(ports):
         for key in ("port", "targetPort"):
             yield from _check_port(port.get(key), ("spec", "ports", index, key))

@@ -22,6 +22,7 @@ class Sources:
         old: the paths of `--from`, or one git revision.
         installed: objects that the cluster gets first. Charts see the kinds of their CRDs.
         settings: the values of `--set`.
+        release: the value of `--release-name`.
     """
 
     filename: Sequence[str] = ()
@@ -33,6 +34,7 @@ class Sources:
     settings: Sequence[str] = ()
     api_versions: Sequence[str] = ()
     kubernetes: str = ""
+    release: str = ""
 
 
 @dataclass(frozen=True)
@@ -45,7 +47,6 @@ class Versions:
         upgraded: the new version as an upgrade from the old one renders it, if there is one.
         namespace: that of objects without one.
         notes: what was assumed.
-        problem: why the old version of a git revision cannot be read. Nobody can correct a commit.
     """
 
     new: Installation
@@ -53,7 +54,6 @@ class Versions:
     chart: Chart | None = None
     namespace: str = ""
     notes: Sequence[str] = ()
-    problem: str = ""
     old_chart: Chart | None = None
     upgraded: Installation | None = None
 
@@ -104,8 +104,11 @@ def _read_new(sources: Sources, release: str = "") -> Versions:
         settings=sources.settings,
         api_versions=sources.api_versions,
         kubernetes=sources.kubernetes,
+        release=sources.release,
     )
-    named = [rendering.identify(replace(chart, release=release)) for chart in found]
+    named = [
+        rendering.identify(replace(chart, release=chart.release or release)) for chart in found
+    ]
     installation = objects.read(sources.filename, sources.namespace, named)
     return Versions(installation, None, next(iter(named), None), sources.namespace)
 
@@ -120,7 +123,12 @@ def _read_old(
     except InvalidSpec as error:
         what = f"the old version: {_rename(error.what, shown or {})}"
         evidence = [_rename(line, shown or {}) for line in error.evidence]
-        todo = [] if shown else list(error.todo) or ["correct the files of --from, or leave it out"]
+        todo = list(error.todo) or ["correct the files of --from, or leave it out"]
+        if shown:
+            todo = [
+                "if it refuses a new value, put that into a file of --values that git tracks",
+                "if it is broken, give --from the last revision that worked",
+            ]
         if any("missing in charts/" in line for line in evidence):
             todo = ["copy the old chart, run `helm dependency build` there, and give it to --from"]
         raise InvalidSpec(what, evidence=evidence, todo=todo) from error
@@ -133,7 +141,7 @@ def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
     release = exports.find_release_name(printed.objects) if sources.chart else ""
     old = exports.restore(printed)
     notes = []
-    if release:
+    if release and not sources.release:
         notes.append(f"the chart's release is called {release}, as in the old version")
     placed = [item for item in old.objects if item.names_namespace]
     namespaces = {str(item["metadata"]["namespace"]) for item in placed}
@@ -177,11 +185,7 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     old_sources = Sources(filename, namespace=sources.namespace)
     if chart:
         old_sources = replace(sources, filename=filename, chart=chart, values=values)
-    try:
-        old = _read_old(old_sources, versions.chart, shown)
-    except InvalidSpec as error:
-        why = "; ".join([error.what, *error.evidence[-1:], *error.todo])
-        return replace(versions, problem=f"the release from {name} is left out: {why}")
+    old = _read_old(old_sources, versions.chart, shown)
     for item in (*old.new.objects, *old.new.later_hooks):
         item.file = _rename(item.file, shown)
         item.source = _rename(item.source, shown)

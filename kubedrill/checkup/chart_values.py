@@ -34,16 +34,23 @@ _SPREAD = "topologySpreadConstraints"
 _RELEASE_LABELS = ("app.kubernetes.io/instance", "release")
 # A number of pods that no chart has by itself. Each value gets another one above it.
 _MARK = 100
-# Two pods need a budget and a spread, and then one more rendering must prove all values together.
-_ROUNDS = 4
+# Each try takes a run of Helm.
+_MOST_TRIES = 30
+# A second pod brings these warnings in place of an error.
+_OF_TWO_PODS = ("no-budget", "one-node", "one-zone", "abrupt-end")
 
 
 @dataclass(frozen=True)
 class ValueFixes:
-    """Values as `--set` takes them, and the findings that they remove together."""
+    """Values as `--set` takes them, and the findings that they remove together.
+
+    Args:
+        left: the findings that a second pod brings, and that no value removes.
+    """
 
     settings: Sequence[str] = ()
     findings: Sequence[Finding] = ()
+    left: Sequence[Finding] = ()
 
     def describe(self) -> list[str]:
         """Return the lines of advice; none without a value."""
@@ -53,7 +60,9 @@ class ValueFixes:
         flags = shlex.join(word for setting in self.settings for word in ("--set", setting))
         is_conditional = any(finding.held_back for finding in self.findings)
         condition = ", on the conditions above" if is_conditional else ""
-        return [f"these values of the chart fix {fixed}{condition}: {flags}"]
+        lines = [f"these values of the chart fix {fixed}{condition}: {flags}"]
+        left = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.left)
+        return [*lines, f"with them, no value was found for {left}"] if left else lines
 
 
 def can_fix(finding: Finding) -> bool:
@@ -69,68 +78,43 @@ def find(
     values: object,
     render: Callable[[Sequence[str]], Inventory],
 ) -> ValueFixes:
-    """Return values that remove some of the wanted findings, and add none to the present ones.
+    """Return each value that removes a wanted finding, and adds none but those of a second pod.
 
     Args:
         values: the chart's defaults.
         render: returns the objects with further settings of `--set`.
     """
     leaves = dict(_list_leaves(values, ()))
-    known = {(finding.rule, finding.workload) for finding in present}
-    try:
-        counts = _find_counts(leaves, render)
-        chosen: dict[str, dict[str, list[str]]] = {}
-        for finding in wanted:
-            if settings := _propose(finding, leaves, counts):
-                chosen.setdefault(finding.workload, {})[finding.rule] = settings
-        for _ in range(_ROUNDS):
-            settings = [text for by_rule in chosen.values() for text in sum(by_rule.values(), [])]  # noqa: RUF017
-            if not settings:
-                break
-            after = [item for item in rules.findings_of(render(settings)) if not item.accepted]
-            if _is_proven(chosen, after, known, lambda item: _propose(item, leaves, counts)):
-                fixed = [item for item in wanted if item.rule in chosen.get(item.workload, ())]
-                return ValueFixes(list(dict.fromkeys(settings)), fixed)
-    except InvalidSpec:  # the chart refuses one of the values
-        pass
-    return ValueFixes()
-
-
-def _is_proven(
-    chosen: dict[str, dict[str, list[str]]],
-    after: Sequence[Finding],
-    known: set[tuple[str, str]],
-    propose: Callable[[Finding], list[str]],
-) -> bool:
-    """Return whether the chosen values did their job. If not, add to them, or drop some."""
-    is_proven = True
-    dropped = set()
-    for finding in after:
-        if finding.workload in dropped:
+    counts = _find_counts(leaves, render)
+    current = original = _index(present)
+    settings: list[str] = []
+    tries = [(item, offer) for item in wanted for offer in _propose(item, leaves, counts)]
+    for _ in range(_MOST_TRIES):
+        tries = [(item, offer) for item, offer in tries if _identify(item) in current]
+        if not tries:
+            break
+        finding, offer = tries.pop(0)
+        try:
+            after = _index(rules.findings_of(render([*settings, offer])))
+        except InvalidSpec:  # the chart refuses the value
             continue
-        of_workload = chosen.get(finding.workload, {})
-        is_added = (finding.rule, finding.workload) not in known
-        if not is_added and finding.rule not in of_workload:
-            continue
-        is_proven = False
-        if not is_added:
-            del of_workload[finding.rule]
-        elif of_workload and finding.rule not in of_workload and (settings := propose(finding)):
-            of_workload[finding.rule] = settings
-        else:
-            _drop_second_pod(of_workload, finding.workload, known)
-            dropped.add(finding.workload)
-    return is_proven
+        added = [after[key] for key in after if key not in current]
+        allowed = _OF_TWO_PODS if finding.rule == "one-replica" else ()
+        is_harmless = all(it.rule in allowed and it.workload == finding.workload for it in added)
+        if is_harmless and _identify(finding) not in after:
+            settings.append(offer)
+            current = after
+            tries[:0] = [(item, more) for item in added for more in _propose(item, leaves, counts)]
+    fixed = [finding for finding in wanted if _identify(finding) not in current]
+    return ValueFixes(settings, fixed, [current[key] for key in current if key not in original])
 
 
-def _drop_second_pod(
-    chosen: dict[str, list[str]], workload: str, known: set[tuple[str, str]]
-) -> None:
-    """Drop the second pod with what it needs, or else all values of a workload."""
-    has_second_pod = chosen.pop("one-replica", None)
-    for rule in list(chosen):
-        if not has_second_pod or (rule, workload) not in known:
-            del chosen[rule]
+def _identify(finding: Finding) -> tuple[str, str]:
+    return finding.rule, finding.workload
+
+
+def _index(findings: Sequence[Finding]) -> dict[tuple[str, str], Finding]:
+    return {_identify(finding): finding for finding in findings if not finding.accepted}
 
 
 def _list_leaves(value: object, path: _Path) -> Iterator[tuple[_Path, object]]:
@@ -148,27 +132,35 @@ def _find_counts(
     paths = [path for path, value in leaves.items() if path[-1] in _REPLICAS and value != 0]
     marks = dict(enumerate(paths, _MARK))
     settings = [f"{_join(path)}={mark}" for mark, path in marks.items()]
-    workloads = render(settings).workloads if settings else ()
+    try:
+        workloads = render(settings).workloads if settings else ()
+    except InvalidSpec:  # the other values may still work
+        return {}
     return {str(item): marks[item.fewest] for item in workloads if item.fewest in marks}
 
 
 def _propose(
     finding: Finding, leaves: Mapping[_Path, object], counts: Mapping[str, _Path]
-) -> list[str]:
-    """The other values of a workload stand beside its number of pods."""
+) -> Iterator[str]:
+    """Yield settings to try. A workload's values share parts of their path with its replicas."""
     count = counts.get(finding.workload, ())
     if not can_fix(finding):
-        return []
+        return
     if finding.rule == "one-replica":
-        return [f"{_join(count)}=2"] if count else []
+        yield from [f"{_join(count)}=2"] if count else []
+        return
     home = count[:-2] if count[-1:] == ("minReplicas",) else count[:-1]
-    for name, setting in _SWITCHES[finding.rule].items():
-        is_free = leaves.get((*home, *name), True) in (None, False, "", {})
-        if is_free:
-            return [f"{_join((*home, *name))}{setting}"]
-    if finding.rule == "one-node" and leaves.get((*home, _SPREAD), True) in (None, []):
-        return [",".join(_flatten(_join((*home, _SPREAD)), [_build_spread(finding)]))]
-    return []
+    # A chart may have its spread only as a comment.
+    free = [path for path, value in {(*home, _SPREAD): None, **leaves}.items() if not value]
+    for path in sorted(free, key=lambda path: (path not in leaves, -len(path), _SPREAD in path)):
+        name = tuple(key for key in path if key not in home)
+        setting = _SWITCHES[finding.rule].get(name)
+        if setting:
+            yield f"{_join(path)}{setting}"
+        if setting == "=true":  # a budget may have no default for its limit
+            yield f"{_join(path)}=true,{_join(path[:-1])}.maxUnavailable=1"
+        if finding.rule == "one-node" and name == (_SPREAD,):
+            yield ",".join(_flatten(_join(path), [_build_spread(finding)]))
 
 
 def _build_spread(finding: Finding) -> dict[str, object]:

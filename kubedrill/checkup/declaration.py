@@ -54,6 +54,7 @@ class Problem:
         field: the field of the subject that has the problem, or should be there.
         culprit: the object and field to edit, if they are not the subject's.
         before: the object and field in the old version, if a release has the problem.
+        unknown: what the files do not tell, as words after 'whether'. It makes an error a warning.
     """
 
     subject: Workload | Object
@@ -69,6 +70,7 @@ class Problem:
     culprit: Culprit | None = None
     before: Culprit | None = None
     guess: str = ""
+    unknown: str = ""
 
     @property
     def item(self) -> Object:
@@ -136,17 +138,20 @@ class Rule:
         disruptions = self.explains
         if patches or held_back:
             disruptions = disruptions.difference(problem.harmless_if_patchable)
+        severity, hurts = self.severity, problem.hurts
+        if problem.unknown:
+            severity, hurts = "warning", f"{hurts}; it is unknown whether {problem.unknown}"
         return Finding(
             rule=self.name,
             workload=named(problem.item),
             what=problem.what,
-            hurts=problem.hurts,
+            hurts=hurts,
             patch=patches[0] if patches else {},
             more=patches[1:],
             no_patch=no_patch,
             by_hand=tuple(problem.changes) if no_patch else (),
             subject=problem.item,
-            severity="note" if problem.note else self.severity,
+            severity="note" if problem.note else severity,
             fix=self.fix,
             disruptions=disruptions,
             provable=self.provable,

@@ -57,6 +57,11 @@ class Checked:
         """The findings that the user has accepted."""
         return [finding for finding in self.everything if finding.accepted]
 
+    @property
+    def is_harmless_release(self) -> bool:
+        """Whether two versions were compared, and there are only notes to show."""
+        return bool(self.inventory.previous) and all(finding.note for finding in self.shown)
+
     def grouped(self) -> dict[str, list[Finding]]:
         """Return the findings of each workload, worst first, and known ones last."""
         worst_first = sorted(
@@ -71,6 +76,11 @@ class Checked:
         """Return a line that counts the findings."""
         counts = Counter(finding.severity for finding in self.findings)
         kinds = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
+        if self.is_harmless_release:
+            known = sum(finding.known for finding in self.findings)
+            notes = len(self.findings) - known
+            but = f" but {several(notes, 'note')}" if notes else ""
+            return f"nothing new{but}; {several(known, 'finding')} known from the old version"
         if counts.keys() <= {"note"}:
             if not self.inventory.serving:
                 return "no workload behind a Service was found"
@@ -78,10 +88,6 @@ class Checked:
             but = f", apart from {kinds}" if kinds else ""
             return f"nothing found in {workloads} behind a Service{but}"
         patched = sum(bool(finding.patch) for finding in self.findings)
-        if self.only_new and not self.shown:
-            return (
-                f"nothing new; {several(len(self.findings), 'finding')} known from the old version"
-            )
         line = f"{several(len(self.findings), 'finding')} ({kinds}), {patched} with a patch"
         if self.inventory.previous:
             known = sum(finding.known for finding in self.findings)
@@ -103,6 +109,27 @@ def writer(name: str) -> Callable[[Checked], str]:
 
 
 def _text(result: Checked) -> str:
+    lines = _list_notes(result.shown) if result.is_harmless_release else _list_findings(result)
+    lines += [result.count(), *result.advice, *result.scope()]
+    return "".join(f"{printable(line)}\n" for line in lines)
+
+
+def _list_notes(notes: Sequence[Finding]) -> list[str]:
+    """Return one line for each rule."""
+    by_rule: dict[str, list[Finding]] = {}
+    for note in notes:
+        by_rule.setdefault(note.rule, []).append(note)
+    lines = []
+    for first, *others in by_rule.values():
+        more = f", and {len(others)} more in --format markdown" if others else ""
+        name = first.subject["metadata"]["name"]
+        lines.append(
+            f"note: {name}: {first.what} ({first.rule}{more}); {first.no_patch or first.fix}"
+        )
+    return lines
+
+
+def _list_findings(result: Checked) -> list[str]:
     legend = _Legend(result.shown)
     lines = []
     for name, findings in result.grouped().items():
@@ -111,8 +138,7 @@ def _text(result: Checked) -> str:
         lines += [f"  {line}" for line in result.proofs.get(name, ())]
     if lines:
         lines += ["", *legend.lines(), ""]
-    lines += [result.count(), *result.advice, *result.scope()]
-    return "".join(f"{printable(line)}\n" for line in lines)
+    return lines
 
 
 class _Legend:

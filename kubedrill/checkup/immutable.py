@@ -50,6 +50,11 @@ _IF_BOTH_ARE_SET = {
     "Service": ("spec.clusterIP", "spec.loadBalancerClass"),
     "PersistentVolumeClaim": ("spec.storageClassName", "spec.volumeName"),
 }
+# By kind, the field with its strategy, and the defaults of a rolling update.
+_STRATEGIES = {
+    "Deployment": ("strategy", {"maxSurge", "maxUnavailable"}),
+    "StatefulSet": ("updateStrategy", {"partition"}),
+}
 _COMPLETIONS = ("spec", "completions")
 _CLASS = ("spec", "loadBalancerClass")
 _MUTABLE_IN_PODS = frozenset(
@@ -116,6 +121,24 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
             for entry in read(old, ("spec", "versions")) or ():
                 if read(entry, ("storage",)) and read(entry, ("name",)) not in versions:
                     yield "spec", "versions"
+
+
+def find_leftover(old: Located, new: Located) -> FieldPath:
+    """Return a strategy that the defaults of the old one contradict; () if there is none.
+
+    Server-side apply removes only fields that a manifest has set.
+    """
+    if new["kind"] not in _STRATEGIES:
+        return ()
+    key, defaults = _STRATEGIES[new["kind"]]
+    before, after = (read(item, ("spec", key)) or {} for item in (old, new))
+    if new["kind"] == "StatefulSet" and "type" in before:  # then it gets no defaults
+        return ()
+    was_rolling, is_rolling = (
+        it.get("type", "RollingUpdate") == "RollingUpdate" for it in (before, after)
+    )
+    has_defaults = defaults.isdisjoint(before.get("rollingUpdate", ()))
+    return ("spec", key) if was_rolling and has_defaults and not is_rolling else ()
 
 
 def read(item: object, path: FieldPath) -> Any:

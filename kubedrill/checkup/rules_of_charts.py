@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import re
 from collections.abc import Iterator
 
@@ -16,8 +17,11 @@ from kubedrill.kube.objects import Object
 
 _SERVING = (*CONTROLLERS, "Service", "Ingress")
 _CERTIFICATE = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.IGNORECASE)
+# What Helm's functions bcrypt and htpasswd return. Each call takes another salt.
+_SALTED = re.compile(rb"\$2[abxy]\$\d\d\$[./A-Za-z0-9]{53}")
 _CHART_LABELS = ("helm.sh/chart", "chart")
 _CHART_VERSION = re.compile(r"-(v?\d+\.\d+\.\d+.*)")
+_NEEDED = "anything still needs the old value"
 _HOOK = ("metadata", "annotations", "helm.sh/hook")
 
 
@@ -72,6 +76,53 @@ def deleted_by_helm(inventory: Inventory) -> Iterator[Problem]:
 def _goes_in_upgrade(old: Located, hook: Located) -> bool:
     is_kept = annotations_of(old).get("helm.sh/resource-policy") == "keep"
     return not is_kept and "post-upgrade" not in list_hooks(hook)
+
+
+@rule(
+    "not-owned",
+    rank=8,
+    severity="error",
+    about="An object enters a release that does not own it",
+    fix="",
+    explains=(Disruption.RELEASE,),
+    provable=None,
+)
+def not_owned(inventory: Inventory) -> Iterator[Problem]:
+    """Find ordinary objects that the old version has created as hooks, or from crds."""
+    previous = inventory.previous
+    old = [*_list_written(previous), *(previous.later_hooks if previous else ())]
+    owned = {key_of(item) for item in old if _is_ordinary(item) or _names_its_release(item)}
+    new = {key_of(item): item for item in _list_written(inventory) if _is_ordinary(item)}
+    for before in old:
+        item = new.get(key_of(before))
+        policy = annotations_of(before).get("helm.sh/hook-delete-policy", "")
+        expires = immutable.read(before, ("spec", "ttlSecondsAfterFinished")) is not None
+        is_gone = ("hook-succeeded" in policy or expires) and before[
+            "kind"
+        ] != "CustomResourceDefinition"
+        if item is None or not item.template or key_of(item) in owned or is_gone:
+            continue
+        hooks = list_hooks(before)
+        origin = "a hook" if hooks else "in crds"
+        yield Problem(
+            item,
+            what=f"this {item['kind']} was {origin}, so no release owns it",
+            hurts="Helm refuses the upgrade: invalid ownership metadata",
+            hazard=(
+                "leave it as it was, or upgrade with --take-ownership, "
+                "after which `helm uninstall` deletes it"
+            ),
+            before=(before, ()),
+            unknown="that hook has ever run" if hooks and "install" not in hooks else "",
+        )
+
+
+def _is_ordinary(item: Located) -> bool:
+    return not list_hooks(item) and not item.is_never_upgraded
+
+
+def _names_its_release(item: Located) -> bool:
+    return "meta.helm.sh/release-name" in annotations_of(item.written)
 
 
 @rule(
@@ -150,7 +201,7 @@ def _read_weight(hook: Located) -> int:
 @rule(
     "stale-crd",
     rank=10,
-    severity="error",
+    severity="warning",
     about="A release needs a CRD that Helm does not install",
     fix="",
     explains=(Disruption.RELEASE,),
@@ -177,6 +228,7 @@ def stale_crd(inventory: Inventory) -> Iterator[Problem]:
             hurts=hurts,
             hazard="apply it with kubectl before the upgrade",
             note=not stops,
+            unknown="somebody has applied it already" if stops else "",
             before=(before, ()) if before else None,
         )
 
@@ -194,7 +246,14 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
     """Find values of Secrets that a chart makes up in each upgrade, and that pods need."""
     old = {key_of(item): item for item in _list_written(inventory.previous)}
     for secret in _list_written(inventory):
-        keys = [key for key in secret.random_keys if not _CERTIFICATE.search(key)]
+        keys = list(secret.random_keys)
+        if keys and not secret.get("immutable"):
+            data = immutable.read_data(secret)
+            keys = [
+                key
+                for key in keys
+                if not _CERTIFICATE.search(key) and not _is_salted(data.get(key, ""))
+            ]
         if not keys:
             continue
         harm = _find_harm(secret, keys, inventory)
@@ -205,10 +264,18 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
             hurts=harm or "whoever has the old value loses access",
             hazard="keep the old value with `lookup`, or give it as a value",
             note=not harm,
+            unknown=_NEEDED if harm and not secret.get("immutable") else "",
             field=("data",),
             before=(before, ("data",)) if before else None,
         )
     yield from _find_moved_passwords(inventory)
+
+
+def _is_salted(encoded: str) -> bool:
+    try:
+        return bool(_SALTED.search(base64.b64decode(encoded)))
+    except ValueError:
+        return False
 
 
 def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
@@ -221,11 +288,12 @@ def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
         before = _read_passwords(old[key_of(workload.item)], previous)
         for variable, (secret, value) in _read_passwords(workload, inventory).items():
             old_secret, old_value = before.get(variable, (secret, value))
-            if secret.name != old_secret.name and value != old_value:
+            if secret.name != old_secret.name and value != old_value and not _is_salted(value):
                 yield Problem(
                     secret,
                     what=f"this Secret replaces {old_secret.name}, with another {variable}",
-                    hurts=f"the data of {workload} was written with the old value",
+                    hurts=f"the data of {workload} outlasts the old value",
+                    unknown=_NEEDED,
                     hazard="keep the old name, or take the value from the old Secret",
                     field=("data",),
                     before=(old_secret, ("data",)),
@@ -258,7 +326,7 @@ def _find_harm(secret: Located, keys: list[str], inventory: Inventory) -> str:
         if not is_beside or not _uses_password(workload.template, secret, keys):
             continue
         if state.kept(workload):
-            return f"the data of {workload} was written with the old value"
+            return f"the data of {workload} outlasts the old value"
         if not _restarts_each_time(workload):
             return f"the pods of {workload} keep the old value, and later ones get the new one"
     for hook in (*_list_written(inventory), *_list_written(inventory.previous)):
@@ -289,15 +357,22 @@ def _restarts_each_time(workload: Workload) -> bool:
 )
 def versioned_field(inventory: Inventory) -> Iterator[Problem]:
     """Find selectors and claim templates with a label that the next release will change."""
+    for service in (item for item in inventory.services if isinstance(item, Located)):
+        selector = service["spec"].get("selector", {})
+        if keys := [key for key, value in selector.items() if _is_version(value, service)]:
+            yield Problem(
+                service,
+                what=f"this Service selects a version, by {', '.join(keys)}",
+                hurts="each release that changes it cuts off the old pods before new ones serve",
+                hazard=f"remove {', '.join(keys)} from the selector",
+                field=("spec", "selector", keys[0]),
+            )
     for workload in inventory.workloads:
         item = workload.item
         if not isinstance(item, Located) or list_hooks(item) or immutable.is_replaced(item):
             continue
-        versions = _list_versions(item)
-        if any(version.replace(".", "-") in item.name.replace(".", "-") for version in versions):
-            continue  # each release has a workload of its own
         for field, value in _list_fixed_labels(workload):
-            if any(re.search(rf"(^|-)v?{re.escape(version)}$", value) for version in versions):
+            if _is_version(value, item):
                 yield Problem(
                     workload,
                     what=f"{dotted(field)} holds a version, and cannot change",
@@ -306,6 +381,13 @@ def versioned_field(inventory: Inventory) -> Iterator[Problem]:
                     field=field,
                 )
                 break
+
+
+def _is_version(value: str, item: Located) -> bool:
+    versions = _list_versions(item)
+    if any(version.replace(".", "-") in item.name.replace(".", "-") for version in versions):
+        return False  # each release has an object of its own
+    return any(re.search(rf"(^|-)v?{re.escape(version)}$", value) for version in versions)
 
 
 def _list_versions(item: Located) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kubedrill.application import validation
 from kubedrill.application.objects import Located
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import Problem, rule
@@ -36,6 +37,17 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
                 hurts="the installation fails, or goes on without it",
                 hazard=advice,
                 field=field,
+            )
+    for workload in inventory.workloads if inventory.of_files else ():
+        for field, why in validation.find_repeated_keys(workload.template):
+            yield Problem(
+                workload,
+                what=why,
+                hurts="server-side apply refuses that",
+                hazard="keep only the last one",
+                note=not (isinstance(workload.item, Located) and workload.item.template),
+                field=field,
+                unknown="your tool uses it, as Helm 4 does",
             )
 
 

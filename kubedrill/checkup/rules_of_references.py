@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from kubedrill.application import ports, routes
-from kubedrill.application.metadata import APPLIED
+from kubedrill.application.metadata import APPLIED, named
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import (
     CONTROLLERS,
@@ -52,6 +52,10 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
     service = inventory.by_key.get(key)
     if service is None:
         return _missing(route, key, backend.field, hurts, inventory)
+    if inventory.of_files and not routes.is_granted(route, backend, inventory.unexamined):
+        what = f"these files have no ReferenceGrant that lets it use {named(service)}"
+        advice = f"add one to the namespace {backend.namespace}"
+        return Problem(route, what, f"without it, {hurts}", hazard=advice, field=backend.field)
     if service["spec"].get("type") == "ExternalName":
         return None
     offered = service["spec"].get("ports", ())

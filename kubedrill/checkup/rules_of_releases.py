@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 
 from kubedrill.application import exports, ports, references, routes, schemas
-from kubedrill.application.metadata import annotations_of, key_of, named
+from kubedrill.application.metadata import annotations_of, key_of, labels_of, named
 from kubedrill.application.objects import FieldPath, Located, dotted, find_differences
 from kubedrill.application.ports import Port
 from kubedrill.application.workloads import Inventory, Workload, sends_to
@@ -17,6 +18,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 
 _LONGEST_VALUE = 80
+_CALLED = "old pods or other clients still call it"
 _REPLICAS = ("spec", "replicas")
 
 
@@ -47,6 +49,12 @@ def _removed(inventory: Inventory) -> list[Located]:
         if key not in new or (new[key].is_never_upgraded and "/templates/" in old.template):
             removed.append(old)
     return removed
+
+
+def _doubt_removal(inventory: Inventory) -> str:
+    """Helm deletes what a release lacks. kubectl does so only with --prune."""
+    is_helm = any(item.template for item in _by_key(inventory).values())
+    return "" if is_helm else "your tool deletes what the files no longer have"
 
 
 def _workload_pairs(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]:
@@ -82,6 +90,16 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
                 hazard=advice,
                 field=field,
                 before=(old, field),
+            )
+        if field := immutable.find_leftover(old, new):
+            yield Problem(
+                new,
+                what=f"the new {dotted(field)} contradicts the rollingUpdate that the API added",
+                hurts="if that default stays, the API refuses the release",
+                hazard="take two releases: first write out all of rollingUpdate, then replace it",
+                field=field,
+                before=(old, field),
+                unknown="your tool removes it; server-side apply, as in Helm 4, does not",
             )
 
 
@@ -127,10 +145,14 @@ def lost_data(inventory: Inventory) -> Iterator[Problem]:
     """Find claims, StatefulSets, CRDs and namespaces that the new version removes or renames."""
     old_keys = _by_key(inventory.previous).keys()
     added = [item for key, item in _by_key(inventory).items() if key not in old_keys]
+    used: set[tuple[str, ...]] = set()
+    for workload in inventory.workloads:
+        used.update(references.list_required(workload.template, workload.namespace))
     for old in _removed(inventory):
-        fate = _describe_fate(old)
-        if not fate:
+        fate, is_deleted = _describe_fate(old)
+        if not fate or (not is_deleted and key_of(old) in used):
             continue
+        unknown = _doubt_removal(inventory) if is_deleted else "the data is still needed"
         if moved := _by_key(inventory).get(key_of(old)):
             what = f"this {old['kind']} moves from templates to crds, so Helm deletes it"
             advice = "first release it with the annotation helm.sh/resource-policy: keep"
@@ -145,6 +167,7 @@ def lost_data(inventory: Inventory) -> Iterator[Problem]:
                 hazard="keep the old name, or move the data first",
                 field=("metadata", "name"),
                 before=(old, ("metadata", "name")),
+                unknown=unknown,
             )
         else:
             yield Problem(
@@ -152,27 +175,28 @@ def lost_data(inventory: Inventory) -> Iterator[Problem]:
                 what=f"the new version lacks this {old['kind']}",
                 hurts=fate,
                 hazard="keep it, or accept this finding if its data is no longer needed",
+                unknown=unknown,
             )
 
 
-def _describe_fate(old: Located) -> str:
-    """Return what happens to the data of an object that a release removes; '' if it has none."""
+def _describe_fate(old: Located) -> tuple[str, bool]:
+    """Return what happens to a removed object's data ('' without any), and whether it is lost."""
     is_kept = annotations_of(old).get("helm.sh/resource-policy") == "keep"
     retention = ("spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
     match old["kind"]:
         case "PersistentVolumeClaim" if is_kept:
-            return "the old claim stays behind with the data, and no pod uses it"
+            return "the old claim stays behind with the data, and no pod uses it", False
         case "PersistentVolumeClaim":
-            return "the old claim is deleted, and usually its volume with it"
+            return "the old claim is deleted, and usually its volume with it", True
         case "StatefulSet" if old["spec"].get("volumeClaimTemplates"):
             if immutable.read(old, retention) == "Delete":
-                return "the old claims are deleted with their StatefulSet"
-            return "the old claims stay behind with the data, and no pod uses them"
+                return "the old claims are deleted with their StatefulSet", True
+            return "the old claims stay behind with the data, and no pod uses them", False
         case "CustomResourceDefinition" if not is_kept and not old.is_never_upgraded:
-            return "all objects of its kind are deleted with it, in the whole cluster"
+            return "all objects of its kind are deleted with it, in the whole cluster", True
         case "Namespace" if not is_kept:
-            return "everything in the old namespace is deleted with it"
-    return ""
+            return "everything in the old namespace is deleted with it", True
+    return "", False
 
 
 @rule(
@@ -192,7 +216,7 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
     staying = [old for old, _ in _workload_pairs(inventory) if old.replicas]
     for old, new in _pairs(inventory):
         if new["kind"] == "Service" and _has_clients(old, previous):
-            yield from _find_service_changes(old, new, previous.behind(old), staying)
+            yield from _find_service_changes(old, new, previous.behind(old), staying, inventory)
         elif new["kind"] in routes.KINDS:
             yield from _find_route_changes(old, new, inventory, previous)
     for old in _removed(inventory):
@@ -202,7 +226,8 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
             yield Problem(
                 old,
                 what="the new version lacks this Service, but still has its pods",
-                hurts="its name is gone at once, while old pods and other clients still call it",
+                hurts="its name is gone at once",
+                unknown=_CALLED,
                 hazard="keep it beside the new Service for one release",
             )
 
@@ -213,7 +238,11 @@ def _has_clients(service: Object, inventory: Inventory) -> bool:
 
 
 def _find_service_changes(
-    old: Located, new: Located, serving: list[Workload], staying: list[Workload]
+    old: Located,
+    new: Located,
+    serving: list[Workload],
+    staying: list[Workload],
+    inventory: Inventory,
 ) -> Iterator[Problem]:
     """`serving` are the old workloads behind a Service, and `staying` all old ones that stay."""
     until_ready = "requests fail until the first new pod is ready"
@@ -229,17 +258,14 @@ def _find_service_changes(
             hazard="keep the old workload beside the new one for one release",
             field=selector,
             before=(serving[0].item, ("metadata", "name")),
+            unknown=_doubt_removal(inventory),
         )
         return
     if not remaining:
-        yield Problem(
-            new,
-            what="this Service's new selector misses the old pods",
-            hurts=until_ready,
-            hazard="take two releases: first give the pods the new labels, then select them",
-            field=selector,
-            before=(old, selector),
+        what, advice = _describe_selector(
+            new["spec"]["selector"], labels_of(serving[0].serving_pod)
         )
+        yield Problem(new, what, until_ready, hazard=advice, field=selector, before=(old, selector))
         return
     pod = remaining[0].template
     entries = {entry["port"]: entry for entry in ports.tcp(new["spec"])}
@@ -250,9 +276,17 @@ def _find_service_changes(
         before = (old, ("spec", "ports", number))
         if entry["port"] not in entries:
             what = f"its port {entry['port']} is removed or renumbered"
-            hurts = "old pods and other clients still call that port"
+            hurts = "that port is gone at once"
             hazard = "keep it beside the new port for one release"
-            yield Problem(new, what, hurts, hazard=hazard, field=("spec", "ports"), before=before)
+            yield Problem(
+                new,
+                what,
+                hurts,
+                hazard=hazard,
+                field=("spec", "ports"),
+                before=before,
+                unknown=_CALLED,
+            )
             continue
         changed = Port(new, entries[entry["port"]], pod)
         if changed.target not in port.names and not changed.container:
@@ -262,8 +296,20 @@ def _find_service_changes(
                 hurts="requests to old pods fail until the last one has ended",
                 hazard="name the port alike in both versions, and use that name as targetPort",
                 field=("spec", "ports", new["spec"]["ports"].index(changed.port)),
+                unknown="" if isinstance(changed.target, str) else "they listen there anyway",
                 before=before,
             )
+
+
+def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -> tuple[str, str]:
+    """Return why a new selector misses the labels of the old pods, and what to do."""
+    keys = [key for key in selector if labels.get(key) != selector[key]]
+    what = f"this Service's new selector misses the old pods, by {', '.join(keys)}"
+    if all(key not in labels for key in keys):
+        return what, "take two releases: first give the pods the new labels, then select them"
+    if len(keys) < len(selector) and all(re.search(r"\d\.\d", selector[key]) for key in keys):
+        return what, f"remove {', '.join(keys)} from the selector: each release has other versions"
+    return what, "select labels that the old and the new pods share, and no other pod has"
 
 
 def _find_route_changes(
@@ -350,7 +396,8 @@ def lost_config(inventory: Inventory) -> Iterator[Problem]:
                 yield Problem(
                     workload,
                     what=f"the release removes {what[0]}, which its pods still need",
-                    hurts="no new pod can start, unless something else creates it",
+                    hurts="no new pod can start without it",
+                    unknown="" if reference in new else "something else provides it",
                     hazard="keep it until no pod names it",
                     note=reference not in new and _may_create(inventory, name),
                     before=(before, ()),

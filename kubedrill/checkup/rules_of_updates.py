@@ -267,6 +267,8 @@ def _early_end(workload: Workload, inventory: Inventory) -> Problem:
     grace = pods.grace_period(workload.template)
     what = "its pods have no preStop hook"
     server = workload.ports[0].server
+    if server and len(workload.template["containers"]) > 1:
+        what = f"its container {server['name']} has no preStop hook"
     field = _locate(workload, server, "lifecycle")
     if grace <= _LINGER:
         field = (*POD_SPEC, "terminationGracePeriodSeconds")

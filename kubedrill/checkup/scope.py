@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application import omissions
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import key_of, named
 from kubedrill.application.omissions import Omission, join_some
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import ASK_NAMESPACE
@@ -28,6 +28,23 @@ def examined(inventory: Inventory) -> str:
     names = [str(workload) for workload in inventory.serving]
     workloads = f"{several(len(names), 'workload')} behind a Service ({join_some(names) or 'none'})"
     return f"examined: {workloads}, and {several(len(inventory.budgets), 'PodDisruptionBudget')}"
+
+
+def count_common(inventory: Inventory) -> int:
+    """Return the number of objects that both versions have."""
+    old = inventory.previous.everything if inventory.previous else ()
+    return len({*map(key_of, old)} & {*map(key_of, inventory.everything)})
+
+
+def describe_comparison(inventory: Inventory, old: Sequence[str], release: str) -> Iterator[str]:
+    """Yield a line that says what was compared, if there is an old version."""
+    if inventory.previous:
+        common = count_common(inventory)
+        added, removed = (
+            len({*map(key_of, it.everything)}) - common for it in (inventory, inventory.previous)
+        )
+        objects = several(common, "object") + (f" of the release {release}" if release else "")
+        yield f"compared {objects} with {join_some(old)}; {added} added, {removed} removed"
 
 
 def left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:

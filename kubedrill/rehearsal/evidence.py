@@ -85,12 +85,14 @@ class Advice:
     Args:
         text: the problem, its place in the files, and the fix.
         services: the finding's workload, and the Services that send requests to it.
+        is_for_outages: whether it explains only a time in which nothing was served.
     """
 
     rule: str
     text: str
     services: tuple[str, ...]
     explains: tuple[Disruption, ...]
+    is_for_outages: bool = False
 
 
 @dataclass(frozen=True)
@@ -232,7 +234,8 @@ class PodLife:
         ready: the times in which Services sent it requests.
         stopping: from its deletion until it was gone; None if it was not deleted.
         is_gone: False if it was still stopping at the end of the run.
-        pre_stop: seconds that its preStop hook sleeps, as far as is known; None without a hook.
+        pre_stop: the longest of `sleeps`, in older runs that lack those.
+        sleeps: by container, the seconds that its preStop hook sleeps, as far as is known.
         grace: its terminationGracePeriodSeconds.
     """
 
@@ -245,6 +248,7 @@ class PodLife:
     pre_stop: float | None = None
     grace: float = 30
     ends: tuple[ContainerEnd, ...] = ()
+    sleeps: Mapping[str, float] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -297,11 +301,13 @@ class UserLimits:
     Args:
         baseline: the cells of an earlier rehearsal.
         accepted: each a kind of `ContainerEnd`, and a row for which it is only a warning.
+        real_requests: whether a pass needs real requests to each Service and worker.
     """
 
     given: tuple[GivenLimit, ...] = ()
     baseline: tuple[Cell, ...] = ()
     accepted: tuple[tuple[str, str], ...] = ()
+    real_requests: bool = False
 
 
 @dataclass(frozen=True)

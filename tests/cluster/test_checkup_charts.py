@@ -34,6 +34,7 @@ WEB_WITH_DATA = f"""{WEB_WITH_LOGIN}\
           volumeMounts: [{{name: data, mountPath: /data}}]
       volumes: [{{name: data, hostPath: {{path: /data}}}}]
 """
+WEB_WITH_CLAIM = WEB + "      volumes: [{name: data, persistentVolumeClaim: {claimName: uploads}}]\n"
 REPLACED = "annotations: {argocd.argoproj.io/sync-options: 'Force=true,Replace=true'}, name:"
 # By name: the old templates, the new ones, and the rules that fail the release.
 RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
@@ -56,6 +57,15 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
     "a version that no cluster serves": (
         {},
         {"old": '{{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}{{ fail "too old" }}{{ end }}'},
+        [],
+    ),
+    "a salted hash of the same password": (
+        *[{"web": WEB_WITH_DATA, "login": helms.SECRET % 'htpasswd "a" "b" | b64enc'}] * 2,
+        [],
+    ),
+    "a kept claim that pods go on using": (
+        {"claim": CLAIM.replace("name:", "annotations: {helm.sh/resource-policy: keep}, name:"), "web": WEB_WITH_CLAIM},
+        {"web": WEB_WITH_CLAIM},
         [],
     ),
     "a password that each upgrade replaces": (*[{"web": WEB_WITH_LOGIN, "login": RANDOM}] * 2, ["new-password"]),
@@ -169,11 +179,11 @@ def test_the_flags_reach_the_chart(capsys: Capture) -> None:
     assert "b 30 true" in checkup(capsys, "--chart=shop", *flags)[1]
 
 
-def test_values_are_offered_only_if_they_add_no_finding(capsys: Capture) -> None:
+def test_each_value_that_works_is_offered(capsys: Capture) -> None:
     service, budget, deployment = WEB.replace("replicas: 2", "replicas: {{ .Values.replicaCount }}").split("---\n")
     files = {"web": f"{service}---\n{deployment}", "values.yaml": "{replicaCount: 1, pdb: {create: false}}"}
     write_chart(Path("shop"), files)
-    assert "--set" not in checkup(capsys, "--chart=shop")[1], "a second pod would lack a budget"
+    assert "--set replicaCount=2\nwith them, no value was found for no-budget" in checkup(capsys, "--chart=shop")[1]
     write_chart(Path("shop"), {**files, "budget": f"{{{{ if .Values.pdb.create }}}}\n{budget}{{{{ end }}}}"})
     values = json.loads(checkup(capsys, "--chart=shop", "--format=json")[1])["values"]
     assert values == ["replicaCount=2", "pdb.create=true"]
@@ -184,18 +194,45 @@ def test_a_second_pod_gets_a_spread_for_any_release(capsys: Capture) -> None:
     before, _, after = WEB.partition("      topologySpreadConstraints:\n")
     spread = "      topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}\n      containers:"
     web = before.replace("replicas: 2", "replicas: {{ .Values.replicas }}") + spread + after.partition("containers:")[2]
-    write_chart(Path("shop"), {"web": web, "values.yaml": "{replicas: 1, topologySpreadConstraints: []}"})
+    write_chart(Path("shop"), {"web": web, "values.yaml": "{replicas: 1}"})
     values = json.loads(checkup(capsys, "--chart=shop", "--format=json")[1])["values"]
     assert find(capsys, "--chart=shop", *(f"--set={value}" for value in values)) == []
 
 
-def test_the_repair_of_a_broken_chart_passes_with_its_old_findings(tmp_path: Path, capsys: Capture) -> None:
-    weak = WEB.replace("replicas: 2", "replicas: 1")
-    write_chart(Path("shop"), {"web": weak + "a: b: c"})
+def test_an_old_chart_that_refuses_a_new_value_is_no_pass(tmp_path: Path, capsys: Capture) -> None:
+    write_chart(Path("shop"), {"values.schema.json": '{"additionalProperties": false}'})
     commit(tmp_path, {})
-    write_chart(Path("shop"), {"web": weak})
-    status, text = checkup(capsys, "--chart=shop", "--from=HEAD", "--only-new")
-    assert (status, "YAML parse error" in text) == (0, True)
+    write_chart(Path("shop"), {"values.schema.json": "{}"})
+    assert checkup(capsys, "--chart=shop", "--from=HEAD", "--only-new", "--set=tier=a")[0] == 2
+
+
+def test_the_name_of_the_release_may_decide(capsys: Capture) -> None:
+    write_chart(Path("old"), {"claim": CLAIM.replace("uploads", "'{{ .Chart.Name }}'")})
+    write_chart(Path("shop"), {"claim": CLAIM.replace("uploads", "'{{ .Release.Name }}'")})
+    assert gate(capsys, old="old") == []
+    (finding,) = find(capsys, "--chart=shop", "--from=old", "--release-name=live")
+    assert (finding["rule"], finding["severity"]) == ("lost-data", "error")
+
+
+def test_a_version_in_the_selector_of_a_service_is_named_with_advice_that_works(capsys: Capture) -> None:
+    labels = "{app: web, of: 'shop-{{ .Chart.Version }}'}"
+    sound = WEB.replace("{labels: {app: web}", f"{{labels: {labels}")
+    broken = sound.replace("{app: web}", labels, 1)
+    write_chart(Path("old"), {"web": broken})
+    assert [item["rule"] for item in find(capsys, "--chart=old")] == ["versioned-field"]
+    write_chart(Path("shop"), {"web": broken}, "version: 1.0.1")
+    (finding,) = find(capsys, "--chart=shop", "--from=old", "--only-new")
+    assert finding["no_patch"].startswith("remove of from the selector")
+    write_chart(Path("shop"), {"web": sound}, "version: 1.0.1")
+    assert gate(capsys, old="old") == []
+
+
+def test_a_passing_gate_is_short_and_says_what_it_compared(capsys: Capture) -> None:
+    write_chart(Path("old"), {})
+    write_chart(Path("shop"), {f"crds/{n}.yaml": CRD.replace("a.example", f"a{n}.example") for n in range(20)})
+    status, text = checkup(capsys, "--chart=shop", "--from=old", "--only-new")
+    assert (status, len(text.splitlines())) == (0, 5)
+    assert "compared 3 objects of the release shop with old; 20 added, 0 removed" in text
 
 
 def write_umbrella(version: str, repository: str) -> None:

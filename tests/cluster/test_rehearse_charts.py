@@ -158,3 +158,12 @@ def test_the_fixes_go_through_helm(lab: Cluster, tmp_path: Path, version: str, m
     flags = ("--chart=shop", "--event=rollout", "--with-fixes", f"--verify={verify}", f"--name={lab.spec.name}")
     assert rehearse(tmp_path / "out", *flags, cwd=tmp_path).with_fixes
     assert (tmp_path / "seen").read_text().split() == ["0", "0", "1", "1"]
+
+
+def test_a_pod_that_repeats_keys_is_adapted(lab: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    helms.use(helms.VERSIONS[0], monkeypatch)  # Helm 4 refuses such a chart
+    web = WEB.replace("{containerPort: 8080}", "{containerPort: 8080}, {containerPort: 8080}")
+    web += "          env: [{name: A}, {name: A}]\n          resources: {requests: {cpu: 64}}\n"
+    write_chart(tmp_path / "shop", {"web": web})
+    flags = ("--chart=shop", "--event=rollout", "--within=all 60s", f"--name={lab.spec.name}")
+    demand(rehearse(tmp_path / "out", *flags, cwd=tmp_path), "passed")

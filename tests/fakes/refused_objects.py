@@ -10,6 +10,10 @@ SLEEP = f"{APP}.lifecycle.preStop.sleep.seconds"
 SCALED = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
 SCALER = make("autoscaling/v2", "HorizontalPodAutoscaler", scaleTargetRef=SCALED, maxReplicas=1)
 MOUNTING = edit(WEB, {f"{APP}.volumeMounts": [{"name": "data", "mountPath": "/data"}]})
+DATA = {"name": "data"}
+MOUNT = {**DATA, "mountPath": "/data"}
+INIT = {"name": "init", "image": "a", "volumeMounts": [MOUNT]}
+VARIABLE = {"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 
 
@@ -60,8 +64,22 @@ REFUSED = [
     (edit(BUDGET, {"spec.minAvailable": 1}), "spec.minAvailable", "both"),
     (edit(SCALER, {"spec.minReplicas": 2}), "spec.maxReplicas", "below"),
     ({**make("v1", "ConfigMap"), "data": {"on": True}}, "data.on", "in quotes"),
+    (edit(SERVICE, {"spec.ports": [HTTP, {**HTTP, "name": "b"}]}), "spec.ports", "80/TCP stands twice"),
+    (edit(WEB, {f"{APP}.ports": [{"name": "a", "containerPort": n} for n in (1, 2)]}), f"{FIRST}.ports", "twice"),
+    (edit(WEB, {f"{APP}.env": [{**VARIABLE, "value": "a"}]}), f"{FIRST}.env[0]", "exclude each other"),
+    (edit(WEB, {f"{APP}.readinessProbe.tcpSocket": {"port": 1}}), f"{FIRST}.readinessProbe", "exclude"),
+    (edit(WEB, {f"{APP}.lifecycle.preStop.exec": {"command": ["a"]}}), f"{FIRST}.lifecycle", "exclude"),
+    (edit(WEB, {f"{APP}.envFrom": [{"secretRef": DATA, "configMapRef": DATA}]}), f"{FIRST}.envFrom", "exclude"),
+    (edit(WEB, {f"{POD}.volumes": [DATA, DATA]}), f"{POD}.volumes", "twice"),
+    (edit(WEB, {f"{POD}.volumes": [{**DATA, "emptyDir": {}, "configMap": DATA}]}), f"{POD}.volumes", "exclude"),
+    (edit(WEB, {f"{POD}.volumes": [DATA], f"{APP}.volumeMounts": [MOUNT] * 2}), f"{FIRST}.volumeMounts", "twice"),
+    (edit(WEB, {f"{POD}.initContainers": [INIT]}), f"{POD}.initContainers[0].volumeMounts", "no volume"),
 ]
 ACCEPTED = [
+    edit(SERVICE, {"spec.ports": [HTTP, {**HTTP, "name": "b", "protocol": "UDP"}]}),
+    edit(WEB, {f"{APP}.env": [{**VARIABLE, "value": ""}, VARIABLE], f"{APP}.ports": [{"containerPort": 1}] * 2}),
+    edit(WEB, {f"{APP}.envFrom": [{"secretRef": DATA, "prefix": "A"}]}),
+    edit(WEB, {f"{POD}.initContainers": [INIT], f"{POD}.volumes": [DATA]}),
     BUDGET,
     SCALER,
     rolling(0, 1),

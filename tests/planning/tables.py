@@ -105,7 +105,12 @@ CHANGES: dict[str, tuple[str, ...]] = {
         "test_rehearse.py*a_named_cluster",
         "test_rehearse.py",
     ),
-    "kubedrill/checkup/": ("test_checkup_charts.py", "test_checkup.py*nothing_old", "test_checkup.py"),
+    "kubedrill/checkup/": (
+        "test_checkup_charts.py",
+        "test_refused_releases.py",
+        "test_checkup.py*nothing_old",
+        "test_checkup.py",
+    ),
     "kubedrill/application/": (
         "test_checkup_charts.py",
         "test_refusals.py",

@@ -10,7 +10,7 @@ from kubedrill.application import defaults, objects, rendering, versions
 from kubedrill.application.objects import Installation, Located
 from kubedrill.application.versions import Sources, Versions
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import chart_values, component, formats, rules
+from kubedrill.checkup import chart_values, component, formats, rules, scope
 from kubedrill.checkup.chart_values import ValueFixes
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.formats import Checked
@@ -18,7 +18,6 @@ from kubedrill.checkup.gate import NEVER, Gate
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console, raw
 
-_FATAL = ("refused", "early-hook", "deleted-by-helm")
 # The first Kubernetes in which a preStop hook can sleep without a program.
 _SLEEPS = 30
 
@@ -37,6 +36,7 @@ def checkup(
     settings: Sequence[str] = (),
     api_versions: Sequence[str] = (),
     kubernetes: str = "",
+    release: str = "",
 ) -> int:
     """Examine the objects in files, and return the exit status.
 
@@ -54,32 +54,34 @@ def checkup(
             "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
             todo=["for example: --patch fixes"],
         )
-    read = versions.read(Sources(paths, chart, values, namespace, old, (), settings, api_versions, kubernetes))
+    read = versions.read(Sources(paths, chart, values, namespace, old, (), settings, api_versions, kubernetes, release))
     namespace = read.namespace
     inventory = _list_inventory(read.upgraded or read.new, namespace)
     if read.old:
         inventory = replace(inventory, previous=_list_inventory(read.old, namespace))
     unknown = gate.annotate(inventory)
     everything = rules.findings_of(inventory)
-    if read.problem and gate.only_new:
-        # Nothing tells what the old version had. Its repair must pass if it can be installed.
-        everything = [replace(item, known=item.rule not in _FATAL) for item in everything]
     findings = [one for one in everything if not one.accepted]
     if patch and (texts := component.files(findings, inventory)):
         component.write(Path(patch), texts)
     shown = [finding for finding in findings if not (finding.known and gate.only_new)]
     fixes = _find_values(read, gate, findings)
     advice = [
+        *scope.describe_comparison(inventory, old, read.chart.release if read.chart else ""),
         *fixes.describe(),
         *_advice(findings if patch else shown, patch),
         *unknown,
         *read.notes,
-        *filter(None, [read.problem]),
     ]
     if not gate.only_new and any(finding.known for finding in findings):
         advice.append("to fail only on findings that the old version does not have: --only-new")
-    show(console, Checked(inventory, everything, advice, only_new=gate.only_new, values=fixes.settings), form)
     status = gate.status(findings)
+    if status == 0 and read.old and not scope.count_common(inventory):
+        raise InvalidSpec(
+            "nothing could be compared: the two versions have no object in common",
+            todo=["check --from, --namespace and --release-name", "for a first release, leave out --from"],
+        )
+    show(console, Checked(inventory, everything, advice, only_new=gate.only_new, values=fixes.settings), form)
     has_examined = inventory.serving or (inventory.previous and inventory.workloads)
     if status == 0 and not has_examined and gate.fail_on != NEVER:
         where = f" in the namespace {namespace}" if namespace else ""

@@ -274,6 +274,8 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "chart": "Helm chart with your application: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
         "set": "value for the chart, as Helm takes it: replicaCount=2; repeatable",
+        "release_name": "name of the chart's release, as in production (default: the chart's name)",
+        "real_requests": "pass only if real requests have measured each Service and worker, not just health checks",
         "needs": "manifests or chart to install first, untested, such as an operator or a Secret; repeatable",
         "from_": "also rehearse the release from this old version: files, a chart, or a git revision; repeatable",
         "slow": "request that takes up to 60 s, and must survive rollouts and drains: shop/web:80/export; repeatable",
@@ -296,6 +298,7 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         "slow": "REQUEST",
         "from_": "OLD",
         "accept": "END:WORKLOAD",
+        "release_name": "NAME",
         "set": "KEY=VALUE",
     },
 )
@@ -329,6 +332,8 @@ def rehearse(
     verbose: bool = False,
     accept: _Texts = None,
     set: _Texts = None,
+    release_name: str = "",
+    real_requests: bool = False,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -349,6 +354,7 @@ def rehearse(
     flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
     flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
     flags |= {"slow": slow, "from_": from_, "accept": accept, "set": set}
+    flags |= {"release_name": release_name, "real_requests": real_requests}
     return command.rehearse(console(verbose=verbose), settings.load(config, flags), name=name, keep=keep, out=out)
 
 

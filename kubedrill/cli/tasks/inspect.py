@@ -97,6 +97,7 @@ def components(
         set=Cluster.NONE,
         api_versions=Cluster.NONE,
         kubernetes=Cluster.NONE,
+        release_name=Cluster.NONE,
     ),
     effect=ByFlag(
         READS_ONLY,
@@ -121,6 +122,7 @@ def components(
         "from_": "also check the release from this old version: files, a chart, or a git revision; repeatable",
         "only_new": "with --from: neither print nor fail on findings that the old version has, too",
         "set": "value for the chart, as Helm takes it: replicaCount=2; repeatable",
+        "release_name": "name of the chart's release, as in production (default: the chart's name)",
         "api_versions": "further API that the chart finds in the cluster: monitoring.coreos.com/v1; repeatable",
         "kubernetes": "version of Kubernetes to render the chart for (default: the newest)",
         "verbose": "with --prove: also print phases, every requirement, and all figures",
@@ -140,6 +142,7 @@ def components(
         "set": "KEY=VALUE",
         "api_versions": "GROUP/VERSION",
         "kubernetes": "VERSION",
+        "release_name": "NAME",
     },
 )
 def checkup(
@@ -166,6 +169,7 @@ def checkup(
     set: Sequence[str] | None = None,
     api_versions: Sequence[str] | None = None,
     kubernetes: str = "",
+    release_name: str = "",
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
@@ -186,7 +190,7 @@ def checkup(
         raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])
     if from_ and not filename and not chart:
         raise InvalidSpec("--from needs a new version", todo=["add --filename PATH, or --chart PATH"])
-    if filename or chart or values or set or api_versions or kubernetes:
+    if filename or chart or values or set or api_versions or kubernetes or release_name:
         from kubedrill.cli.commands import checkup_files
 
         if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
@@ -207,6 +211,7 @@ def checkup(
             settings=set or (),
             api_versions=api_versions or (),
             kubernetes=kubernetes,
+            release=release_name,
         )
     from kubedrill.cli.commands import checkup as command
 

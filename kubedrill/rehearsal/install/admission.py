@@ -26,6 +26,7 @@ from kubedrill.scenario.lab import Lab
 
 _NAME = "kubedrill-rehearsal"
 _MARK = "kubedrill.io/adapted"
+_ANNOTATIONS = "/metadata/annotations"
 _CONTAINERS = ("containers", "initContainers")
 _AFFINITY = "affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution"
 _OWNERS = "object.metadata.?ownerReferences.orValue([])"
@@ -93,7 +94,7 @@ def list_mutations(
     pulled = sorted({item["image"] for item in find_containers(written) if _pulls(item, loaded)})
     if pulled:
         condition = f"c.image in {json.dumps(pulled)}"
-        of_pods += _change_containers(condition, 'imagePullPolicy: "IfNotPresent"')
+        of_pods += _change_containers(condition, "imagePullPolicy", '"IfNotPresent"')
     for resource, factor in fitted.factors.items():
         if factor < 1:
             of_pods += _lower_requests(resource, factor)
@@ -116,13 +117,14 @@ def _pulls(container: Object, loaded: Collection[str]) -> bool:
     return name in loaded and (container.get("imagePullPolicy") or default) == "Always"
 
 
-def _change_containers(condition: str, fields: str) -> Iterator[Object]:
-    """In `fields`, TYPE stands for the type of the container."""
+def _change_containers(condition: str, field: str, value: str) -> Iterator[Object]:
+    """Set a field in each container `c` that meets a condition."""
     for key in _CONTAINERS:
-        changed = f"TYPE{{name: c.name, {fields}}}".replace("TYPE", f"Object.spec.{key}")
-        listed = f"object.spec.?{key}.orValue([]).filter(c, {condition}).map(c, {changed})"
-        expression = f"Object{{spec: Object.spec{{{key}: {listed}}}}}"
-        yield {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": expression}}
+        containers = f"object.spec.?{key}.orValue([])"
+        index = f"{containers}.map(other, string(other.name)).indexOf(string(c.name))"
+        path = f'"/spec/{key}/" + string({index}) + "/{field}"'
+        patch = f'JSONPatch{{op: "add", path: {path}, value: {value}}}'
+        yield _mutate(f"{containers}.map(c, {condition}, {patch})")
 
 
 def _lower_requests(resource: str, factor: float) -> Iterator[Object]:
@@ -131,8 +133,8 @@ def _lower_requests(resource: str, factor: float) -> Iterator[Object]:
     requested = f"quantity(c.resources.requests.{resource}).asApproximateFloat()"
     amount = f"{requested} * {factor / size:e}"
     condition = f"c.?resources.?requests.?{resource}.hasValue() && {amount} >= 1.0"
-    requests = f'{{"{resource}": string(int({amount})) + "{unit}"}}'
-    return _change_containers(condition, f"resources: TYPE.resources{{requests: {requests}}}")
+    value = f'string(int({amount})) + "{unit}"'
+    return _change_containers(condition, f"resources/requests/{resource}", value)
 
 
 def _move_to_workers(
@@ -157,7 +159,11 @@ def _patch(operation: str, path: str, value: str = "") -> str:
 
 
 def _if(condition: str, *patches: str) -> Object:
-    expression = f"{condition} ? [{', '.join(patches)}] : []"
+    return _mutate(f"{condition} ? [{', '.join(patches)}] : []")
+
+
+def _mutate(expression: str) -> Object:
+    """An ApplyConfiguration would refuse pods that repeat a variable or a port (pull 135560)."""
     return {"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}
 
 
@@ -165,8 +171,13 @@ def build_policies(
     version: str, mutations: Mapping[str, Sequence[Object]], scope: Scope
 ) -> list[dict[str, Any]]:
     """Return a policy and its binding for each resource. Each marks what it has seen. Pure."""
-    annotations = f'Object{{metadata: Object.metadata{{annotations: {{"{_MARK}": "true"}}}}}}'
-    mark = {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": annotations}}
+    marks = [
+        _if(
+            "!has(object.metadata.annotations)",
+            _patch("add", _ANNOTATIONS, f'{{"{_MARK}": "true"}}'),
+        ),
+        _if("true", _patch("add", f"{_ANNOTATIONS}/{_MARK.replace('/', '~1')}", '"true"')),
+    ]
     namespaces = scope.list_namespaces()
     among = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}
     policies = []
@@ -187,7 +198,7 @@ def build_policies(
             "matchConditions": [{"name": "of-the-application", "expression": is_ours}],
             "reinvocationPolicy": "Never",
         }
-        policies.append({**about, "kind": KIND, "spec": {**spec, "mutations": [*changes, mark]}})
+        policies.append({**about, "kind": KIND, "spec": {**spec, "mutations": [*changes, *marks]}})
         policies.append({**about, "kind": f"{KIND}Binding", "spec": {"policyName": name}})
     return policies
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Flag, auto
 from itertools import pairwise
 
@@ -20,13 +20,15 @@ from kubedrill.rehearsal.evidence import (
     TableRow,
 )
 from kubedrill.rehearsal.judge import containers, dependencies
-from kubedrill.rehearsal.judge.measured_row import LAG, MeasuredRow
+from kubedrill.rehearsal.judge.measured_row import LAG, MeasuredRow, count_failures
 from kubedrill.results import failures
 from kubedrill.results.run import Sample
 
 UNKNOWN = "no cause is known; the timeline shows what happened at the first failed request"
 # Failed requests that are at most so many seconds apart have one cause.
 _APART = 1.5
+# Seconds for which a pod that got ready in an event may still be starting.
+_WARM_UP = 15
 
 
 class Symptom(Flag):
@@ -64,17 +66,22 @@ EXPLAINS = {
     "fewer-pods": (Symptom.ABSENT, _ANY),
     "lost-data": (Symptom.ERROR | Symptom.REJECTED, _ANY),
     "deleted-by-helm": (Symptom.ABSENT, _ANY),
+    "not-owned": (Symptom.ABSENT, Moment.NO_POD),
     "early-hook": (Symptom.ABSENT, Moment.NO_POD),
     "stale-crd": (Symptom.ABSENT, Moment.NO_POD),
     "new-password": (Symptom.ERROR | Symptom.REJECTED, _ANY),
 }
 _UNFINISHED = (
     "a stopping pod did not finish the work that it had taken; fix: after SIGTERM, let the "
-    "program complete its open requests or jobs before it exits"
+    "{program} complete its open requests or jobs before it exits"
 )
 _STOPS_EARLY = (
-    "a stopping pod still got requests, but no longer served them; fix: keep serving for some "
-    "seconds after the pod is deleted, as with a preStop sleep"
+    "a stopping pod still got requests, but no longer served them; fix: let the {program} "
+    "serve {time}, as with a preStop sleep"
+)
+_EITHER = (
+    "a stopping pod did not finish the work that it had taken, or a new pod was ready before it "
+    "could work; your client's results do not tell which"
 )
 _READY_EARLY = (
     "a new pod was ready before it could serve; fix: a readiness probe that fails until then"
@@ -83,12 +90,23 @@ _READY_EARLY = (
 
 @dataclass(frozen=True)
 class Burst:
-    """Failed requests that follow each other closely."""
+    """Failed requests that follow each other closely.
+
+    Args:
+        signalled: the containers of stopping pods that had got SIGTERM at its start.
+        is_outage: whether nothing was served for a while.
+    """
 
     start: float
     end: float
     symptoms: Symptom
     moments: Moment
+    signalled: tuple[str, ...] = ()
+    is_outage: bool = False
+
+    def is_explained_by(self, advice: Advice) -> bool:
+        """Return whether a finding can have caused the burst."""
+        return self.fits(*EXPLAINS[advice.rule]) and (self.is_outage or not advice.is_for_outages)
 
     def fits(self, symptoms: Symptom, moments: Moment) -> bool:
         """Return whether the burst has one of some symptoms at one of some moments."""
@@ -114,7 +132,7 @@ def explain(
     bursts = list(_find_bursts(measured, event, failed))
     advice = []
     for item in _list_advice(evidence.advice, measured.row, event.kind.disruption):
-        if any(burst.fits(*EXPLAINS[item.rule]) for burst in bursts):
+        if any(burst.is_explained_by(item) for burst in bursts):
             advice.append(item)
     ended = _list_fatal_ends(measured, event, bursts)
     causes = [
@@ -125,7 +143,7 @@ def explain(
     ]
     unexplained = []
     for burst in bursts:
-        if not any(burst.fits(*EXPLAINS[item.rule]) for item in advice):
+        if not any(burst.is_explained_by(item) for item in advice):
             unexplained.append(burst)
     if not causes or (advice and unexplained):
         causes += _describe_moments(measured, event, unexplained)
@@ -167,13 +185,65 @@ def _find_bursts(
     for number, (earlier, later) in enumerate(pairwise(failed), 1):
         if later.start - earlier.end > _APART:
             cuts.append(number)
+    warm_up = None
     for first, last in pairwise([*cuts, len(failed)] if failed else []):
-        samples = failed[first:last]
-        symptoms = Symptom(0)
-        for sample in samples:
-            symptoms |= _read_symptom(measured.row, sample.failure)
-        end = max(sample.end for sample in samples)
-        yield Burst(samples[0].start, end, symptoms, _read_moments(measured, event, samples))
+        burst = _read_burst(measured, event, failed[first:last])
+        # Old pods get their SIGTERM while new ones warm up. The same errors have the same cause.
+        goes_on = warm_up is not None and burst.symptoms in warm_up.symptoms
+        if goes_on and _has_young_pod(measured, event, burst.start):
+            burst = replace(burst, moments=burst.moments & Moment.NO_POD | Moment.NEW_POD)
+        elif burst.moments == Moment.NEW_POD:
+            warm_up = burst
+        yield burst
+
+
+def _read_burst(measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Sample]) -> Burst:
+    symptoms = Symptom(0)
+    for sample in failed:
+        symptoms |= _read_symptom(measured.row, sample.failure)
+    start, end = failed[0].start, max(sample.end for sample in failed)
+    moments = _read_moments(measured, event, failed)
+    if moments == Moment.CALM and _has_young_pod(measured, event, start):
+        moments = Moment.NEW_POD
+    if moments == Moment.STOPPING | Moment.NEW_POD and _fails_only_if_kept(measured, start, end):
+        moments = Moment.STOPPING
+    # Work that a pod drops makes a client wait. Quick failures in a row show that none is taken.
+    quick = sum(item.end - item.start for item in failed if item.failure == failures.OPERATION)
+    is_long = quick >= LAG or end - start > 3 * CLIENT_PATIENCE
+    is_outage = is_long and all(item.outcome != "ok" for item in measured.sent_in((start, end)))
+    if is_outage and measured.row.kind is RowKind.CLIENT:
+        symptoms &= ~Symptom.CUT
+    signalled = _list_signalled(measured, failed[0])
+    return Burst(start, end, symptoms, moments, signalled, is_outage or Moment.NO_POD in moments)
+
+
+def _has_young_pod(measured: MeasuredRow, event: PlayedEvent, time: float) -> bool:
+    since = max(event.window[0], time - _WARM_UP)
+    return any(since <= pod.ready[0][0] <= time for pod in measured.pods if pod.ready)
+
+
+def _fails_only_if_kept(measured: MeasuredRow, start: float, end: float) -> bool:
+    """New connections reach a new pod, and soon only kept ones reach a pod that is stopping."""
+    if len(measured.series) < 2 or end - start < LAG:
+        return False
+    new, kept = (measured.select(series, (end - LAG, end)) for series in measured.series)
+    return bool(new) and not count_failures(new) and bool(count_failures(kept))
+
+
+def _find_earliest_start(row: TableRow, failed: Sample) -> float:
+    """A client tells of a failure only when it gives up."""
+    return failed.start - (CLIENT_PATIENCE if row.kind is RowKind.CLIENT else 0)
+
+
+def _list_signalled(measured: MeasuredRow, failed: Sample) -> tuple[str, ...]:
+    """Return the containers that had got SIGTERM when a request failed; '' in older runs."""
+    names = set()
+    for pod in measured.pods:
+        if pod.stopping and _find_earliest_start(measured.row, failed) <= pod.stopping[1] + LAG:
+            for name, sleep in (pod.sleeps or {"": pod.pre_stop or 0}).items():
+                if pod.stopping[0] + sleep - LAG / 2 <= failed.end:
+                    names.add(name)
+    return tuple(sorted(names))
 
 
 def _read_symptom(row: TableRow, failure: str) -> Symptom:
@@ -197,18 +267,13 @@ def _read_moments(measured: MeasuredRow, event: PlayedEvent, burst: Sequence[Sam
         parts = [part for part in event.parts or () if part.start <= burst[-1].start]
         if any(measured.row.name in part.wiped and first.start < part.end for part in parts):
             return Moment.NO_POD
-    # A client tells of a failure only when it gives up.
-    since = first.start - (CLIENT_PATIENCE if measured.row.kind is RowKind.CLIENT else 0)
-    moments = Moment(0)
+    since = _find_earliest_start(measured.row, first)
+    moments = Moment.STOPPING if _list_signalled(measured, first) else Moment(0)
     for sample in burst:
         for time in (sample.start, sample.start - LAG / 2):  # nodes learn late of a ready pod
             if not any(_is_ready(pod, time) for pod in measured.pods):
                 moments |= Moment.NO_POD
     for pod in measured.pods:
-        if pod.stopping:
-            signalled = pod.stopping[0] + (pod.pre_stop or 0)
-            if signalled - LAG / 2 <= first.end and since <= pod.stopping[1] + LAG:
-                moments |= Moment.STOPPING
         # A pod that gets ready during an outage should have ended it.
         for start, _ in pod.ready:
             begins_then = start - LAG / 2 <= first.end and since <= start + LAG
@@ -269,15 +334,32 @@ def _describe_moments(
     measured: MeasuredRow, event: PlayedEvent, bursts: Sequence[Burst]
 ) -> Iterator[str]:
     """Yield what the timing alone shows, if it leaves only one explanation."""
+    first_bursts: dict[str, Burst] = {}  # later, more containers have got their SIGTERM
     for burst in bursts if measured.pods else ():
-        is_stopping = Moment.STOPPING in burst.moments
-        if burst.fits(Symptom.ABSENT, Moment.NO_POD):
-            yield "none of its pods was ready"
-        elif event.kind.nature is Nature.CRASH:
-            continue
-        elif burst.fits(Symptom.CUT, Moment.STOPPING):
-            yield _UNFINISHED
-        elif burst.fits(Symptom.ABSENT | Symptom.ERROR, Moment.NEW_POD) and not is_stopping:
-            yield _READY_EARLY
-        elif burst.symptoms & (Symptom.ABSENT | Symptom.ERROR) and burst.moments == Moment.STOPPING:
-            yield _STOPS_EARLY
+        if sentence := _choose_sentence(measured.row, event, burst):
+            first_bursts.setdefault(sentence, burst)
+    for sentence, burst in first_bursts.items():
+        names = " or ".join(burst.signalled)
+        others = sorted({name for pod in measured.pods for name in pod.sleeps} - {*burst.signalled})
+        time = "for some seconds after the pod is deleted"
+        if others:
+            time = f"for as long as {' and '.join(others)} may call it"
+        yield sentence.format(program=f"container {names}" if names else "program", time=time)
+
+
+def _choose_sentence(row: TableRow, event: PlayedEvent, burst: Burst) -> str:
+    if burst.fits(Symptom.ABSENT, Moment.NO_POD):
+        return "none of its pods was ready"
+    if event.kind.nature is Nature.CRASH:
+        return ""
+    if burst.fits(Symptom.CUT, Moment.STOPPING):
+        is_unclear = row.kind is RowKind.CLIENT and Moment.NEW_POD in burst.moments
+        return _EITHER if is_unclear else _UNFINISHED
+    if not burst.symptoms & (Symptom.ABSENT | Symptom.ERROR):
+        return ""
+    if Moment.NEW_POD in burst.moments and Moment.STOPPING not in burst.moments:
+        return _READY_EARLY
+    # A client's outage may as well be the election that follows the end of a leader.
+    return (
+        _STOPS_EARLY if burst.moments == Moment.STOPPING and row.kind is not RowKind.CLIENT else ""
+    )

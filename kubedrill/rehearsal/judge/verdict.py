@@ -14,15 +14,20 @@ from kubedrill.rehearsal.judge import containers, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
 from kubedrill.results import controllers, notes, recoveries
 from kubedrill.results.cell_sentences import CONTROLLER, SHALLOW
+from kubedrill.results.core_waits import CoreWaits
 from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
 from kubedrill.scenario import run_verdict
 from kubedrill.scenario.requirement_rules import AWAKE
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
+# A route may only pass on the health check of its Service.
+_REAL = (RowKind.REQUEST, RowKind.SLOW, RowKind.CLIENT)
 # Seconds. Quicker requests mostly wait for each other, and take little of a core.
 _SLOW = 0.05
 # The share of the wanted requests below which the result says so.
 _FEWER = 0.8
+# Seconds before the first event that show the load at rest.
+_REST = 3
 _OVERLOAD = (
     "the probes' requests are slow even at rest, and may overload this host; "
     "to send fewer: --interval"
@@ -45,6 +50,10 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         own, cells=tuple(_show_controller(cell, of_drill, evidence) for cell in own.cells)
     )
 
+    if evidence.limits.real_requests and own.verdict == "passed":
+        own = _demand_real_requests(
+            own, evidence, has_controllers=bool(controllers.list_verdicts(of_drill))
+        )
     outcomes = [own, *evidence.later_runs]
     worst = min(outcomes, key=lambda outcome: WORST_FIRST.index(outcome.verdict))
     cells = tuple(cell for outcome in outcomes for cell in outcome.cells)
@@ -83,6 +92,22 @@ def outcome_of(run: Run) -> RunOutcome:
         run.left_out,
         controllers=controllers.group_by_drill(run),
     )
+
+
+def _demand_real_requests(
+    passed: RunOutcome, evidence: Evidence, *, has_controllers: bool
+) -> RunOutcome:
+    """A controller has its own verdict, and needs no requests."""
+    real = {row.service for row in evidence.rows if row.kind in _REAL}
+    names = []
+    for row in evidence.rows:
+        is_controller = has_controllers and row.kind is RowKind.PODS
+        if row.kind in SHALLOW and row.service not in real and not is_controller:
+            names.append(f"{row.name} (only {SHALLOW[row.kind]})")
+    if not names:
+        return passed
+    reason = f"no real request has measured {', '.join(names)}; add --service, or a client"
+    return RunOutcome("inconclusive", "other", reason, passed.cells)
 
 
 def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evidence) -> Cell:
@@ -162,7 +187,10 @@ def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[
             f"of {1 / wanted:.3g}, so a short outage may have gone unseen"
         )
     slow = [measured.usual_latency for measured in probed if measured.usual_latency > _SLOW]
-    if sum(slow) > new.lane.interval:
+    # A handler that waits for something takes no core.
+    conditions, begin = evidence.played.conditions, windows[0][0]
+    is_busy = CoreWaits(conditions.cpu, conditions.waits).explains((begin - _REST, begin))
+    if is_busy and sum(slow) > new.lane.interval:
         yield _OVERLOAD
 
 

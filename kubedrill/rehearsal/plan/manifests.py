@@ -19,6 +19,7 @@ from kubedrill.checkup.gate import Gate
 from kubedrill.images import archives
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import Advice
+from kubedrill.rehearsal.plan import worker_advice
 
 
 @dataclass(frozen=True)
@@ -79,11 +80,11 @@ class Manifests:
         for finding in self.findings:
             explains = tuple(filter(finding.explains, Disruption))
             advice.append(Advice(finding.rule, _cite(finding), self._services(finding), explains))
-        return tuple(advice)
+        return (*advice, *worker_advice.list_advice(self.inventory))
 
     def _services(self, finding: Finding) -> tuple[str, ...]:
         """Return the workload of a finding, and the Services that send requests to it."""
-        for workload in self.inventory.serving:
+        for workload in self.inventory.workloads:
             if workload.item is finding.subject:
                 return tuple(dict.fromkeys([*map(named, workload.services), str(workload)]))
         return ()

@@ -216,7 +216,8 @@ def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
 def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     needed = _read_needs(settings)
     places = (settings.filename, settings.chart, settings.values, settings.namespace)
-    found = versions.read(versions.Sources(*places, settings.from_, needed.objects, settings.set))
+    sources = versions.Sources(*places, settings.from_, needed.objects, settings.set)
+    found = versions.read(replace(sources, release=settings.release_name))
     settings = replace(settings, namespace=found.namespace)
     installation = found.new
     manifests = Manifests(
@@ -239,9 +240,8 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
     if is_for_controllers and not any(drill.controllers for drill in drills):
         left_out = [*left_out, _NO_CONTROLLER_DRILL]
-    plan = RehearsalPlan(
-        settings, manifests, needs, left_out, events, drills, UserLimits(baseline=baseline)
-    )
+    limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
+    plan = RehearsalPlan(settings, manifests, needs, left_out, events, drills, limits)
     if settings.baseline and plan.tests_controllers:
         times = given_limits.read_controller_times(Path(settings.baseline).expanduser())
         plan = replace(plan, controller_times=times)
@@ -253,8 +253,6 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     wanted = [event.kind.name for event in chosen if event.needs_old_version]
     if wanted and found.old:
         return _with_release(plan, found, rolls_back="rollback" in wanted)
-    if wanted and found.problem:
-        return _without_release(plan, found.problem)
     if wanted and settings.event:
         todo = ["add --from origin/main, or --from with its files or its chart"]
         raise InvalidSpec(f"the event {wanted[0]} needs the old version", todo=todo)

@@ -91,6 +91,7 @@ def find_doors(
     doors: dict[str, Door] = {}
     notes = []
     broken = []
+    custom = [item for inventory in (files, *installed) for item in inventory.unexamined]
     for route in files.routes:
         controller = next(_find_controllers(route["kind"], installed), None)
         others = routes.count_other_rules(route)
@@ -106,6 +107,10 @@ def find_doors(
                 notes.append(f"{title} is not measured: it is only for {rule.condition}")
             elif service is None or service["spec"].get("type") == "ExternalName":
                 notes.append(f"{title} is not measured: {door.backend} is not in your files")
+            elif not routes.is_granted(route, rule.backend, custom):
+                broken.append(
+                    f"{title} has no ReferenceGrant for {door.backend} in your files or --needs"
+                )
             elif port is None:
                 broken.append(
                     f"{title} leads to port {rule.backend.port}, which {door.backend} lacks"

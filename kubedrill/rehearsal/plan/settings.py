@@ -65,6 +65,8 @@ class Settings:
     slow: tuple[str, ...] = ()
     from_: tuple[str, ...] = ()
     set: tuple[str, ...] = ()
+    release_name: str = ""
+    real_requests: bool = False
     clients: tuple[UserClient, ...] = ()
     reactions: tuple[UserReaction, ...] = ()
     controllers: ControllerLimits = ControllerLimits()  # noqa: RUF009
@@ -96,7 +98,12 @@ _DEFAULTS = {
     field.name: field.default for field in fields(Settings) if not field.name.endswith("directory")
 }
 KEYS = tuple(_DEFAULTS)
-_FIELDS_BY_KEY = {"withFixes": "with_fixes", "from": "from_"}
+_FIELDS_BY_KEY = {
+    "withFixes": "with_fixes",
+    "from": "from_",
+    "releaseName": "release_name",
+    "realRequests": "real_requests",
+}
 
 
 def load(config: str, flags: Mapping[str, Any]) -> Settings:

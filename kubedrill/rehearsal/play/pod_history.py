@@ -118,7 +118,7 @@ class PodHistory:
                 ready=tuple((start, min(end, now)) for start, end in seen.ready),
                 stopping=None if seen.deleted is None else (seen.deleted, min(seen.gone, now)),
                 is_gone=seen.deleted is None or seen.gone < math.inf,
-                pre_stop=_read_pre_stop(spec),
+                sleeps={item["name"]: _read_sleep(item) for item in spec["containers"]},
                 grace=grace_period(spec),
                 ends=tuple(filter(None, seen.ends.values())),
             )
@@ -147,15 +147,10 @@ def _read_end(pod: Object, container: str, end: Object, now: float) -> Container
     return None
 
 
-def _read_pre_stop(spec: Object) -> float | None:
-    sleeps = []
-    for container in spec["containers"]:
-        hook = (container.get("lifecycle") or {}).get("preStop")
-        if hook:
-            command = " ".join(hook.get("exec", {}).get("command", ()))
-            in_command = re.search(r"sleep (\d+)", command)
-            sleeps.append(hook.get("sleep", {}).get("seconds", in_command[1] if in_command else 0))
-    return max(map(float, sleeps), default=None)
+def _read_sleep(container: Object) -> float:
+    hook = (container.get("lifecycle") or {}).get("preStop") or {}
+    in_command = re.search(r"sleep (\d+)", " ".join(hook.get("exec", {}).get("command", ())))
+    return float(hook.get("sleep", {}).get("seconds", in_command[1] if in_command else 0))
 
 
 @contextlib.contextmanager

@@ -119,7 +119,8 @@ def _explain_rows(found: Sequence[Cell]) -> Iterator[str]:
         for cell in found:
             if cell.state == state:
                 by_row.setdefault(cell.service, []).append(cell)
-    for name, bad in by_row.items():
+    # If an event did not complete, the failed requests mostly follow from that.
+    for name, bad in sorted(by_row.items(), key=lambda row: row[0] != cell_sentences.COMPLETES):
         told: set[str] = set()
         hows = [
             f"{failures.describe(cell.failures)} in {cell.event}" for cell in bad if cell.failures

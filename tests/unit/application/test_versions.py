@@ -105,10 +105,10 @@ def test_mistakes(paths: list[str], old: list[str], words: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["a: b", "{apiVersion: v1, kind: Service, metadata: {name: a}, spec: 1}"])
-def test_a_broken_commit_is_named_and_blocks_no_repair(repository: Path, text: str) -> None:
+def test_a_broken_commit_is_an_error(repository: Path, text: str) -> None:
     commit(repository, {"k8s/a.yaml": text})
     write(repository, {"k8s/a.yaml": config_map("new"), "old.yaml": text})
-    problem = versions.read(Sources(["k8s"], old=["HEAD"])).problem
-    assert problem.startswith("the release from HEAD is left out: the old version: k8s/a.yaml, line 1")
+    with pytest.raises(InvalidSpec, match=r"^the old version: k8s/a\.yaml, line 1"):
+        versions.read(Sources(["k8s"], old=["HEAD"]))
     with pytest.raises(InvalidSpec, match=r"^the old version: old\.yaml, line 1"):
         versions.read(Sources(["k8s"], old=["old.yaml"]))

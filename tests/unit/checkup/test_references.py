@@ -262,3 +262,16 @@ def test_an_annotation_in_a_wrong_place_gets_a_line() -> None:
     assert "no effect" not in scope.left_out(read(on_workload, SERVICE))[0]
     assert "no effect on the Service default/web" in scope.left_out(read(WEB, on_service))[0]
     assert "no effect on the pod template of default/web" in scope.left_out(read(on_pods, SERVICE))[0]
+
+
+@pytest.mark.parametrize(
+    ("namespace", "target", "is_granted"),
+    [("edge", {}, True), ("edge", {"name": "web"}, True), ("edge", {"name": "db"}, False), ("other", {}, False)],
+)
+def test_a_route_from_another_namespace_needs_a_grant(namespace: str, target: dict, is_granted: bool) -> None:
+    version = "gateway.networking.k8s.io/v1"
+    rules = [{"backendRefs": [{"name": "web", "namespace": "default", "port": 80}]}]
+    foreign = edit(make(version, "HTTPRoute", rules=rules), {"metadata.namespace": "edge"})
+    spec = {"from": [{"kind": "HTTPRoute", "namespace": namespace}], "to": [{"kind": "Service", **target}]}
+    findings = check(WEB, SERVICE, BUDGET, foreign, make(version, "ReferenceGrant", **spec))
+    assert [finding.rule for finding in findings] == ([] if is_granted else ["no-target"])

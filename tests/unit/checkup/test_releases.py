@@ -236,3 +236,25 @@ def test_what_a_cluster_has_added_is_no_change(capsys: pytest.CaptureFixture[str
         exported(JOB, spec__template__spec__dnsPolicy="ClusterFirst"),
     ]
     assert find(capsys, old, [SCALED, HPA, DB, JOB]) == []
+
+
+@pytest.mark.parametrize(
+    ("words", "unknown"),
+    [
+        ("spec.clusterIP of this Service", ""),
+        ("new selector misses the old pods", ""),
+        ("this StatefulSet replaces db", "the data is still needed"),
+        ("lacks this PersistentVolumeClaim", "your tool deletes what the files no longer have"),
+        ("its port 80 is removed", "old pods or other clients still call it"),
+        ("leads to 8080, which the old pods lack", "they listen there anyway"),
+    ],
+)
+def test_a_guess_is_a_warning(capsys: pytest.CaptureFixture[str], words: str, unknown: str) -> None:
+    (finding,) = find(capsys, *HARMFUL[words])
+    assert finding["severity"] == ("warning" if unknown else "error")
+    assert finding["impact"].partition("unknown whether ")[2] == unknown
+
+
+def test_versions_without_a_common_object_are_no_pass() -> None:
+    elsewhere = [changed(item, metadata__namespace="other") for item in (WEB, SERVICE)]
+    assert check(elsewhere, [], "--namespace=shop", "--fail-on=error") == 2

@@ -7,9 +7,11 @@ from dataclasses import replace
 import pytest
 from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.rules import RULES
-from kubedrill.rehearsal.evidence import ContainerEnd, PodLife
+from kubedrill.rehearsal.evidence import ContainerEnd, PodLife, RowKind
 from kubedrill.rehearsal.judge import causes
+from kubedrill.results import failures
 from rehearsed import CART, HIT, cell, event, manifests, requests
+from shop_objects import BARE, deployment
 
 # The new pod is ready after 15 s. The old one is deleted then, and gets SIGTERM 10 s later.
 OLD = PodLife("shop/old", "worker-1", (CART,), ((0, 15),), (15, 28), pre_stop=10)
@@ -85,3 +87,39 @@ def test_a_log_explains_only_errors_of_the_server(failure: str, words: str) -> N
     release = event("release", replace(HIT, evidence={CART: "it logged an error"}))
     (cause,) = cell(requests(range(400, 600), failure=failure), release, pods=[OLD, NEW]).causes
     assert cause.startswith(words)
+
+
+def test_each_container_has_its_own_sigterm() -> None:
+    pods = [replace(OLD, sleeps={"nginx": 5, "api": 10}), NEW]
+    samples = requests([200, 260], failure="cut-off")
+    (cause,) = cell(samples, "drain", pods=pods, application=manifests()).causes
+    assert "let the container nginx complete" in cause
+
+
+def test_a_slow_start_is_not_blamed_on_a_pod_that_stops_meanwhile() -> None:
+    samples = requests([190, 220, 255], failure="502")
+    (cause,) = cell(samples, "drain", pods=[OLD, NEW], application=manifests()).causes
+    assert cause.startswith("a new pod was ready before")
+
+
+@pytest.mark.parametrize(
+    ("failure", "new", "rules"),
+    [
+        (failures.OPERATION, NEW, ("no-readiness",)),
+        (failures.TIMEOUT, NEW, ()),
+        (failures.OPERATION, LATE, ("all-at-once",)),
+    ],
+)
+def test_a_worker_gets_the_findings_that_its_client_supports(
+    failure: str, new: PodLife, rules: tuple[str, ...]
+) -> None:
+    worker = deployment(2, containers=[BARE])
+    worker["spec"]["strategy"] = {"type": "Recreate"}
+    samples = [
+        replace(sample, end=sample.start + 0.1)
+        for sample in requests(range(160, 200), failure=failure)
+    ]
+    pods = [replace(OLD, pre_stop=None), new]
+    found = cell(samples, "rollout", pods=pods, application=manifests(worker), kind=RowKind.CLIENT)
+    assert found.rules == rules
+    assert ("did not finish" in str(found.causes)) == (not rules)

@@ -53,7 +53,7 @@ class TestHistory:
         changes = [change(), change(ready=True), change(), change(ready=True), stopping]
         life = life_of(*changes, change("DELETED", deleting=True))
         assert life == PodLife(
-            "shop/cart-1", "worker-1", (CART,), ((1, 2), (3, 4)), (4, 5), True, 4
+            "shop/cart-1", "worker-1", (CART,), ((1, 2), (3, 4)), (4, 5), sleeps={"main": 4}
         )
         assert (life_of(*changes).stopping, life_of(*changes).is_gone) == ((4, 60), False)
 

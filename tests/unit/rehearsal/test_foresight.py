@@ -36,7 +36,11 @@ def list_stops(directory: Path, *items: Item) -> list[str]:
             "needs a ReadWriteMany volume",
         ),
         (
-            {"initContainers": [{"name": "a", "resources": {"limits": {"a.example/gpu": 1}}}]},
+            {
+                "initContainers": [
+                    {"name": "a", "image": "a", "resources": {"limits": {"a.example/gpu": 1}}}
+                ]
+            },
             "needs a.example/gpu",
         ),
         (

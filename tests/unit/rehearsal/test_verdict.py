@@ -23,7 +23,19 @@ from kubedrill.results.run import Cell, Requirement, Run
 from kubedrill.scenario import runner
 from kubedrill.scenario.run_verdict import Ending
 from kubedrill.terminal.console import Console
-from rehearsed import CART, DB, DRILL, HIT, by_lane, event, evidence_of, judge, measured, requests
+from rehearsed import (
+    CART,
+    DB,
+    DRILL,
+    HIT,
+    by_lane,
+    event,
+    evidence_of,
+    judge,
+    measured,
+    requests,
+    waiting,
+)
 
 OUTAGE = requests(range(200, 220))
 LATE = requests(unsent=range(200, 250))
@@ -95,7 +107,7 @@ def test_the_outcome_of_a_run_has_its_cause_but_not_its_notes() -> None:
 
 def test_judging_twice_changes_nothing() -> None:
     samples = {CART: requests(range(200, 220), slow=range(600))}
-    stored = evidence_of(samples, DRAIN, later_runs=(PASSED,))
+    stored = evidence_of(samples, DRAIN, later_runs=(PASSED,), conditions=waiting(1, until=10))
     run = measured(samples, notes=("a note",))
     once = verdict.judge(run, by_lane(samples), stored)
     assert once.reason.startswith(
@@ -107,8 +119,8 @@ def test_judging_twice_changes_nothing() -> None:
 @pytest.mark.parametrize(("latency", "warns"), [(0.04, False), (0.06, True)])
 def test_slow_probes_are_told_if_a_round_takes_too_long(latency: float, warns: bool) -> None:
     slow = [replace(sample, end=sample.start + latency) for sample in requests()]
-    assert judge(slow, DRAIN).notes == ()
-    assert bool(judge({CART: slow, DB: slow}, DRAIN).notes) == warns
+    assert judge(slow, DRAIN, conditions=waiting(1)).notes == ()
+    assert bool(judge({CART: slow, DB: slow}, DRAIN, conditions=waiting(1)).notes) == warns
 
 
 def test_a_record_is_read_as_it_was_written(tmp_path: Path) -> None:

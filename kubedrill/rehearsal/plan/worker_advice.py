@@ -1,0 +1,39 @@
+"""What may explain the outage of a worker. Pure.
+
+These are no findings of a check-up: only a rehearsal can show that anybody waits for a worker.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kubedrill.application.objects import Located
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.checkup import hazards, rules, teams
+from kubedrill.rehearsal.evidence import Advice
+
+
+def list_advice(inventory: Inventory) -> Iterator[Advice]:
+    """Yield the weaknesses of the workloads that have no Service for clients."""
+    for workload in inventory.workloads:
+        item = workload.item
+        if teams.has_clients(workload) or not isinstance(item, Located):
+            continue
+        for name, what, fix in _list_weaknesses(workload):
+            text = f"{workload}: {what} ({name}, {item.place()}); fix: {fix}"
+            explains = tuple(sorted(rules.RULES[name].explains))
+            yield Advice(name, text, (str(workload),), explains, is_for_outages=True)
+
+
+def _list_weaknesses(workload: Workload) -> Iterator[tuple[str, str, str]]:
+    condition = "but only if two pods may work at the same time"
+    if workload.kind == "Deployment" and hazards.all_at_once(workload):
+        strategy = workload.item["spec"].get("strategy", {}).get("type", "RollingUpdate")
+        what = f"its strategy {strategy} ends all pods before new ones work"
+        yield "all-at-once", what, f"a rolling update with maxUnavailable: 0, {condition}"
+    elif workload.fewest == 1:
+        yield "one-replica", "it has only one pod", f"a second pod, {condition}"
+    containers = workload.template["containers"]
+    if all({"readinessProbe", "startupProbe"}.isdisjoint(container) for container in containers):
+        what = "it has no readiness probe, so old pods leave before new ones work"
+        yield "no-readiness", what, "a readiness probe that fails until the program takes work"
