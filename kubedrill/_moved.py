@@ -299,17 +299,6 @@ def kept_in(module: str, **names: str) -> Callable[[str], object]:
     return find
 
 
-def find_released_fault(name: str) -> object:
-    """Return a name of `kubedrill.api` that older drills import from `kubedrill.faults`.
-
-    Raises:
-        AttributeError: the name belongs to a submodule, or to nothing.
-    """
-    if name[:1].isupper() or name in ("heal", "inject"):
-        return getattr(import_module("kubedrill.api"), name)
-    raise AttributeError(f"module 'kubedrill.faults' has no attribute {name!r}")
-
-
 def renamed_field(old: str, new: str) -> Callable[[_Class], _Class]:
     """Let a dataclass accept and show one of its fields under its released name, too."""
 

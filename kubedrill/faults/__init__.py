@@ -5,9 +5,11 @@ Imports `clusters`. Start with `nodes.py`. To add a fault, write it in the modul
 `kubedrill/api.py`.
 """
 
+from functools import partial
 from typing import TYPE_CHECKING
 
-from kubedrill._moved import find_released_fault
+from kubedrill._moved import look_in
 
 if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-    __getattr__ = find_released_fault
+    # Older drills import faults from here.
+    __getattr__ = partial(look_in, __name__, "kubedrill.api")
