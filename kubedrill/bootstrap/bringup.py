@@ -49,6 +49,7 @@ class _Run:
     """State that the steps of one bring-up hand on. `first`, `others` (control planes) and `workers` are node keys."""
 
     pool: ThreadPoolExecutor
+    publish: Callable[[str], str]
     first: str
     others: list[str]
     workers: list[str]
@@ -56,6 +57,10 @@ class _Run:
     init_begun: threading.Event = field(default_factory=threading.Event)
     start: Start | None = None
     discovery: str = ""
+    host_name: Future[HostName] = field(init=False)
+    api: Kube = field(init=False)
+    second_member: threading.Event = field(default_factory=threading.Event)
+    late_dns: list[Future[None]] = field(default_factory=list)
     plane_joins: list[Future[None]] = field(default_factory=list)
     worker_joins: list[Future[None]] = field(default_factory=list)
 
@@ -63,6 +68,20 @@ class _Run:
     def leader(self) -> Node:
         """The first control plane."""
         return self.nodes[self.first].result()
+
+
+@dataclass(frozen=True)
+class BringUpStep:
+    """One step of a bring-up.
+
+    Args:
+        begin: does its work, or starts it in the background.
+        after: waits for the work of earlier steps that this one needs.
+    """
+
+    name: str
+    begin: Callable[[_Run], None]
+    after: Callable[[_Run], None] = lambda _: None
 
 
 @dataclass
@@ -113,10 +132,18 @@ class BringUp:
             StepFailed: a step failed. The error names the node and the command, and has the end of the output.
         """
         self.console.redact(self._keys.token, self._keys.certificate_key)
+        self._up.reset = list(self.reset)
+        for name in self.reset:
+            self.console.say(f"{name} was reset by `kubeadm reset`: joining it again")
+        first, *others = self._planes_in_order()
+        workers = [key for key in self.spec.node_keys() if key.startswith("worker")]
         pool = ThreadPoolExecutor(max_workers=16, thread_name_prefix="up")
+        run = _Run(pool, publish, first, others, workers)
         try:
             with self.provider.kept_open():
-                self._run(pool, publish)
+                for step in self.steps():
+                    step.after(run)
+                    step.begin(run)
         except BaseException:
             # Steps that wait in other threads stop at their next look at this flag.
             self._up.failed.set()
@@ -126,30 +153,30 @@ class BringUp:
             raise
         pool.shutdown()
 
-    def _run(self, pool: ThreadPoolExecutor, publish: Callable[[str], str]) -> None:
-        """Run steps 2 to 10 of the table in docs/how-it-works.md."""
-        self._up.reset = list(self.reset)
-        for name in self.reset:
-            self.console.say(f"{name} was reset by `kubeadm reset`: joining it again")
-        first, *others = self._planes_in_order()
-        workers = [key for key in self.spec.node_keys() if key.startswith("worker")]
-        run = _Run(pool, first, others, workers)
-        self._boot_first_control_plane(run)  # 2
-        self._boot_other_nodes(run)  # 4: they wait for the beginning of 3
-        naming = self._init(run)  # 3, 5, 6, 7
-        self._join_control_planes(run)  # 8
-        self._join_workers(run)  # 9
-        self._await_cluster(run, naming, publish)  # 10
+    def steps(self) -> list[BringUpStep]:
+        """Return the steps in their order. docs/how-it-works.md explains them under these names."""
+        return [
+            BringUpStep("boot the first control plane", self._boot_first_control_plane),
+            BringUpStep("queue the other nodes", self._queue_other_nodes, after=self._await_booted_nodes),
+            BringUpStep("kubeadm init", self._init, after=self._await_slow_nodes),
+            BringUpStep("join control planes", self._join_control_planes, after=self._await_join_tokens),
+            BringUpStep("join workers", self._join_workers, after=self._await_second_etcd_member),
+            BringUpStep("publish the kubeconfig", self._publish_kubeconfig, after=self._await_end_of_init),
+            BringUpStep("install CoreDNS", self._install_late_dns),
+            BringUpStep("check the cluster", self._check_cluster, after=self._await_joins),
+        ]
 
     def _boot_first_control_plane(self, run: _Run) -> None:
         early = [BALANCER, run.first] if run.others else [run.first]
         if self.spec.kind.virtual:  # a VM boots slowly, and uses no more than one processor
             early += [*run.others, *run.workers]
         run.nodes = self._boot(run.pool, (*self.spec.etcd_keys(), *early))
+
+    def _await_booted_nodes(self, run: _Run) -> None:
         for made in list(run.nodes.values()):
             made.result()
 
-    def _boot_other_nodes(self, run: _Run) -> None:
+    def _queue_other_nodes(self, run: _Run) -> None:
         """Let the other nodes boot once the first kubelet runs: from then on, the first control plane mostly waits.
 
         Slow nodes boot before `kubeadm init`, which needs all processors. If further control planes join, workers boot
@@ -160,19 +187,20 @@ class BringUp:
         run.nodes |= self._boot(run.pool, [key for key in meanwhile if key not in run.nodes], run.init_begun)
         if slow > 1 or self._up.joined(run.leader):
             run.init_begun.set()
-        if slow > 1:
-            self.console.say(f"nodes are {slow:g} times slower than real hardware: timeouts are stretched")
-            for made in run.nodes.values():
-                made.result()
 
-    def _init(self, run: _Run) -> Future[HostName]:
-        """Begin `kubeadm init`, unless the cluster exists. Return once other nodes can join, with the host's name."""
+    def _await_slow_nodes(self, run: _Run) -> None:
+        if (slow := self._up.slow()) > 1:
+            self.console.say(f"nodes are {slow:g} times slower than real hardware: timeouts are stretched")
+            self._await_booted_nodes(run)
+
+    def _init(self, run: _Run) -> None:
+        """Begin `kubeadm init`, unless the cluster exists. Return once the API serves."""
         leader = run.leader
         if self.spec.kind.elsewhere:
             self._up.real = node_specs.with_facts_of_host(self._up.real, leader)
         members = {key: run.nodes[key].result() for key in self.spec.etcd_keys()}
         before_joins.start_external_etcd(self._up, members, leader)
-        naming = run.pool.submit(HostName, self._up, leader, away=bool(self.proxy))
+        run.host_name = run.pool.submit(HostName, self._up, leader, away=bool(self.proxy))
         if self._up.joined(leader):
             before_joins.readmit(self._up, self._first, leader)
             ca = leader.run(["cat", _CA], show=False).stdout
@@ -181,25 +209,25 @@ class BringUp:
             run.start = start = self._first.begin(leader, run.init_begun, balancer)
             run.pool.submit(self.once_serving, leader)
             if not init_phases.dns_later(self.spec):
-                run.pool.submit(lambda: naming.result().early(start.api, start.init.done))
-            self._others_may_join(start)
+                run.pool.submit(lambda: run.host_name.result().early(start.api, start.init.done))
             ca = start.ca
         run.discovery = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec))
-        return naming
 
     def _join_control_planes(self, run: _Run) -> None:
         """Begin their joins, which take longest. Until etcd has its second member, they get all processors."""
         if not run.others:
             return
-        second = threading.Event()
         made = {key: run.nodes[key] for key in run.others}
-        planes = run.pool.submit(self._planes, run.leader, made, run.discovery, second)
+        planes = run.pool.submit(self._planes, run.leader, made, run.discovery, run.second_member)
         run.plane_joins = [planes]
-        if self._up.slow() > 1:
+
+    def _await_second_etcd_member(self, run: _Run) -> None:
+        if not run.others or self._up.slow() > 1:
             return
+        (planes,) = run.plane_joins
         with prefer_init_error(run.start.init) if run.start else contextlib.nullcontext():
             self._up.wait(
-                lambda: second.is_set() or planes.done(),
+                lambda: run.second_member.is_set() or planes.done(),
                 lambda yes: (yes, "still joining"),
                 within=3 * KUBEADM,
                 every=0.1,
@@ -209,7 +237,7 @@ class BringUp:
             planes.result()  # if they failed, no worker is needed
 
     def _join_workers(self, run: _Run) -> None:
-        """Begin their joins, and wait for the end of `kubeadm init`."""
+        """Begin their joins. Their kubelets start once they can get their certificates."""
         start, turn = run.start, threading.Event()
         run.nodes |= self._boot(run.pool, [key for key in run.workers if key not in run.nodes])
         if start is None:
@@ -229,21 +257,31 @@ class BringUp:
             with prefer_init_error(start.init):
                 self._first.is_ready(run.leader, start.api)
             turn.set()
-        start.init.result()
 
-    def _await_cluster(self, run: _Run, naming: Future[HostName], publish: Callable[[str], str]) -> None:
-        """Publish the kubeconfig, and wait until all nodes have joined and are Ready."""
+    def _await_end_of_init(self, run: _Run) -> None:
+        if run.start:
+            run.start.init.result()
+
+    def _publish_kubeconfig(self, run: _Run) -> None:
         admin_conf = run.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
-        api = Kube(publish(admin_conf), timeout=self._up.limit(5))
+        run.api = Kube(run.publish(admin_conf), timeout=self._up.limit(5))
         if self.existing:
             nodes = [made.result() for made in run.nodes.values()]
             joined = [node for node in nodes if self._up.joined(node)]
-            deleted_nodes.register_again(self.spec, joined, api, self.console, self._up.slow())
-        host_name, joining = naming.result(), [*run.plane_joins, *run.worker_joins]
+            deleted_nodes.register_again(self.spec, joined, run.api, self.console, self._up.slow())
+
+    def _install_late_dns(self, run: _Run) -> None:
+        host_name = run.host_name.result()
         if init_phases.dns_later(self.spec):
-            joining.append(run.pool.submit(self._dns, api, run.leader, run.worker_joins, host_name))
-        for join in joining:
-            join.result()
+            run.late_dns = [run.pool.submit(self._dns, run.api, run.leader, run.worker_joins, host_name)]
+
+    def _await_joins(self, run: _Run) -> None:
+        for work in (*run.plane_joins, *run.worker_joins, *run.late_dns):
+            work.result()
+
+    def _check_cluster(self, run: _Run) -> None:
+        """Wait until all nodes are Ready, and let nodes and pods resolve the host's name."""
+        api, host_name = run.api, run.host_name.result()
         hosts = run.pool.submit(host_name.to_nodes, [run.nodes[key].result() for key in self.spec.node_keys()])
         self._ready(api, run.leader)
         hosts.result()
@@ -282,12 +320,15 @@ class BringUp:
         finally:
             own.shutdown(wait=False, cancel_futures=True)
 
-    def _others_may_join(self, start: Start) -> None:
+    def _await_join_tokens(self, run: _Run) -> None:
         """Wait until kubeadm has created what joining nodes need: configuration, tokens and RBAC, then cluster-info.
 
         On real hardware this is one second before `kubeadm init` ends. Joining nodes do not need the rest of it, which
         waits for the controllers and installs add-ons.
         """
+        start = run.start
+        if start is None:
+            return
         if self._up.slow() > 1:
             start.init.result()
             return

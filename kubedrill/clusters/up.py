@@ -141,7 +141,7 @@ def finish(
     try:
         if fresh:
             spec = spec.with_version(next(iter(images.stores)))
-            _make_network(place, spec, images, {"install": "by hand"} if bare else {})  # step 1 of the manual's table
+            _make_network(place, spec, images, {"install": "by hand"} if bare else {})
         cluster = attach(place.provider, spec.name)
         then_restore = _wake(place, cluster, existing, reset, console, left) if existing else None
         steps = bring_up(place, cluster, images, console, existing)
@@ -155,7 +155,7 @@ def finish(
             surroundings.tell_open_ports(place.provider, place.engine, spec, console)
             return attach(place.provider, spec.name)
         with unproven_builds.on_trial(images.built if fresh else None, asked, keep=keep):
-            steps.run(publishing.publisher(cluster, merge, unwritten))  # steps 2 to 10
+            steps.run(publishing.publisher(cluster, merge, unwritten))
     except BaseException as error:
         _clean_up(place.provider, spec.name, console, error, keep=keep or bool(existing))
         raise
@@ -165,7 +165,7 @@ def finish(
     else:
         then_restore(cluster)
         cluster = _equip(place.provider, cluster, existing, console, unwritten)
-    _install_add_ons(place, spec, cluster, existing, console)  # step 11
+    _install_add_ons(place, spec, cluster, existing, console)
     if cluster.upgrading:
         console.say(f"{spec.name} has an {record.describe(spec.name, 'upgrade', cluster.upgrading)}")
     surroundings.tell_open_ports(place.provider, place.engine, spec, console)

@@ -7,7 +7,7 @@ from typing import Any
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group, InvalidDeclaration
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
 from kubedrill.cli.task import (
     NAME,
     NO_GUESS,
@@ -97,40 +97,22 @@ def up(
         invoke up --workers 3 --zones 3 --apply k8s/
         invoke up --config kind-config.yaml
     """
-    run_up(**locals())
-
-
-def run_up(
-    _: Context,
-    *,
-    config: str | None,
-    source: str,
-    keep: bool,
-    show_commands: bool,
-    context: str | None,
-    image: str | None,
-    bare: bool,
-    delete_data: bool,
-    apply: Sequence[str] | None,
-    **settings: Any,
-) -> None:
-    """Pass on all flags of `up`. One that is not named here sets that field of `ClusterSpec`.
-
-    The default of such a flag must be None or False. Any other would override the user's file.
-
-    Raises:
-        InvalidDeclaration: a flag is neither named here, nor a field.
-    """
     from kubedrill.cli.commands import clusters
-    from kubedrill.config.spec import ClusterSpec
 
-    given = {}
-    for flag, value in settings.items():
-        if flag not in ClusterSpec.model_fields:
-            problem = f"has the flag '{flag}', which is no field of ClusterSpec"
-            raise InvalidDeclaration("up", f"{problem}, and no parameter of run_up")
-        if value is not None and value is not False:
-            given[flag] = value
+    # Fields of ClusterSpec. A flag with another default than None would override the user's file.
+    settings = {
+        "name": name,
+        "control_planes": control_planes,
+        "workers": workers,
+        "kubernetes": kubernetes,
+        "provider": provider,
+        "hollow": hollow,
+        "etcd": etcd,
+        "load_balancer": load_balancer or None,
+        "zones": zones,
+        "ip_family": ip_family,
+    }
+    given: dict[str, Any] = {key: value for key, value in settings.items() if value is not None}
     host_cluster = {"context": context, "image": image}
     if context or image:
         given["host_cluster"] = {key: value for key, value in host_cluster.items() if value}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -14,15 +13,11 @@ from invoke.context import Context
 
 from kubedrill.cli import tasks
 from kubedrill.cli.commands import clusters
-from kubedrill.cli.declaration import InvalidDeclaration
-from kubedrill.cli.tasks.clusters import run_up
 from kubedrill.clusters import cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 
 Request = Callable[..., dict[str, Any]]
-PARAMETERS = inspect.signature(tasks.up.body).parameters
-DEFAULTS = {name: parameter.default for name, parameter in PARAMETERS.items()}
 
 
 class Requested(Exception):
@@ -40,15 +35,9 @@ def request_of(monkeypatch: pytest.MonkeyPatch) -> Request:
     monkeypatch.setattr(cluster, "lab", lambda _: place)
     monkeypatch.setattr(clusters, "bring_up", stop)
 
-    def call_up(flags: dict[str, Any]) -> None:
-        if flags.keys() <= PARAMETERS.keys():
-            tasks.up(Context(), **flags)
-        else:  # as if the flag had been added to the task
-            run_up(**(DEFAULTS | flags))
-
     def request(**flags: Any) -> dict[str, Any]:
         with pytest.raises(Requested) as stopped:
-            call_up(flags)
+            tasks.up(Context(), **flags)
         return stopped.value.args[0]
 
     return request
@@ -70,10 +59,6 @@ def test_without_flags_nothing_is_set(request_of: Request) -> None:
         ("etcd", "external", "external"),
         ("ip_family", "dual", "dual"),
         ("load_balancer", True, True),
-        # These keys have no flag yet.
-        ("proxy_mode", "nftables", "nftables"),
-        ("pod_subnet", "10.8.0.0/16", "10.8.0.0/16"),
-        ("feature_gates", "A=true", {"A": True}),
     ],
 )
 def test_a_flag_sets_the_key_of_its_name(flag: str, typed: Any, value: Any, request_of: Request) -> None:
@@ -106,11 +91,6 @@ def test_only_given_flags_override_the_file(request_of: Request, tmp_path: Path)
     file.write_text("{workers: 4, zones: 2, loadBalancer: true}")
     spec = request_of(config=str(file), zones="0")["spec"]
     assert (spec.workers, spec.zones, spec.load_balancer) == (4, 0, True)
-
-
-def test_a_flag_that_is_no_key_fails_even_if_it_is_not_given(request_of: Request) -> None:
-    with pytest.raises(InvalidDeclaration, match="'colour', which is no field of ClusterSpec"):
-        request_of(colour=None)
 
 
 @pytest.mark.parametrize("flag", ["control_planes", "workers", "hollow", "zones"])
