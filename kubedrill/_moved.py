@@ -267,8 +267,8 @@ class _Moved:
         if len(found) == 1:
             # One module under both names: what a program changes in one, it changes in the other.
             sys.modules[module.__name__] = found[0]
-        for one in found:
-            module.__dict__.update({name: it for name, it in vars(one).items() if not name.startswith("__")})
+        for replacement in found:
+            module.__dict__.update({name: it for name, it in vars(replacement).items() if not name.startswith("__")})
         filled = found[0] if len(found) == 1 else module
         for old, new in RENAMED.get(module.__name__, {}).items():
             setattr(filled, old, getattr(filled, new))

@@ -121,7 +121,7 @@ def _settings_are_the_users(lab: Lab, change: ManageAddOns) -> None:
     """Check that the manager creates a missing ConfigMap, but never changes an existing one."""
     path = ("data", "Corefile")
     documents = yaml.safe_load_all(dict(change.files)["coredns.yaml"])
-    original = next(_at(one, path) for one in documents if one["kind"] == "ConfigMap")
+    original = next(_at(document, path) for document in documents if document["kind"] == "ConfigMap")
     mine = COMMENT + original
     lab.change("write a comment into CoreDNS's ConfigMap, and wait for three checks")
     lab.kubectl(

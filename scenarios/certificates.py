@@ -317,7 +317,9 @@ def residuals(text: str) -> dict[str, float]:
         text: output of `kubeadm certs check-expiration -o json`.
     """
     return {
-        one["name"]: float(one["residualTime"]) for one in json.loads(text)["certificates"] if not one.get("missing")
+        certificate["name"]: float(certificate["residualTime"])
+        for certificate in json.loads(text)["certificates"]
+        if not certificate.get("missing")
     }
 
 

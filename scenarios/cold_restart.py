@@ -146,7 +146,7 @@ def why_not(cluster: Cluster) -> str:
         dockerd.own_engine()
     except MissingPrerequisite as error:
         return "; ".join([error.what, *error.evidence])
-    alive = {one["Names"][0].lstrip("/") for one in Engine().containers() if one["State"] in ALIVE}
+    alive = {container["Names"][0].lstrip("/") for container in Engine().containers() if container["State"] in ALIVE}
     others = sorted(alive - set(names(cluster.nodes)))
     return f"other containers are running, and would stop with it: {', '.join(others)}" if others else ""
 

@@ -235,7 +235,7 @@ def configuration(lab: Lab) -> str:
 def _a_gate_that_is_off(lab: Lab) -> str:
     lab.command("kubectl get --raw /metrics | grep kubernetes_feature_enabled")
     states = [_gates(lab, node) for node in lab.control_planes()]
-    gate = next((name for name in GATES if all(one.get(name) == 0 for one in states)), "")
+    gate = next((name for name in GATES if all(state.get(name) == 0 for state in states)), "")
     lab.assume_true("a feature gate that is off on every control plane", bool(gate), gate or f"none of {GATES}")
     return gate
 
@@ -262,7 +262,9 @@ def _behind(lab: Lab) -> list[str]:
 def _last_words(node: Node) -> str:
     """Return the log of the API server's newest container if that has exited; empty if it is running."""
     listed = node.run(["crictl", "ps", "--all", "--name", COMPONENT, "-o", "json"], show=False).stdout
-    containers = sorted(json.loads(listed or "{}").get("containers") or [], key=lambda one: int(one["createdAt"]))
+    containers = sorted(
+        json.loads(listed or "{}").get("containers") or [], key=lambda container: int(container["createdAt"])
+    )
     if not containers or containers[-1]["state"] != "CONTAINER_EXITED":
         return ""
     return node.run(["crictl", "logs", "--tail", "5", containers[-1]["id"]], check=False, show=False).output

@@ -53,7 +53,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
         lab.expect(
             "the database is marked for deletion, but nobody can confirm its end",
             lambda: lab.pods("hello"),
-            lambda pods: (all(one.deleting for one in pods), _where(pods)),
+            lambda pods: (all(pod.deleting for pod in pods), _where(pods)),
             within=TOLERATE + 40,
             predicted=grace + TOLERATE - 3,
         )
@@ -64,7 +64,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
             lab.expect(
                 "a new pod waits for the node that has the volume",
                 lambda: lab.pods("hello"),
-                lambda pods: (any("PersistentVolume" in one.why for one in pods), _where(pods)),
+                lambda pods: (any("PersistentVolume" in pod.why for pod in pods), _where(pods)),
                 within=30,
                 predicted=1,
             )

@@ -213,7 +213,7 @@ def _unreadable(lab: Lab, asking: str, found: str) -> tuple[float, float]:
             within=60,
             predicted=DIED + 2,
         )
-        name = next(pod.name for pod in crashing if pod.restarts and pod.name not in {one.name for one in pods})
+        name = next(pod.name for pod in crashing if pod.restarts and pod.name not in {pod.name for pod in pods})
         lab.command(f"kubectl logs --namespace {NAMESPACE} {name} --previous")
         why = lab.expect(
             "the log of the new pod says why",
@@ -370,13 +370,13 @@ def _restarted(pods: Sequence[PodSnapshot], *, before: Mapping[str, int]) -> Che
     now = {pod.name: pod for pod in pods}
     done = all(name in now and now[name].restarts > count and now[name].ready for name, count in before.items())
     return done, ", ".join(
-        f"{one.name}: {one.restarts} restarts, {'ready' if one.ready else 'not ready'}" for one in pods
+        f"{pod.name}: {pod.restarts} restarts, {'ready' if pod.ready else 'not ready'}" for pod in pods
     )
 
 
 def _crashing(pods: Sequence[PodSnapshot], before: set[str]) -> CheckResult:
     new = [pod for pod in pods if pod.name not in before]
-    return any(pod.restarts >= 1 for pod in new), ", ".join(f"{one.name}: {one.restarts} restarts" for one in new)
+    return any(pod.restarts >= 1 for pod in new), ", ".join(f"{pod.name}: {pod.restarts} restarts" for pod in new)
 
 
 def _late(within: tuple[float, float], count: int) -> float:

@@ -84,7 +84,7 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
             within=60,
             predicted=PULL,
         )
-        pod = next(one for one in stuck if one.waits in WAITING)
+        pod = next(pod for pod in stuck if pod.waits in WAITING)
         _diagnosed(lab, pod)
         lab.expect(
             "the kubelet waits longer before each new pull (ImagePullBackOff)",
@@ -93,8 +93,8 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
             within=60,
             predicted=LOOK,
         )
-        serving = [one for one in _pods(lab) if one.ready]
-        old = [one.image for one in serving]
+        serving = [pod for pod in _pods(lab) if pod.ready]
+        old = [pod.image for pod in serving]
         lab.require("the old version serves with all its pods", old == [HELLO_IMAGE] * 2, ", ".join(old) or "none")
         status = lab.kubectl(
             "rollout", "status", "--namespace", workload.NAMESPACE, "deployment/hello", "--timeout=3s", check=False
@@ -108,7 +108,7 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
         if loaded:
             lab.say("repair it without a registry: build the image on your machine, and load it on every node")
             lab.command(f"invoke load hello-2.tar --name {lab.cluster.spec.name}")
-            _load(lab, next(one for one in serving))
+            _load(lab, next(pod for pod in serving))
         lab.from_now()
         lab.expect(
             "the new version is rolled out",
@@ -154,9 +154,9 @@ def _pulled_through(lab: Lab, nodes: Sequence[Node], *, pointed: bool) -> None:
     with lab.fault(
         VisitingRegistry(place.name, (upstream.name, cache.name), asking, SOURCE), VisitingImage(asking, PULLED)
     ):
-        for one in (upstream, cache):
-            lab.command(f"systemctl start {one.unit}     (on {place.name}, port {one.port})")
-            registry.serve(place, one, lab.say)
+        for item in (upstream, cache):
+            lab.command(f"systemctl start {item.unit}     (on {place.name}, port {item.port})")
+            registry.serve(place, item, lab.say)
         with tempfile.TemporaryDirectory(prefix="kubedrill-") as folder:
             push.push(_made(lab, _pods(lab)[0], PULLED, Path(folder)), upstream.url, "hello", "3", lab.say, way)
         if pointed:

@@ -65,7 +65,7 @@ def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
     important = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": PRIORITY}}
     # A pod keeps its priority when the class is gone.
     with lab.fault(Objects(to_yaml([{**important, "value": 1000}])), role="a PriorityClass for a new pod"):
-        lab.apply(*(_pod(one, node, priority=priority) for one in TENANTS))
+        lab.apply(*(_pod(tenant, node, priority=priority) for tenant in TENANTS))
     lab.assume(f"four pods hold memory on {node}", lambda: lab.pods("tenant"), partial(checks.pods_running, count=4))
 
     lab.assume(
@@ -95,7 +95,7 @@ def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
     lab.await_watched()
 
     lab.verify()
-    in_order = evicted == [one.name for one in TENANTS]
+    in_order = evicted == [tenant.name for tenant in TENANTS]
     lab.require("pods are evicted in the order of QoS and priority", in_order, ", ".join(evicted))
     # An eviction for memory has no grace period, so a few requests may still go to the pod of hello that is gone.
     lab.require_failures("service", 5)
@@ -117,17 +117,17 @@ def _unmeasured(lab: Lab, node: str) -> list[str]:
     pods = json.loads(lab.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary").stdout)["pods"]
     ours = [pod for pod in pods if pod["podRef"]["namespace"] == lab.namespace]
     seen = {pod["podRef"]["name"]: pod.get("memory", {}).get("workingSetBytes", 0) for pod in ours}
-    return [one.name for one in TENANTS if seen.get(one.name, 0) < one.uses << 20]
+    return [tenant.name for tenant in TENANTS if seen.get(tenant.name, 0) < tenant.uses << 20]
 
 
 def _evicted(lab: Lab, node: str, since: str) -> list[str]:
     """Return the tenants that the kubelet has evicted, in order. The API would not tell that from a kill or an exit."""
     log = lab.node(node).run(["journalctl", "--unit=kubelet", f"--since={since}", "--output=cat"], show=False).stdout
     found = re.findall(f'{EVICTED}" pod="{lab.namespace}/([^"]+)"', log)
-    return [name for name in dict.fromkeys(found) if any(name == one.name for one in TENANTS)]
+    return [name for name in dict.fromkeys(found) if any(name == tenant.name for tenant in TENANTS)]
 
 
 def _pressed(nodes: Sequence[NodeSnapshot], name: str, *, wanted: bool) -> CheckResult:
-    (node,) = (one for one in nodes if one.name == name)
+    (node,) = (node for node in nodes if node.name == name)
     has = any(taint.startswith(PRESSURE) for taint in node.taints)
     return has == wanted, f"taints: {', '.join(node.taints) or 'none'}"

@@ -112,8 +112,8 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     there = {node.name: lab.read(partial(_there, node)) for node in lab.control_planes()}
 
     lab.verify()
-    acknowledged = [one.name for one in tried if one.acknowledged]
-    refusals = [f"{one.name}: {one.said[-140:]}" for one in uncut if not one.acknowledged]
+    acknowledged = [attempt.name for attempt in tried if attempt.acknowledged]
+    refusals = [f"{item.name}: {item.said[-140:]}" for item in uncut if not item.acknowledged]
     lab.require(
         "the same writes are acknowledged while nothing is cut",
         bool(uncut) and not refusals,
@@ -132,7 +132,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         "of the writes that the minority was sent",
         f"{len(late)} were done after the heal" + (f": {', '.join(late)}" if late else ""),
     )
-    refused = [one.name for one in tried if one.refused]
+    refused = [attempt.name for attempt in tried if attempt.refused]
     done = sorted(set(refused).intersection(late))
     lab.require(
         "no write that the minority refused was done later", not done, ", ".join(done) or f"none of {len(refused)}"

@@ -147,29 +147,29 @@ def _share_ports(lab: Lab, planes: Sequence[str]) -> None:
 def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
     """Turn the static pods of components into DaemonSets, on one group of nodes after another: steps 4 to 9."""
     began, who, first = lab.from_now(), " and ".join(components), lab.node(groups[0][0])
-    saved = [first.run(["cat", f"{HOME}/as-found/{one}.shared"], show=False).stdout for one in components]
+    saved = [first.run(["cat", f"{HOME}/as-found/{component}.shared"], show=False).stdout for component in components]
     lab.say(
         f"4/9: build a DaemonSet from the pod of {who}: no ports (they would keep a second pod off the node), the "
         "node's address from status.hostIP, only control planes with a label, all taints tolerated, no token"
     )
     lab.say("5/9: kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet")
     lab.kubectl_retrying("apply", "--validate=false", "-f", "-", stdin=to_yaml(map(hosted.daemon_set, saved)))
-    labels, done = [f"{hosted.node_label(one)}=" for one in components], list[str]()
+    labels, done = [f"{hosted.node_label(component)}=" for component in components], list[str]()
     for group in groups:
         done += group
         with _out_of_the_balancer(lab, group if len(groups) > 1 else []):
             lab.change(f"6/9: kubectl label node {' '.join([*group, *labels])}")
             lab.kubectl_retrying("label", "node", *group, *labels, "--overwrite")
-            for one in components:
-                what = f"6/9: the DaemonSet's own {one} serves on {', '.join(group)}"
-                own = partial(_own_pods, lab, one)
+            for component in components:
+                what = f"6/9: the DaemonSet's own {component} serves on {', '.join(group)}"
+                own = partial(_own_pods, lab, component)
                 lab.expect(what, own, _served(done), within=180, every=LOOK_API, predicted=START + LOOK)
             lab.change(f"7/9: mv the manifest of {who} out of {MANIFESTS}: the kubelet stops the static pod")
             for name in group:
-                lab.node(name).run(["rm", *(f"{MANIFESTS}/{one}.yaml" for one in components)])
-            for one in components:
-                what = f"8/9: no static pod of {one} is left on {', '.join(group)}"
-                left = partial(_mirrors, lab, one, group)
+                lab.node(name).run(["rm", *(f"{MANIFESTS}/{component}.yaml" for component in components)])
+            for component in components:
+                what = f"8/9: no static pod of {component} is left on {', '.join(group)}"
+                left = partial(_mirrors, lab, component, group)
                 lab.expect(what, left, lambda pods: (not pods, _told(pods)), within=60, every=LOOK_API, predicted=3)
     recovery.await_api(lab, "9/9: /readyz of the API says ok", within=30, predicted=1)
     lab.fact(f"{who}: from static pods to DaemonSets", f"{lab.now() - began:.1f} s")
@@ -180,7 +180,7 @@ def _await_leaders(lab: Lab, since: float) -> None:
     lab.expect(
         f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
         lab.api.leaders,
-        lambda renewed: (all(renewed.get(one, 0) > since for one in CONTROLLERS), str(renewed)),
+        lambda renewed: (all(renewed.get(controller, 0) > since for controller in CONTROLLERS), str(renewed)),
         within=60,
     )
 
@@ -247,7 +247,7 @@ def _change(lab: Lab, planes: Sequence[str]) -> None:
         lab,
         planes,
         "the cluster changes itself",
-        {"kube-apiserver": patch} | {one: _restart(one) for one in CONTROLLERS},
+        {"kube-apiserver": patch} | {controller: _restart(controller) for controller in CONTROLLERS},
     )
     running = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in planes]
     having = sum(FLAG in text for text in running)
@@ -257,7 +257,7 @@ def _change(lab: Lab, planes: Sequence[str]) -> None:
 def _found_as(lab: Lab, kind: str, node: str) -> None:
     """Check what `invoke components NODE` finds, since that command knows nothing about this drill."""
     seen = inspect.components_of(lab.cluster, node)
-    found = [one.started.kind for one in seen if one.name in hosted.COMPONENTS and one.state != "absent"]
+    found = [item.started.kind for item in seen if item.name in hosted.COMPONENTS and item.state != "absent"]
     right = found.count(kind)
     lab.require(
         f"`invoke components` finds each started by a {kind}",

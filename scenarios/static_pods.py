@@ -179,7 +179,8 @@ def _without_the_scheduler(lab: Lab, worker: Node) -> None:
     pod = ("get", "pod", "--namespace", lab.namespace, f"{NAME}-{worker.name}", "-o", "json")
     spec = json.loads(lab.kubectl(*pod).stdout)["spec"]
     tolerations = [
-        f"{one.get('key', 'everything')}:{one.get('effect', 'every effect')}" for one in spec.get("tolerations", [])
+        f"{toleration.get('key', 'everything')}:{toleration.get('effect', 'every effect')}"
+        for toleration in spec.get("tolerations", [])
     ]
     lab.require(
         "no scheduler placed the pod: the kubelet set spec.nodeName, and the pod tolerates every NoExecute",
@@ -402,5 +403,5 @@ def _hashed(pods: Sequence[PodSnapshot], before: str) -> CheckResult:
 
 
 def _where(pods: Sequence[PodSnapshot]) -> str:
-    states = (f"{one.name} {'terminating' if one.deleting else 'ready' if one.ready else one.phase}" for one in pods)
+    states = (f"{pod.name} {'terminating' if pod.deleting else 'ready' if pod.ready else pod.phase}" for pod in pods)
     return ", ".join(states) or "no pod"

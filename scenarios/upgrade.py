@@ -87,7 +87,7 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     provider = lab.cluster.spec.provider
     lab.assume_true("nodes are not pods, which have no checkpoints", lab.cluster.spec.kind.checkpoints, provider)
     # Check this before the undo exists, because the undo would restore that old checkpoint.
-    left = CHECKPOINT in [one.name for one in checkpoints.listed(place.provider, name)]
+    left = CHECKPOINT in [checkpoint.name for checkpoint in checkpoints.listed(place.provider, name)]
     lab.assume_true(
         "no checkpoint of an earlier drill is left",
         not left,
@@ -105,7 +105,7 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
         try:
             _run(lab, place, console, replicas, linger)
         finally:
-            if not all(one.ok for one in lab.requirements) or not lab.requirements:
+            if not all(requirement.ok for requirement in lab.requirements) or not lab.requirements:
                 folder = cluster.log_folder(name)
                 logs.collect(lab.cluster.nodes, folder)  # while the nodes are as the drill left them
                 lab.fact("the logs of the nodes, before they were put back", folder)
@@ -130,7 +130,7 @@ def _run(lab: Lab, place: cluster.Platform, console: Console, replicas: int, lin
         _upgrade(lab, place, Cutting(f"{second.name}: kubelet {version}"), version)
     half = status.cluster_status(cluster.attach(place.provider, lab.cluster.spec.name))
     seen = {node.name: node.kubernetes for node in half.nodes}
-    told = f"{half.kubernetes}; {', '.join(f'{one}: {seen[one]}' for one in names(order))}"
+    told = f"{half.kubernetes}; {', '.join(f'{name}: {seen[name]}' for name in names(order))}"
     lab.require(
         "half-way, `invoke status` reports the unfinished upgrade",
         not half.healthy and f"on its way to {versions.parse(version)}" in half.kubernetes,
@@ -208,8 +208,8 @@ def _complete(lab: Lab, there: Cluster, version: str) -> None:
     lab.require("every node accepts new pods", not closed, ", ".join(closed) or "none is cordoned")
     pods = lab.kubectl("--namespace", "kube-system", "get", "pods", "-o", IMAGES).stdout
     programs = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy")
-    images = sorted({line for line in pods.splitlines() if any(f"/{one}:" in line for one in programs)})
-    wanted = sorted(f"registry.k8s.io/{one}:{version}" for one in programs)
+    images = sorted({line for line in pods.splitlines() if any(f"/{program}:" in line for program in programs)})
+    wanted = sorted(f"registry.k8s.io/{program}:{version}" for program in programs)
     lab.require(f"every control plane and kube-proxy has {version}", images == wanted, ", ".join(images))
     seen = status.cluster_status(there)
     lab.require(
@@ -235,7 +235,7 @@ def _found(lab: Lab) -> list[str]:
 
 
 def _there(name: str, version: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
-    node = next((one for one in nodes if one.name == name), None)
+    node = next((node for node in nodes if node.name == name), None)
     if node is None:
         return False, "not registered"
     ready, why = checks.nodes_ready(nodes, [name])

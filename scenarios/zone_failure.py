@@ -178,7 +178,9 @@ def _gone(nodes: Sequence[NodeSnapshot], lost: Sequence[str]) -> CheckResult:
 
 
 def _taints(nodes: Sequence[NodeSnapshot], lost: Sequence[str]) -> list[str]:
-    return [one for node in nodes if node.name in lost for one in node.taints if one.startswith("node.kubernetes.io/")]
+    return [
+        taint for node in nodes if node.name in lost for taint in node.taints if taint.startswith("node.kubernetes.io/")
+    ]
 
 
 def _elsewhere(pods: Sequence[PodSnapshot], lost: Sequence[str], count: int) -> CheckResult:

@@ -71,7 +71,9 @@ def save(bench: Bench, file: Path) -> None:
     Raises:
         KubedrillError: the file cannot be written.
     """
-    figures = [{**asdict(one), "median": one.median, "low": one.low, "high": one.high} for one in bench.figures]
+    figures = [
+        {**asdict(figure), "median": figure.median, "low": figure.low, "high": figure.high} for figure in bench.figures
+    ]
     content = {"schema": SCHEMA, "machine": dict(bench.machine), "figures": figures, "missing": list(bench.missing)}
     try:
         paths.write_whole(file, json.dumps(content, indent=1) + "\n")
@@ -98,7 +100,7 @@ def load(file: Path) -> Bench:
         content = json.loads(file.read_text())
         if content["schema"] != SCHEMA:
             raise ValueError(f"schema {content['schema']}, not {SCHEMA}: another version of kubedrill wrote the file")
-        figures = tuple(_figure(one) for one in content["figures"])
+        figures = tuple(_figure(figure) for figure in content["figures"])
         return Bench(dict(content["machine"]), figures, tuple(map(str, content["missing"])))
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise KubedrillError(
@@ -122,10 +124,13 @@ def _figure(one: Mapping[str, Any]) -> Figure:
 
 def compare(old: Sequence[Figure], new: Sequence[Figure]) -> list[Compared]:
     """Compare the figures that both sides have, in the order of the new ones."""
-    before = {(one.what, one.unit): one for one in old}
-    pairs = [(before[one.what, one.unit], one) for one in new if (one.what, one.unit) in before]
-    tries = sum(min(len(one.values), len(other.values)) >= FEWEST for one, other in pairs)
-    return [_doubted(_compared(one, other), tries * chance(len(one.values), len(other.values))) for one, other in pairs]
+    before = {(figure.what, figure.unit): figure for figure in old}
+    pairs = [(before[figure.what, figure.unit], figure) for figure in new if (figure.what, figure.unit) in before]
+    tries = sum(min(len(comparison.values), len(other.values)) >= FEWEST for comparison, other in pairs)
+    return [
+        _doubted(_compared(comparison, other), tries * chance(len(comparison.values), len(other.values)))
+        for comparison, other in pairs
+    ]
 
 
 def chance(old: int, new: int) -> float:
@@ -143,9 +148,9 @@ def runs_that_decide(figures: int) -> int:
 
 def explained(found: Sequence[Compared]) -> list[str]:
     """Explain the word 'perhaps', and say how many runs would decide. Return nothing if no figure has that word."""
-    if not any(one.word.startswith("perhaps") for one in found):
+    if not any(comparison.word.startswith("perhaps") for comparison in found):
         return []
-    figures = sum(one.word != "too few runs" for one in found)
+    figures = sum(comparison.word != "too few runs" for comparison in found)
     return [
         f"perhaps: with so few runs, some of {figures} figures can differ by chance; "
         f"{runs_that_decide(figures)} runs on each side are enough to decide (--runs)"
@@ -162,7 +167,7 @@ def _doubted(one: Compared, likely: float) -> Compared:
 
 def only_in_one(old: Sequence[Figure], new: Sequence[Figure]) -> list[str]:
     """Return the names of figures that only one side has."""
-    names = {(one.what, one.unit) for one in old}, {(one.what, one.unit) for one in new}
+    names = {(figure.what, figure.unit) for figure in old}, {(figure.what, figure.unit) for figure in new}
     return sorted(what for what, _ in names[0] ^ names[1])
 
 
@@ -185,5 +190,7 @@ def _compared(old: Figure, new: Figure) -> Compared:
 
 def disturbed(old: Figure, new: Figure, names: tuple[str, str] = ("before", "now")) -> str:
     """Return the shares of the cores that the host took during two measurements, if they may explain a difference."""
-    much = [(name, one.taken) for name, one in zip(names, (old, new), strict=True) if (one.taken or 0) > DISTURBED]
+    much = [
+        (name, bench.taken) for name, bench in zip(names, (old, new), strict=True) if (bench.taken or 0) > DISTURBED
+    ]
     return ", ".join(f"{name} {percent(taken)}" for name, taken in much)

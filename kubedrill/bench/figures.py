@@ -72,26 +72,28 @@ class Figure:
     @property
     def busy(self) -> float | None:
         """Return the median share of time in which the cores were busy; None if it is unknown."""
-        known = [one.busy for one in self.cores if one]
+        known = [cores.busy for cores in self.cores if cores]
         return statistics.median(known) if known else None
 
     @property
     def taken(self) -> float | None:
         """Return the largest share of the cores that the host took during a measurement; None if it is unknown."""
-        return max((one.taken for one in self.cores if one), default=None)
+        return max((cores.taken for cores in self.cores if cores), default=None)
 
 
 def figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:
     """Create a figure from readings."""
-    return Figure(what, unit, tuple(one.value for one in readings), goal, tuple(one.cores for one in readings))
+    return Figure(
+        what, unit, tuple(reading.value for reading in readings), goal, tuple(reading.cores for reading in readings)
+    )
 
 
 def together(runs: Sequence[Figure]) -> Figure:
     """Return one figure with the values of all runs."""
     return replace(
         runs[0],
-        values=tuple(value for one in runs for value in one.values),
-        cores=tuple(cores for one in runs for cores in one.cores),
+        values=tuple(value for run in runs for value in run.values),
+        cores=tuple(cores for run in runs for cores in run.cores),
     )
 
 
@@ -111,8 +113,8 @@ def between(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> Cores | No
 
 def worst(several: Sequence[Reading]) -> Cores | None:
     """Return the highest load of several readings, for a value that is computed from all of them."""
-    known = [one.cores for one in several if one.cores]
-    return Cores(max(one.busy for one in known), max(one.taken for one in known)) if known else None
+    known = [cores.cores for cores in several if cores.cores]
+    return Cores(max(reading.busy for reading in known), max(reading.taken for reading in known)) if known else None
 
 
 def of_cluster(
@@ -133,8 +135,8 @@ def of_cluster(
     pairs = list(zip(ups, held, strict=True))
     return [
         figure(f"up {label}, all Ready, CoreDNS available", "s", ups, goal),
-        figure(f"memory of {label}", "MiB", [Reading(one.memory, up.cores) for up, one in pairs]),
-        figure(f"disk of {label}", "MiB", [Reading(one.disk, up.cores) for up, one in pairs]),
+        figure(f"memory of {label}", "MiB", [Reading(pair.memory, up.cores) for up, pair in pairs]),
+        figure(f"disk of {label}", "MiB", [Reading(pair.disk, up.cores) for up, pair in pairs]),
         figure(f"down {label}", "s", downs, "at most 8 s"),
         *([figure(f"processor at rest, {label}", "% of a core", idle)] if idle else []),
     ]

@@ -136,7 +136,7 @@ def in_turn(ours: Side, peer: Side, group: str, runs: int, console: Console) -> 
             os.sync()
             take = {application.GROUP: _application, images.GROUP: _images}.get(group)
             into.append(take(side) if take else _cluster(side, group))
-            times = ", ".join(f"{one.what}: {one.median:.1f} s" for one in into[-1] if one.unit == "s")
+            times = ", ".join(f"{figure.what}: {figure.median:.1f} s" for figure in into[-1] if figure.unit == "s")
             console.say(f"run {number + 1} of {runs}, {name}: {times}")
     mine, theirs = (list(map(together, zip(*side, strict=True))) for side in taken)
     return mine, theirs
@@ -147,21 +147,21 @@ def rows(ours: Sequence[Figure], peer: Sequence[Figure]) -> list[tuple[str, ...]
     compared = compare.compare(peer, ours)
     return [
         (
-            one.what,
-            *_words(one),
+            comparison.what,
+            *_words(comparison),
             *_words(other),
             "" if found.ratio is None else f"{found.ratio:.2f}",
             found.word,
-            next((goal for name, goal in GOALS.items() if one.what.startswith(name)), ""),
-            compare.disturbed(one, other, ("kubedrill", "the peer")),
+            next((goal for name, goal in GOALS.items() if comparison.what.startswith(name)), ""),
+            compare.disturbed(comparison, other, ("kubedrill", "the peer")),
         )
-        for one, other, found in zip(ours, peer, compared, strict=True)
+        for comparison, other, found in zip(ours, peer, compared, strict=True)
     ]
 
 
 def named(peer: str, figures: Sequence[Figure]) -> list[Figure]:
     """Return the peer's figures under names of their own, to save them beside ours. Our goals do not apply to them."""
-    return [replace(one, what=f"{peer}: {one.what}", goal="") for one in figures]
+    return [replace(figure, what=f"{peer}: {figure.what}", goal="") for figure in figures]
 
 
 def _cluster(side: Side, group: str) -> list[Figure]:

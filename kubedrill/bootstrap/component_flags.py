@@ -17,7 +17,7 @@ def flags(values: Mapping[str, str | Sequence[str]]) -> list[dict[str, str]]:
     Leading dashes are ignored. If a flag is given both with and without them, the last one counts.
     """
     named = {name.lstrip("-"): value for name, value in values.items()}
-    return [{"name": name, "value": one} for name, value in named.items() for one in listed(value)]
+    return [{"name": name, "value": item} for name, value in named.items() for item in listed(value)]
 
 
 def listed(value: str | Sequence[str]) -> list[str]:
@@ -35,8 +35,8 @@ def with_arguments(configuration: str, part: str, arguments: Mapping[str, str | 
     cluster = yaml.safe_load(configuration)
     component = cluster.setdefault(part, None) or {}
     merged: dict[str, str | Sequence[str]] = {}
-    for one in component.get("extraArgs") or []:
-        merged[one["name"]] = [*merged.get(one["name"], []), one["value"]]
+    for argument in component.get("extraArgs") or []:
+        merged[argument["name"]] = [*merged.get(argument["name"], []), argument["value"]]
     gates = merged.get(_GATES, [])
     merged.update(arguments)
     if gates and _GATES in arguments:

@@ -59,11 +59,15 @@ def replace_flags(configuration: str, slow: float, *, alone: bool) -> str:
             name
             for name in before[part].keys() | after[part].keys()
             if before[part].get(name) != after[part].get(name)
-            and [one["value"] for one in there if one["name"] == name] == [*filter(None, [before[part].get(name)])]
+            and [argument["value"] for argument in there if argument["name"] == name]
+            == [*filter(None, [before[part].get(name)])]
         }
         new = {name: value for name, value in after[part].items() if name in ours}
         if ours:
-            component["extraArgs"] = [*(one for one in there if one["name"] not in ours), *kubeadm_config.flags(new)]
+            component["extraArgs"] = [
+                *(argument for argument in there if argument["name"] not in ours),
+                *kubeadm_config.flags(new),
+            ]
     return to_yaml([cluster])
 
 
@@ -75,7 +79,7 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
     """
     component, defaults = _FLAGS[part]
     given = (_component(yaml.safe_load(configuration), part) or {}).get("extraArgs") or []
-    wanted = [(one["name"], one["value"]) for one in given if one["name"] in defaults]
+    wanted = [(argument["name"], argument["value"]) for argument in given if argument["name"] in defaults]
     wanted += [(name, value) for name, value in defaults.items() if value and name not in dict(wanted)]
     old = Manifest(component, manifest)
     if sorted(wanted) == sorted(flag for flag in old.flags if flag[0] in defaults):
@@ -175,7 +179,8 @@ def _given(slow: float, *, alone: bool) -> Mapping[str, Mapping[str, str]]:
     spec = ClusterSpec().model_copy(update={"control_planes": 1 if alone else 2})
     machine = kubeadm_config.NodeFacts(cgroup=1, etcd_tag=None, dns_tag=None, slow=slow)
     text = kubeadm_config.init_config(spec, Addresses(POOL), machine, kubeadm_config.Secrets("", ""))
-    [cluster] = [one for one in yaml.safe_load_all(text) if one["kind"] == "ClusterConfiguration"]
+    [cluster] = [document for document in yaml.safe_load_all(text) if document["kind"] == "ClusterConfiguration"]
     return {
-        part: {one["name"]: one["value"] for one in (_component(cluster, part) or {})["extraArgs"]} for part in _FLAGS
+        part: {argument["name"]: argument["value"] for argument in (_component(cluster, part) or {})["extraArgs"]}
+        for part in _FLAGS
     }

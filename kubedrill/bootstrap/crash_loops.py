@@ -56,7 +56,7 @@ def parse(text: str) -> list[Crash]:
         part, _, times = head.partition(" ")
         if times.isdigit() and int(times):
             found.append(Crash(part, int(times), _words(lines)))
-    return sorted(found, key=lambda one: -one.times)
+    return sorted(found, key=lambda item: -item.times)
 
 
 def _words(lines: Sequence[str]) -> tuple[str, ...]:
@@ -76,12 +76,12 @@ def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
     Args:
         times: restarts that are too many.
     """
-    for one in seen(node)[:1]:
-        if one.times >= times:
-            where = "journal.txt" if one.part == "kubelet" else f"pods/kube-system_{one.part}-*"
+    for crash in seen(node)[:1]:
+        if crash.times >= times:
+            where = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
             raise KubedrillError(
-                f"{one.part} on {node.name} ends again and again: it was started {one.times + 1} times",
-                evidence=[f"it said: {line}" for line in one.words],
+                f"{crash.part} on {node.name} ends again and again: it was started {crash.times + 1} times",
+                evidence=[f"it said: {line}" for line in crash.words],
                 todo=[
                     "see extraArgs, featureGates and nodes of the configuration; "
                     f"the logs that are kept have all of it: {node.name}/{where}"

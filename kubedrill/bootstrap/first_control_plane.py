@@ -58,8 +58,8 @@ def _logs_tell(node: Node, *parts: str) -> Iterator[None]:
         logs = " and ".join(f"{node.name}/pods/kube-system_{part}-*" for part in parts)
         said: list[str] = []
         with contextlib.suppress(KubedrillError):  # the node may be gone
-            for one in crash_loops.seen(node):
-                said += [f"{one.part}, started again {one.times} times, said: {line}" for line in one.words]
+            for crash in crash_loops.seen(node):
+                said += [f"{crash.part}, started again {crash.times} times, said: {line}" for line in crash.words]
         raise TimedOut(
             error.what, evidence=[*error.evidence, *said], todo=[f"read why in the logs that are kept: {logs}"]
         ) from error

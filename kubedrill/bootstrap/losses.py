@@ -53,7 +53,7 @@ def lost_disks(provider: Provider, name: str) -> Mapping[str, str]:
 
 def checkpoints(provider: Provider, name: str) -> list[str]:
     """Return the names of a cluster's checkpoints, oldest first."""
-    return [one.name for one in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
+    return [checkpoint.name for checkpoint in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
 
 
 def require_majority(
@@ -162,7 +162,10 @@ def delete_pods(
 
 
 def _restores(provider: Provider, name: str) -> list[str]:
-    return [f"restore a checkpoint: invoke restore {one} --name {name}" for one in checkpoints(provider, name)[-1:]]
+    return [
+        f"restore a checkpoint: invoke restore {checkpoint} --name {name}"
+        for checkpoint in checkpoints(provider, name)[-1:]
+    ]
 
 
 def _answers(members: Sequence[Node]) -> bool:

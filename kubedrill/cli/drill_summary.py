@@ -138,16 +138,16 @@ def register(config: pytest.Config, plugin: Summary) -> None:
 def summary(lines: Sequence[Line]) -> list[str]:
     """Return the lines of the summary: one for each drill, then the number of drills with each verdict."""
     drills, verdicts = (
-        max(map(len, words)) for words in zip(*((one.drill, one.verdict) for one in lines), strict=True)
+        max(map(len, words)) for words in zip(*((line.drill, line.verdict) for line in lines), strict=True)
     )
     text = []
-    for one in lines:
-        took = "" if one.seconds is None else f"{one.seconds:.0f} s"
-        why = textwrap.shorten(one.reason, _LONGEST, placeholder=" ...")
-        where = f"report: {one.report}" if one.report else ""
-        words = f"{one.drill:{drills}}  {one.verdict:{verdicts}}  {took:>6}  {'; '.join(filter(None, (why, where)))}"
-        text += [words.rstrip(), *(f"    {note}" for note in one.notes)]
-    counts = Counter(one.verdict for one in lines)
+    for line in lines:
+        took = "" if line.seconds is None else f"{line.seconds:.0f} s"
+        why = textwrap.shorten(line.reason, _LONGEST, placeholder=" ...")
+        where = f"report: {line.report}" if line.report else ""
+        words = f"{line.drill:{drills}}  {line.verdict:{verdicts}}  {took:>6}  {'; '.join(filter(None, (why, where)))}"
+        text += [words.rstrip(), *(f"    {note}" for note in line.notes)]
+    counts = Counter(line.verdict for line in lines)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     return [*text, f"{len(lines)} drill{'' if len(lines) == 1 else 's'}: {told}"]
 

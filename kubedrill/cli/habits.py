@@ -151,7 +151,7 @@ def _instead(command: str, rest: Sequence[str]) -> str:
 def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:
     """Return the error for a word that is no command. `after` is the command before it, which took no such word."""
     close = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
-    meant = [f"did you mean: invoke {one}" for one in close]
+    meant = [f"did you mean: invoke {guess}" for guess in close]
     if after == "down" and word and not is_mistyped(word, commands):
         meant = [f"to delete that cluster: invoke down --name {shlex.quote(word)}"]
     if after in ("checkup", "rehearse") and word and Path(word).exists():
@@ -165,16 +165,16 @@ def unknown_command(word: str, commands: Collection[str], after: str = "") -> Pa
 
 def is_mistyped(word: str, commands: Collection[str]) -> bool:
     """Return whether a word is so near a command that it is probably not meant as the name of a cluster."""
-    return any(one != word and sorted(one) == sorted(word) for one in commands) or bool(
+    return any(command != word and sorted(command) == sorted(word) for command in commands) or bool(
         len(word) > 5 and word.isalpha() and difflib.get_close_matches(word, commands, n=1, cutoff=0.9)
     )
 
 
 def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
     """Return the error for a flag that a command lacks, with the nearest one that it has."""
-    long = [one for one in flags if one.startswith("--")]
+    long = [flag for flag in flags if flag.startswith("--")]
     close = [_FLAGS[flag]] if _FLAGS.get(flag) in long else difflib.get_close_matches(flag, long, n=1, cutoff=0.7)
-    meant = [f"did you mean: {one}" for one in close]
+    meant = [f"did you mean: {guess}" for guess in close]
     if flag == "--nodes" and close == ["--workers"]:
         meant = ["count them by role: --control-planes 1 --workers 2"]
     if command == "start" and flag in _FLAGS and not close:

@@ -66,7 +66,11 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
         words, of_invoke = _flagged(tasks[name], own, left, tasks, core)
         if "--help" in of_invoke:
             # invoke would take `--help` for a missing word.
-            return [name, *(part for one in own.positional_args for part in (to_flag(str(one.name)), "")), "--help"]
+            return [
+                name,
+                *(part for argument in own.positional_args for part in (to_flag(str(argument.name)), "")),
+                "--help",
+            ]
         # Invoke's own flags come last: while a word is missing, invoke would take even `--dry` for that word.
         done += [name, *words, *of_invoke]
     return done
@@ -74,7 +78,7 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
 
 def _all_ours(tasks: Collection) -> bool:
     """Return false for the tasks of a user who has imported kubedrill's among them."""
-    return not tasks.collections and all(isinstance(one, Command) for one in tasks.tasks.values())
+    return not tasks.collections and all(isinstance(task, Command) for task in tasks.tasks.values())
 
 
 def _context(task: Task[Any]) -> ParserContext:
@@ -88,7 +92,9 @@ def _flagged(
     task: Task[Any], own: ParserContext, left: deque[str], tasks: Collection, core: ParserContext
 ) -> tuple[list[str], list[str]]:
     """Take one task's part off the line. Return its words and flags, and the flags of Invoke among them."""
-    flags = {flag: one.flags[flag] for one in (core, own) for flag in one.flag_names() if flag in one.flags}
+    flags = {
+        flag: context.flags[flag] for context in (core, own) for flag in context.flag_names() if flag in context.flags
+    }
     missing: list[Any] = own.missing_positional_args
     if isinstance(task, MayName) and task.word:
         missing = [own.args[task.word]]
@@ -111,7 +117,7 @@ def _flagged(
             if isinstance(task, MayNameCluster) and flags.get(flag) is own.args["name"] and to_flag("name") in taken:
                 raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
             given.append(flags.get(flag))
-            missing = [one for one in missing if one.kind is list or one not in given]
+            missing = [argument for argument in missing if argument.kind is list or argument not in given]
         elif (
             not missing
             or (missing[0].kind is list and given and left[0] in tasks.task_names)
@@ -123,11 +129,13 @@ def _flagged(
             done += [to_flag(missing[0].name), word]
             taken.append(to_flag(missing[0].name))
             missing = missing if missing[0].kind is list else missing[1:]
-    if "--help" not in of_invoke and (lacking := [one for one in missing if one.positional and one.kind is not list]):
+    if "--help" not in of_invoke and (
+        lacking := [argument for argument in missing if argument.positional and argument.kind is not list]
+    ):
         if not isinstance(task, Command):
             return done, []  # invoke reports the missing word
         name = task.typed_name
-        needed = " and ".join(help_texts.value(task, one) for one in lacking)
+        needed = " and ".join(help_texts.value(task, argument) for argument in lacking)
         raise refusal(f"{name} needs {needed}", f"for example: {help_texts.example(task)}")
     return done, of_invoke
 
@@ -212,7 +220,7 @@ def _parse_tasks(self: Program) -> None:
         if typed and typed[0] in self.collection.task_names and isinstance(self.collection[typed[0]], Gating):
             raise Exit(str(error), code=ERROR) from None
         raise
-    if any(isinstance(self.collection[one.name], Command) for one in self.tasks) and not self.args.help.value:
+    if any(isinstance(self.collection[task.name], Command) for task in self.tasks) and not self.args.help.value:
         invoke_flags.check(self)
 
 

@@ -41,7 +41,7 @@ def check(program: Program) -> None:
         raise Exit
     for name in _SWALLOWING:
         if name in late and late[name].got_value and not program.args["list"].value:
-            flags = ", ".join(f"{'-' if len(one) == 1 else '--'}{one}" for one in late[name].names)
+            flags = ", ".join(f"{'-' if len(item) == 1 else '--'}{item}" for item in late[name].names)
             raise refusal(f"{flags} is a flag of Invoke, and belongs before the command", "name a cluster: --name NAME")
     if (file := program.args["config"].value) and not _configures_invoke(Path(file)):
         raise refusal(

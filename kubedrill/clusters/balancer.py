@@ -90,7 +90,7 @@ def require_no_registry(node: Node, name: str) -> None:
     if found := registry.registries_on(node):
         raise KubedrillError(
             f"the load balancer of {name} has registries with images, and would be removed; nothing was changed",
-            evidence=[f"registry: {one.name}" for one in found],
+            evidence=[f"registry: {item.name}" for item in found],
             todo=[
                 "keep two control planes",
                 f"or delete these images: invoke remove-node control-plane-2 --name {name} --delete-data",

@@ -40,7 +40,7 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
     """
     _require_checkpoints(cluster)
     keeper, whose = keeper_of(provider), cluster.spec.name
-    if valid_name(name) in [one.name for one in keeper.saved(whose)]:
+    if valid_name(name) in [checkpoint.name for checkpoint in keeper.saved(whose)]:
         raise InvalidSpec(
             f"{whose} already has a checkpoint '{name}'; nothing was changed",
             todo=["use another name", f"or remove the old one first: invoke checkpoint --remove {name} --name {whose}"],
@@ -90,7 +90,7 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
     """
     before = need(provider, whose, name)
     keeper = keeper_of(provider)
-    saved = next(one for one in keeper.saved(whose) if one.name == name)
+    saved = next(checkpoint for checkpoint in keeper.saved(whose) if checkpoint.name == name)
     if later := [node.name for node in before.nodes if node.name not in saved.nodes]:
         console.say(f"removing nodes that were added after the checkpoint, with their disks: {', '.join(later)}")
     with console.step(f"{whose} restored to checkpoint {name}"):
@@ -151,7 +151,7 @@ def need(provider: Provider, whose: str, name: str) -> Cluster:
         )
     found = clusters.attach(provider, whose)
     _require_checkpoints(found)
-    known = [one.name for one in keeper_of(provider).saved(whose)]
+    known = [checkpoint.name for checkpoint in keeper_of(provider).saved(whose)]
     if name not in known:
         raise NotFound(
             f"there is no checkpoint '{name}' of {whose}",

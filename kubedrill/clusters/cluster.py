@@ -195,7 +195,7 @@ def attach(provider: Provider, name: str) -> Cluster:
 def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) -> NotFound:
     """Return the error for a name that no cluster has. With `create`, it offers to create the cluster."""
     bare = name.removeprefix(kubeconfig.PREFIX)  # as kubectl names its context
-    todo = [f"did you mean: --name {one}" for one in difflib.get_close_matches(bare, others, n=1)]
+    todo = [f"did you mean: --name {guess}" for guess in difflib.get_close_matches(bare, others, n=1)]
     if others and not todo:
         todo.append(f"name one of them with --name, or for all commands: export {CLUSTER_VARIABLE}=NAME")
     with contextlib.suppress(ValueError):

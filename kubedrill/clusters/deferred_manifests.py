@@ -67,7 +67,9 @@ def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
 def _was_applied(node: Node, manifest: str) -> bool:
     """Return whether the last object of a manifest exists, or existed and was removed by the user."""
     # Storage classes say nothing: `up` creates them in advance.
-    *_, last = (one for one in yaml.safe_load_all(manifest) if one and one["kind"] != "StorageClass")
+    *_, last = (
+        document for document in yaml.safe_load_all(manifest) if document and document["kind"] != "StorageClass"
+    )
     kind, name, namespace = last["kind"].lower(), last["metadata"]["name"], last["metadata"]["namespace"]
     printed = f"^{kind}[.a-z]*/{name} (created|configured|unchanged)$"
     looks = (

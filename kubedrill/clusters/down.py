@@ -28,7 +28,7 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
     with only_one(name):
-        kept = [one.name for one in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
+        kept = [checkpoint.name for checkpoint in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
         if kept:
             console.say(f"also removing the checkpoints of {name}: {', '.join(kept)}")
         in_use = None

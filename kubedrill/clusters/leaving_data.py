@@ -41,16 +41,16 @@ class LeavingData:
         """Check the node, and return what it takes with it, including bound volumes whose data stays on the host."""
         spec, name = self.cluster.spec, self.name
         survey = Survey.of(self.cluster.nodes, self.cluster.slow, [name])
-        used = [one for one in survey.volumes_on(name) if one.in_use]
-        mounted = [one for one in used if node_data.on_host(spec, name, one.path)]
+        used = [volume for volume in survey.volumes_on(name) if volume.in_use]
+        mounted = [volume for volume in used if node_data.on_host(spec, name, volume.path)]
         if self._node:
             found = node_data.on_disk(spec, self._node, survey)
             self._require(found, node_data.how_to_copy(spec.name, self._node))
             return [*found, *mounted]
         if disk := losses.lost_disks(provider, spec.name).get(name):
             # The container is gone, so nothing can look at the disk. What pods use there counts as data.
-            left = [one for one in (*used, *survey.host_paths(name)) if one.in_use]
-            left = [one for one in left if not node_data.on_host(spec, name, one.path)]
+            left = [data for data in (*used, *survey.host_paths(name)) if data.in_use]
+            left = [item for item in left if not node_data.on_host(spec, name, item.path)]
             self._require(left, [f"to replace the node, with its PersistentVolumes: invoke up --name {spec.name}"])
             self.console.say(f"the disk that {name} has left, {disk}, is kept until `invoke down`")
         return used

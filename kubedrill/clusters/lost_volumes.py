@@ -43,26 +43,29 @@ class LostClaim:
 
     def lines(self) -> list[str]:
         """Return the text for a user."""
-        return [f"PersistentVolumeClaim {self.claim} has lost its data: {self.why}", *(f"  {one}" for one in self.todo)]
+        return [
+            f"PersistentVolumeClaim {self.claim} has lost its data: {self.why}",
+            *(f"  {command}" for command in self.todo),
+        ]
 
 
 def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
     """Return the claims whose data is gone. A cluster without bound volumes costs one request."""
-    bound = [one for one in map(Volume, api.items("/api/v1/persistentvolumes")) if one.phase == "Bound"]
+    bound = [volume for volume in map(Volume, api.items("/api/v1/persistentvolumes")) if volume.phase == "Bound"]
     if not bound:
         return ()
     wanted = [node_name(cluster.spec, key) for key in cluster.spec.node_keys()]
     known = volumes.labels_of(api.items("/api/v1/nodes", labelSelector=f"!{HOLLOW}"), wanted)
-    homes = {one.name: one.nodes(known) for one in bound if one.terms and one.path}
+    homes = {volume.name: volume.nodes(known) for volume in bound if volume.terms and volume.path}
     contents: dict[str, str] = {}
     for node in cluster.nodes:
-        its = [one for one in bound if one.local and homes.get(one.name) == [node.name]]
+        its = [volume for volume in bound if volume.local and homes.get(volume.name) == [node.name]]
         with contextlib.suppress(KubedrillError):  # a node that does not respond has lost nothing by that
             if its and node.state() == "running":
-                found = node_files.contents(node, [one.path for one in its], cluster.limit(_LOOK))
-                contents |= {one.name: found[one.path] for one in its}
-    lost = (_lost(cluster, api, one, homes.get(one.name), contents.get(one.name, "")) for one in bound)
-    return tuple(sorted((one for one in lost if one), key=lambda one: one.claim))
+                found = node_files.contents(node, [volume.path for volume in its], cluster.limit(_LOOK))
+                contents |= {volume.name: found[volume.path] for volume in its}
+    lost = (_lost(cluster, api, volume, homes.get(volume.name), contents.get(volume.name, "")) for volume in bound)
+    return tuple(sorted((volume for volume in lost if volume), key=lambda item: item.claim))
 
 
 def _lost(cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | None, content: str) -> LostClaim | None:
@@ -84,7 +87,7 @@ def _lost(cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | No
     elif homes and content == node_files.MISSING:
         node = homes[0]
         why = f"{printable(volume.path)} of the volume {volume.name} is missing on {node}"
-    elif homes and not {*homes} & {one.name for one in cluster.nodes}:
+    elif homes and not {*homes} & {node.name for node in cluster.nodes}:
         if node_data.on_host(cluster.spec, homes[0], volume.path):
             return None
         again = f"replace the node, which restores the volume if Docker still has the disk: invoke up --name {name}"
@@ -101,7 +104,7 @@ def _recovery(cluster: str, api: Kube, volume: Volume, *, stranded: bool) -> tup
     if volume.path and not volume.local and not stranded:
         return (f"once you have restored the data or given it up: {kubectl} annotate pv {volume.name} {LOST}-",)
     pods = [pod["metadata"]["name"] for pod in api.items(f"/api/v1/namespaces/{namespace}/pods") if volume.used_by(pod)]
-    objects = " ".join([f"pvc/{claim}", *(f"pod/{one}" for one in pods)])
+    objects = " ".join([f"pvc/{claim}", *(f"pod/{pod}" for pod in pods)])
     return (
         "to start with an empty volume (then create the PersistentVolumeClaim again, unless a StatefulSet does):",
         f"{kubectl} --namespace {namespace} delete --wait=false {objects}",
@@ -112,7 +115,7 @@ def _recovery(cluster: str, api: Kube, volume: Volume, *, stranded: bool) -> tup
 def mark(plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter) -> bool:
     """Annotate the PersistentVolumes of a node whose disk is gone. Return whether one has lost its data."""
     lost = False
-    for volume in (one.volume for one in data if one.volume):
+    for volume in (item.volume for item in data if item.volume):
         kept = node_data.on_host(spec, node, volume.path)
         if kept:
             console.say(f"the data of the volume {volume.name} stays on the host: {printable(kept)}")
@@ -160,16 +163,16 @@ def after_replacement(
     survey, lost = before or Survey.of(cluster.nodes, cluster.slow), False
     for node in cluster.nodes:
         name = node.name
-        data = [one for one in (*survey.volumes_on(name), *survey.host_paths(name)) if _was_on_disk(spec, name, one)]
+        data = [item for item in (*survey.volumes_on(name), *survey.host_paths(name)) if _was_on_disk(spec, name, item)]
         copied = _copy_back(engine, spec.name, node, kept[name], data) if name in kept else []
-        for one in copied:
-            console.say(f"copied from the former disk of {name}: {one}")
+        for volume in copied:
+            console.say(f"copied from the former disk of {name}: {volume}")
         if name in replaced:
-            gone = [one for one in data if one.in_use and one not in copied]
-            for one in gone:
-                there = name in kept and volumes.is_below(one.path, "/var")
+            gone = [item for item in data if item.in_use and item not in copied]
+            for item in gone:
+                there = name in kept and volumes.is_below(item.path, "/var")
                 where = f"; look for it in the Docker volume {kept[name]}" if there else ""
-                console.say(f"the new {name} lacks the data of: {one}{where}")
+                console.say(f"the new {name} lacks the data of: {item}{where}")
             lost = mark(of_role(cluster.nodes, "control-plane")[0], spec, name, gone, console) or lost
     if lost:
         tell(cluster, console)
@@ -177,11 +180,11 @@ def after_replacement(
 
 def _copy_back(engine: Engine, cluster: str, node: Node, kept: str, data: Sequence[Data]) -> list[Data]:
     """Copy `local` volumes alone. No pod starts without their directories, so none has new data."""
-    able = [one for one in data if one.volume and one.volume.local and volumes.is_below(one.path, "/var")]
-    contents = node_files.contents(node, [one.path for one in able])
+    able = [item for item in data if item.volume and item.volume.local and volumes.is_below(item.path, "/var")]
+    contents = node_files.contents(node, [node.path for node in able])
     missing = [path for path, content in contents.items() if content == node_files.MISSING]
     copied = salvage.copy_back(engine, cluster, node.name, kept, missing) if missing else []
-    return [one for one in able if one.path in copied]
+    return [node for node in able if node.path in copied]
 
 
 def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:

@@ -90,7 +90,7 @@ class Survey:
                     evidence = [f"{plane.name}: {line}" for line in error.output.strip().splitlines()[-1:]]
                 else:
                     return cls(
-                        json.loads(said)["items"], [*(one.name for one in of_role(nodes, *KUBERNETES)), *missing]
+                        json.loads(said)["items"], [*(node.name for node in of_role(nodes, *KUBERNETES)), *missing]
                     )
         raise NoSurvey(
             "cannot tell which volumes are on the nodes, because the API does not respond; nothing was deleted",
@@ -168,14 +168,19 @@ class NoSurvey(KubedrillError):
 def existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
     """Return the candidates that really are on a node: directories with files, and bound volumes, even empty ones."""
     running = node.state() == "running"
-    unseen = [one for one in candidates if not one.path or (one.in_use and not running)]
-    found = node_files.contents(node, list(dict.fromkeys(one.path for one in candidates if one not in unseen)))
+    unseen = [candidate for candidate in candidates if not candidate.path or (candidate.in_use and not running)]
+    found = node_files.contents(
+        node, list(dict.fromkeys(candidate.path for candidate in candidates if candidate not in unseen))
+    )
     return [
-        one
-        for one in candidates
-        if (one in unseen and (one.path or not one.volume or not one.volume.annotation(volumes.LOST)))
-        or found.get(one.path) == FILES
-        or (found.get(one.path) == EMPTY and one.volume and one.in_use)
+        candidate
+        for candidate in candidates
+        if (
+            candidate in unseen
+            and (candidate.path or not candidate.volume or not candidate.volume.annotation(volumes.LOST))
+        )
+        or found.get(candidate.path) == FILES
+        or (found.get(candidate.path) == EMPTY and candidate.volume and candidate.in_use)
     ]
 
 
@@ -185,7 +190,7 @@ def on_host(spec: ClusterSpec, node: str, path: str) -> str:
     above = [mount for mount in mounts if path and is_below(path, volumes.normal(mount.node_path))]
     if not above:
         return ""
-    mount = max(above, key=lambda one: len(one.node_path))
+    mount = max(above, key=lambda item: len(item.node_path))
     return volumes.normal(f"{mount.host_path}/{path.removeprefix(volumes.normal(mount.node_path))}")
 
 
@@ -202,7 +207,7 @@ def on_disk(spec: ClusterSpec, node: Node, survey: Survey | None, but: Collectio
     if survey is None:
         return [Data("volume", path) for path in ([] if mounted else node_files.filled(node, storage.FOLDER))]
     candidates = [*survey.volumes_on(name), *survey.host_paths(name, but), *survey.empty_dirs(name, but)]
-    found = existing(node, [one for one in candidates if not on_host(spec, name, one.path)])
+    found = existing(node, [candidate for candidate in candidates if not on_host(spec, name, candidate.path)])
     known = {volume.path for volume in survey.volumes()}
     # Reading all volumes of a node that is not running would take long.
     left = node_files.filled(node, storage.FOLDER) if node.state() == "running" and not mounted else []
@@ -223,14 +228,14 @@ def require_allowed(
     Raises:
         DataInTheWay: there is data, and no permission.
     """
-    if not allowed and any(one.stops for one in data):
+    if not allowed and any(item.stops for item in data):
         raise DataInTheWay(
             f"{doing} would delete data; nothing was deleted",
-            evidence=[str(one) for one in data],
+            evidence=[str(item) for item in data],
             todo=[*todo, f"to delete the data: {command} {FLAG}"],
         )
-    for one in data:
-        console.say(f"{doing} deletes: {one}")
+    for item in data:
+        console.say(f"{doing} deletes: {item}")
 
 
 def how_to_copy(cluster: str, node: Node) -> list[str]:

@@ -189,7 +189,9 @@ def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Regi
     for node in nodes:
         if node.role in KUBERNETES:
             before = _texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
-            text = _with_hosts(before, hosts(source, lab, mirror), [one.address for one in (lab, mirror) if one])
+            text = _with_hosts(
+                before, hosts(source, lab, mirror), [registry.address for registry in (lab, mirror) if registry]
+            )
             node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
 
 
@@ -248,11 +250,14 @@ def mirror(
     node = host(nodes)
     there = registries_on(node)
     url = upstream or _DOCKER.get(source, f"https://{source}")
-    port = next((one.port for one in there if one.name == source), max([PORT, *(one.port for one in there)]) + 1)
+    port = next(
+        (registry.port for registry in there if registry.name == source),
+        max([PORT, *(registry.port for registry in there)]) + 1,
+    )
     registry = Registry(source, node.address, port, url)
     if registry not in there or not _is_enabled(node, registry):
         serve(node, registry, say, binary)
-    point(nodes, source, next((one for one in there if one.name == LAB), None), registry)
+    point(nodes, source, next((registry for registry in there if registry.name == LAB), None), registry)
     return registry
 
 
@@ -270,7 +275,10 @@ def bring(nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: 
     registry = lab_registry(nodes, say)
     push.push(file, registry.url, f"{image.host}/{image.path}", image.tag, say, proxy)
     point(
-        nodes, image.host, registry, next((one for one in registries_on(host(nodes)) if one.name == image.host), None)
+        nodes,
+        image.host,
+        registry,
+        next((registry for registry in registries_on(host(nodes)) if registry.name == image.host), None),
     )
     return image
 

@@ -307,7 +307,7 @@ def _removable(spec: ClusterSpec, key: str) -> ClusterSpec:
             f"{key} is not the last of its role: nodes are numbered consecutively",
             todo=[f"invoke remove-node {role}-{count} --name {spec.name}"],
         )
-    nodes = {one: settings for one, settings in spec.nodes.items() if one != key}
+    nodes = {item: settings for item, settings in spec.nodes.items() if item != key}
     return _valid(spec.model_copy(update={_COUNTS[role]: count - 1, "nodes": nodes}))
 
 

@@ -27,7 +27,7 @@ def named(image: str, kubernetes: str, engine: Engine) -> str | None:
     Args:
         engine: images in Docker's engine take precedence.
     """
-    spare = next((one for one in (METRICS_SERVER, AGNHOST) if image == one or f"/{one}:" in image), None)
+    spare = next((item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None)
     if spare is None or Path(image).exists() or engine.has_image(image):
         return None
     return spare if image == spare or image == full_name(spare, kubernetes) else None

@@ -215,9 +215,10 @@ def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
     """Return the Services of type LoadBalancer that never get an address, because the cluster lacks MetalLB."""
     api = api or Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     waiting = [
-        f"{one['metadata']['namespace']}/{one['metadata']['name']}"
-        for one in api.items("/api/v1/services")
-        if one["spec"].get("type") == "LoadBalancer" and not one["status"].get("loadBalancer", {}).get("ingress")
+        f"{service['metadata']['namespace']}/{service['metadata']['name']}"
+        for service in api.items("/api/v1/services")
+        if service["spec"].get("type") == "LoadBalancer"
+        and not service["status"].get("loadBalancer", {}).get("ingress")
     ]
     return waiting if waiting and not api.has_namespace(metallb.NAMESPACE) else []
 

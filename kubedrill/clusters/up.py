@@ -287,7 +287,7 @@ def _install_add_ons(
     """Install volumes and network policies, and if the spec asks for them, MetalLB and hollow nodes."""
     from kubedrill.clusters import applications
 
-    applications.provide(cluster, place.engine, [one for one in cluster.nodes if one.name not in existing], console)
+    applications.provide(cluster, place.engine, [node for node in cluster.nodes if node.name not in existing], console)
     if spec.load_balancer:
         applications.provide_addresses(cluster, addresses(place.provider, spec.name), console)
     if spec.hollow:

@@ -86,7 +86,7 @@ def target_version(there: str, to: str) -> str:
             evidence=["kubeadm upgrades to the same or the next minor version; nothing was changed"],
             todo=["restore a checkpoint from before the upgrade: invoke restore NAME"],
         )
-    if not any(versions.covers(one, wanted) for one in (now, versions.next_minor(now))):
+    if not any(versions.covers(version, wanted) for version in (now, versions.next_minor(now))):
         raise InvalidSpec(
             f"from Kubernetes {there} to {to} is more than one minor version",
             evidence=["kubeadm upgrades one minor version at a time; nothing was changed"],
@@ -154,9 +154,9 @@ def upgrade(
     node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
     upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
     half = record.save(place.provider, before, replace(before, unfinished=upgrading))
-    if lagging := [key for key, one in spec.nodes.items() if one.kubernetes]:
+    if lagging := [key for key, settings in spec.nodes.items() if settings.kubernetes]:
         console.say(f"{', '.join(lagging)} will have Kubernetes {bundle.version}, too, instead of its own version")
-        nodes = {key: one.model_copy(update={"kubernetes": ""}) for key, one in spec.nodes.items()}
+        nodes = {key: settings.model_copy(update={"kubernetes": ""}) for key, settings in spec.nodes.items()}
         spec = spec.model_copy(update={"nodes": nodes})
     steps.run(bundle, done)
     whole = replace(half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built))
@@ -207,7 +207,7 @@ class _Steps:
                 )
         outage.require_api(self._cluster)
         seen = {node.name: node for node in self._api.nodes()}
-        unready = [one for one in wanted if one not in seen or not seen[one].ready]
+        unready = [item for item in wanted if item not in seen or not seen[item].ready]
         missing = len(wanted) != len(self._cluster.spec.node_keys())
         # A half-upgraded cluster takes no new nodes.
         plugin = status.plugin_missing(self._cluster.spec, seen.values())
@@ -243,7 +243,7 @@ class _Steps:
         if not nodes:
             return []
         survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
-        return [one for node in nodes for one in node_data.existing(node, list(survey.empty_dirs(node.name)))]
+        return [data for node in nodes for data in node_data.existing(node, list(survey.empty_dirs(node.name)))]
 
     def run(self, bundle: Bundle, done: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""
@@ -293,7 +293,7 @@ class _Steps:
         if plane:
             until_api_serves(node, self._serves)
         if node is self._planes[-1]:  # kubeadm upgrades add-ons with the last control plane
-            nodes = [one.name for one in (*self._planes, *self._workers)]
+            nodes = [node.name for node in (*self._planes, *self._workers)]
             missing = MissingPods(self._api, self._cluster.spec.name, nodes, ["kube-system"])
             with self._console.step(f"kube-proxy {version} on every node"):
                 for kind, name in (("daemonset", "kube-proxy"), ("deployment", "coredns")):

@@ -140,7 +140,7 @@ def _hash(pod: PodSnapshot) -> str:
 
 
 def _has_version(nodes: tuple[NodeSnapshot, ...], name: str, version: str) -> CheckResult:
-    node = next((one for one in nodes if one.name == name), None)
+    node = next((node for node in nodes if node.name == name), None)
     if node is None:
         return False, "not registered"
     return node.ready and node.version == version, f"{'Ready' if node.ready else node.why}, {node.version}"

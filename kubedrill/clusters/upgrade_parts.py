@@ -65,6 +65,6 @@ def require_official(cluster: Cluster, built: Built, command: str) -> None:
 
 def after(before: parts.Parts, built: Built) -> parts.Parts:
     """Return the parts of an upgraded cluster. kubeadm upgrades etcd and CoreDNS only if they are the official ones."""
-    official = {one.name for one in before if one.origin == parts.OFFICIAL} & {parts.ETCD, parts.COREDNS}
-    new = {one.name: one for one in built.store.parts if one.name in {parts.KUBERNETES, *official}}
-    return tuple(new.get(one.name, one) for one in before)
+    official = {part.name for part in before if part.origin == parts.OFFICIAL} & {parts.ETCD, parts.COREDNS}
+    new = {part.name: part for part in built.store.parts if part.name in {parts.KUBERNETES, *official}}
+    return tuple(new.get(part.name, part) for part in before)

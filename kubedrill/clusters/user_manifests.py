@@ -35,7 +35,7 @@ class UserManifests:
 
     def __init__(self, manifests: Sequence[Manifest], console: Reporter) -> None:
         self._console, self._done, self._said = console, not manifests, ""
-        self._files = {f"{_FOLDER}/{number:04d}.yaml": one for number, one in enumerate(manifests)}
+        self._files = {f"{_FOLDER}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)}
         self._flags: list[str] = []
         self._applied = ""
 
@@ -86,7 +86,7 @@ class UserManifests:
     def _apply(self, node: Node, kubeconfig: str, within: float) -> None:
         if self._done:
             return
-        node.write([File(path, one.text, 0o600) for path, one in self._files.items()])
+        node.write([File(path, file.text, 0o600) for path, file in self._files.items()])
         attempt = functools.partial(self._attempt, node, kubeconfig)
         try:
             # On a busy machine the first attempt alone may take longer than the limit.
@@ -104,8 +104,8 @@ class UserManifests:
         result = node.run(command, check=False, timeout=300)
         self._done, self._said = result.status == 0, result.stderr
         self._applied = result.stdout
-        for path, one in self._files.items():
-            self._said = self._said.replace(path, one.name)
+        for path, file in self._files.items():
+            self._said = self._said.replace(path, file.name)
         if _TOO_LARGE in self._said and not self._flags:
             self._flags = ["--server-side"]
             return self._attempt(node, kubeconfig)

@@ -114,7 +114,7 @@ def _lost(
     lost = [paths[int(number)] for number in said.split()]
     # A volume below /tmp says more than /tmp itself.
     named = [path for path in lost if owners[path] != _ALWAYS.get(path)]
-    lost = [path for path in lost if path in named or not any(node_paths.is_within(one, path) for one in named)]
+    lost = [path for path in lost if path in named or not any(node_paths.is_within(item, path) for item in named)]
     return [f"lost when {node.name} stops: {owners[path]} ({_why(path)})" for path in lost]
 
 

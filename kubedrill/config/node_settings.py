@@ -283,17 +283,19 @@ def mount_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...], *, 
 def size_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[str, str]]:
     """Return an error for each size that is too small, or that nodes of a provider cannot have."""
     kind, problems = KINDS.get(provider), []
-    for key, one in nodes.items():
+    for key, settings in nodes.items():
         role = next((role for role in SMALLEST if key.startswith(role)), "worker")
         memory, cpus = SMALLEST[role]
-        if kind and not kind.sizes and (one.cpus or one.memory):
+        if kind and not kind.sizes and (settings.cpus or settings.memory):
             problems.append((key, f"{key}: {kind.plural} take no cpus and memory; their host cluster decides"))
-        if 0 < one.memory < memory:
-            problems.append((key, f"{key}: memory: {one.memory}Mi is too little for a {role}; use {memory}Mi or more"))
-        if 0 < one.cpus < cpus:
-            problems.append((key, f"{key}: cpus: {one.cpus:g} is too little for a {role}; use {cpus:g} or more"))
-        elif kind and kind.virtual and one.cpus % 1:
-            problems.append((key, f"{key}: cpus: {kind.plural} have whole cores, not {one.cpus:g}"))
+        if 0 < settings.memory < memory:
+            problems.append(
+                (key, f"{key}: memory: {settings.memory}Mi is too little for a {role}; use {memory}Mi or more")
+            )
+        if 0 < settings.cpus < cpus:
+            problems.append((key, f"{key}: cpus: {settings.cpus:g} is too little for a {role}; use {cpus:g} or more"))
+        elif kind and kind.virtual and settings.cpus % 1:
+            problems.append((key, f"{key}: cpus: {kind.plural} have whole cores, not {settings.cpus:g}"))
     return problems
 
 
@@ -306,9 +308,9 @@ def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
     newest = minor(cluster)
     oldest = max(newest - SKEW, minor(versions.OLDEST_MINOR))
     return [
-        f"{key}: kubernetes: {one.kubernetes}; Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
-        for key, one in nodes.items()
-        if one.kubernetes and not oldest <= minor(versions.of_worker(one.kubernetes, cluster)) <= newest
+        f"{key}: kubernetes: {settings.kubernetes}; Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
+        for key, settings in nodes.items()
+        if settings.kubernetes and not oldest <= minor(versions.of_worker(settings.kubernetes, cluster)) <= newest
     ]
 
 

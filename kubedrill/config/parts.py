@@ -82,6 +82,6 @@ def from_json(text: str) -> Parts:
 def from_plain(listed: Sequence[Mapping[str, Any]]) -> Parts:
     """Return the parts in parsed JSON. Keys that a later release may add are ignored."""
     return tuple(
-        Part(one["name"], one["version"], one["origin"], one.get("digest", ""), tuple(one.get("changed", ())))
-        for one in listed
+        Part(entry["name"], entry["version"], entry["origin"], entry.get("digest", ""), tuple(entry.get("changed", ())))
+        for entry in listed
     )

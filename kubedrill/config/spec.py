@@ -161,7 +161,7 @@ class ClusterSpec(Frozen):
         """Accept the subnets of both IP families in one key, with a comma, as kubeadm and kind do."""
         for key in ("podSubnet", "serviceSubnet"):
             if isinstance(given, Mapping) and isinstance(given.get(key), str) and ":" in given[key]:
-                both = {f"{key}V6" if ":" in one else key: one.strip() for one in given[key].split(",")}
+                both = {f"{key}V6" if ":" in subnet else key: subnet.strip() for subnet in given[key].split(",")}
                 given = {name: value for name, value in given.items() if name != key} | both
         return given
 
@@ -251,10 +251,10 @@ class ClusterSpec(Frozen):
                 problems += mount_problems(nodes, keys, flannel=info.data.get("network") != "none")
         problems += unsupported(nodes, info.data.get("provider", ""))
         problems += size_problems(nodes, info.data.get("provider", ""))
-        for key, one in nodes.items():
-            if one.kubernetes and not key.startswith("worker-"):
+        for key, settings in nodes.items():
+            if settings.kubernetes and not key.startswith("worker-"):
                 problems.append((key, f"{key}: kubernetes: only a single worker, such as worker-2, may have its own"))
-            if one.ports and info.data.get("ip_family") == "ipv6":
+            if settings.ports and info.data.get("ip_family") == "ipv6":
                 problems.append((key, f"{key}: ports: Docker forwards them over IPv4; use ipFamily: dual"))
         if problems:
             raise _Problems(problems)

@@ -100,8 +100,8 @@ def _one_or_more(value: object) -> object:
 
 def _argument(value: object) -> object:
     """Raise one error for an invalid argument. pydantic would raise one for each of the two types."""
-    texts = [as_text(one) for one in (value if isinstance(value, list) else [value])]
-    if texts and all(isinstance(one, str) for one in texts):
+    texts = [as_text(item) for item in (value if isinstance(value, list) else [value])]
+    if texts and all(isinstance(text, str) for text in texts):
         return texts if isinstance(value, list) else texts[0]
     raise ValueError(f"write a string, or a list of strings to repeat the flag, not {value!r}")
 
@@ -115,14 +115,14 @@ def as_arguments(given: object) -> object:
             else given or {}
         )
     found: dict[str, list[object]] = {}
-    for one in given:
-        if isinstance(one, Mapping) and one.keys() == {"name", "value"}:
-            name, value = str(one["name"]), one["value"]
-        elif isinstance(one, str) and one.startswith("-"):
-            name, equals, value = one.partition("=")
+    for item in given:
+        if isinstance(item, Mapping) and item.keys() == {"name", "value"}:
+            name, value = str(item["name"]), item["value"]
+        elif isinstance(item, str) and item.startswith("-"):
+            name, equals, value = item.partition("=")
             value = value if equals else "true"
         else:
-            raise ValueError(f"write a flag and its value, such as 'v: 4', not {one!r}")
+            raise ValueError(f"write a flag and its value, such as 'v: 4', not {item!r}")
         found.setdefault(name.lstrip("-"), []).append(value)
     return {name: values if len(values) > 1 else values[0] for name, values in found.items()}
 
@@ -131,7 +131,7 @@ def _gates(given: object) -> object:
     """Return feature gates by name. Accept the text of the flag --feature-gates, too: 'A=true,B=false'."""
     if not isinstance(given, str):
         return given
-    pairs = [one.partition("=") for one in given.split(",") if one.strip()]
+    pairs = [text.partition("=") for text in given.split(",") if text.strip()]
     return {gate.strip(): value if equals else None for gate, equals, value in pairs}
 
 

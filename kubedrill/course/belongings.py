@@ -31,9 +31,9 @@ class Reserved(Described):
     def of(cls, objects: Iterable[Mapping[str, Any]], manifest: str = "") -> Reserved:
         """Return the fault for whole objects. The journal gets only their names."""
         named = [
-            {key: one[key] for key in ("apiVersion", "kind")}
-            | {"metadata": {key: one["metadata"][key] for key in ("name", "namespace") if key in one["metadata"]}}
-            for one in objects
+            {key: item[key] for key in ("apiVersion", "kind")}
+            | {"metadata": {key: item["metadata"][key] for key in ("name", "namespace") if key in item["metadata"]}}
+            for item in objects
         ]
         return cls(("--filename=-",), to_yaml(named), manifest)
 

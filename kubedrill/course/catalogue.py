@@ -132,13 +132,13 @@ class Repair(_Strict):
 
     def faults(self, cluster: str) -> list[Fault]:
         """Return the faults that break a cluster, in order."""
-        return [_fault(self.name, one, cluster) for one in self.fault]
+        return [_fault(self.name, step, cluster) for step in self.fault]
 
 
 def repairs() -> tuple[Repair, ...]:
     """Return all labs, the easiest level first."""
     found = [read(path.stem, path.read_text("utf-8")) for path in sorted(FOLDER.glob("*.toml"))]
-    return tuple(sorted(found, key=lambda one: (one.level, one.minutes, one.name)))
+    return tuple(sorted(found, key=lambda item: (item.level, item.minutes, item.name)))
 
 
 def read(name: str, text: str) -> Repair:

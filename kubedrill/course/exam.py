@@ -96,7 +96,7 @@ def choose(seed: str, form: str = AT_ONCE) -> list[Repair]:
         nodes = sorted(BROKEN_NODES, key=place)
         planes = sorted(BROKEN_CONTROL_PLANES, key=place)
         return [catalogue.find(name) for name in (nodes[0], planes[0], nodes[1], planes[1])]
-    pool = [one for one in catalogue.repairs() if one.exam is not None]
+    pool = [repair for repair in catalogue.repairs() if repair.exam is not None]
     pool.sort(key=lambda one: place(one.name))
     chosen: list[Repair] = []
     for domain in curriculum.domains().values():

@@ -141,11 +141,11 @@ def _translations(lab: str, cluster: str, language: str) -> dict[str, str]:
 def domains(result: Mapping[str, Any], language: str) -> Iterator[tuple[str, str, str]]:
     """Yield a row for each domain: its title, its solved tasks and its points."""
     words = _WORDS[language]
-    for one in result["domains"]:
+    for domain in result["domains"]:
         yield (
-            curriculum.domains()[one["name"]].title[language],
-            words["domain"].format(one["solved"], one["tasks"]),
-            words["points"].format(one["score"], one["weight"]),
+            curriculum.domains()[domain["name"]].title[language],
+            words["domain"].format(domain["solved"], domain["tasks"]),
+            words["points"].format(domain["score"], domain["weight"]),
         )
 
 

@@ -127,7 +127,7 @@ def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
     found = Kube(cluster.admin_conf(), timeout=cluster.limit(5)).items("/api/v1/pods")
     pods = [pod for pod in found if not after_lab or pod["metadata"].get("ownerReferences")]
     # Learners leave pods of the course's own image behind.
-    own = [pod for pod in pods if any(one["image"] != HELLO for one in pod["spec"]["containers"])]
+    own = [pod for pod in pods if any(container["image"] != HELLO for container in pod["spec"]["containers"])]
     if others := sorted({pod["metadata"]["namespace"] for pod in own} - set(EXPECTED_IN_LABS)):
         return [f"it has pods in {', '.join(others)}, and a lab breaks them, too"]
     return []
@@ -221,7 +221,7 @@ def preparing(
     """
     for tool in _uncompiled(cluster, labs):
         console.say(f"first time only: {tool} must be compiled, which takes about 3 minutes")
-    customer, saved = labs[0].customer, any(one.checkpoint for one in labs)
+    customer, saved = labs[0].customer, any(lab.checkpoint for lab in labs)
     name, setting = cluster.spec.name, Setting(cluster, console, Practice(lab, 0.0), saved)
     note(name, setting.practice)
     try:
@@ -229,7 +229,7 @@ def preparing(
             _save(cluster, lab, console)
         with console.step("started the web shop whose downtime the lab measures"):
             # These are undone after the shop, whose claims keep volumes alive.
-            setting.inject(*(Reserved(tuple(one.creates)) for one in labs if one.creates), shop.application())
+            setting.inject(*(Reserved(tuple(lab.creates)) for lab in labs if lab.creates), shop.application())
             setting.run(_FORGET.format("kube-system"), check=False)
             setting.inject(shop.customer(customer, shop.open_for_business(cluster)))
             shop.await_customer(cluster, customer)
@@ -280,7 +280,9 @@ def typed(cluster: Cluster, line: str) -> str:
 def _await_symptom(cluster: Cluster, repair: Repair) -> None:
     def well() -> bool:
         quick_first = sorted(repair.ask, key=lambda question: bool(question.pods))
-        return all(ask(cluster, cluster.spec.name, one, within=_SOON if one.pods else 0)[0] for one in quick_first)
+        return all(
+            ask(cluster, cluster.spec.name, check, within=_SOON if check.pods else 0)[0] for check in quick_first
+        )
 
     try:
         until(well, lambda yes: (not yes, "nothing is wrong yet"), within=_SHOWS, what="the symptom")
@@ -298,7 +300,9 @@ def check(
     with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
         answers = pool.map(lambda question: ask(cluster, cluster.spec.name, question, within=within), repair.ask)
         # The time that a good answer took would read like a measurement.
-        found = [(one, (good, "" if good else seen)) for one, (good, seen) in zip(repair.ask, answers, strict=True)]
+        found = [
+            (question, (good, "" if good else seen)) for question, (good, seen) in zip(repair.ask, answers, strict=True)
+        ]
     if repair.unnoticed and (now := current(cluster.spec.name)):
         gaps = outages(cluster, repair, now)
         seen = "the process that measures the shop's downtime was stopped"

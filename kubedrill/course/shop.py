@@ -62,7 +62,7 @@ class _Shop(Objects):
 def application() -> Objects:
     """Return the shop: two web servers behind a Service. The undo removes everything in its namespace."""
     made = [workload.deployment(WEB, 2), workload.service(WEB)]
-    there = [{**one, "metadata": {**one["metadata"], "namespace": NAMESPACE}} for one in made]
+    there = [{**item, "metadata": {**item["metadata"], "namespace": NAMESPACE}} for item in made]
     space: dict[str, Any] = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
     return _Shop(to_yaml([space, *there]))
 
@@ -97,7 +97,7 @@ def await_customer(cluster: Computers, node: str) -> None:
     """Wait until the customer's last three requests have succeeded."""
     until(
         lambda: _samples(cluster, node, 0.0)[-3:],
-        lambda last: (len(last) == 3 and all(one.outcome == "ok" for one in last), "no response yet"),
+        lambda last: (len(last) == 3 and all(sample.outcome == "ok" for sample in last), "no response yet"),
         within=60,
         every=0.1,
         what="a response to the shop's customer",
@@ -116,13 +116,13 @@ def missed(cluster: Computers, node: str, since: float, end: float) -> tuple[Gap
         KubedrillError: the customer has ended, or its node is not running.
     """
     last = end - since - _OPEN
-    asked = [one for one in _samples(cluster, node, since) if 0 <= one.start <= last]
-    bad = [one for one in asked if one.outcome != "ok"]
-    starts = [one.start for one in bad]
+    asked = [sample for sample in _samples(cluster, node, since) if 0 <= sample.start <= last]
+    bad = [sample for sample in asked if sample.outcome != "ok"]
+    starts = [sample.start for sample in bad]
 
     def counts(gap: Gap) -> bool:
         near = bad[bisect.bisect_left(starts, gap.since - _NEAR) : bisect.bisect_right(starts, gap.end + _NEAR)]
-        return len(near) >= _MANY or any(one.outcome == "failed" for one in near)
+        return len(near) >= _MANY or any(sample.outcome == "failed" for sample in near)
 
     return tuple(gap for gap in availability.gaps(asked, _INTERVAL, last, 0.0) if gap.bad and counts(gap))
 

@@ -100,11 +100,11 @@ def lesson(name: str) -> Lesson:
         InvalidSpec: the lesson does not exist; the message names the nearest one.
     """
     all_ = lessons()
-    for one in all_:
-        if one.name == name:
-            return one
+    for lesson in all_:
+        if lesson.name == name:
+            return lesson
     raise InvalidSpec(
-        f"there is no lesson '{name}'{nearest(name, [one.name for one in all_])}",
+        f"there is no lesson '{name}'{nearest(name, [lesson.name for lesson in all_])}",
         todo=["see all of them: invoke course lessons"],
     )
 
@@ -120,7 +120,7 @@ def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
             raise InvalidSpec(f"the course is not in '{asked}'", evidence=[f"languages: {', '.join(LANGUAGES)}"])
         return asked
     there = next((environment[name] for name in ("LC_ALL", "LC_MESSAGES", "LANG") if environment.get(name)), "")
-    return next((one for one in LANGUAGES if re.match(rf"{one}(_|\.|$)", there)), "en")
+    return next((language for language in LANGUAGES if re.match(rf"{language}(_|\.|$)", there)), "en")
 
 
 def on_cluster(command: str, name: str) -> str:
@@ -139,20 +139,22 @@ def for_cluster(lesson: Lesson, name: str) -> Lesson:
     """Return a lesson whose commands work on the cluster of this name."""
     if name == DEFAULT_CLUSTER:
         return lesson
-    return replace(lesson, commands=tuple(replace(one, run=on_cluster(one.run, name)) for one in lesson.commands))
+    return replace(
+        lesson, commands=tuple(replace(command, run=on_cluster(command.run, name)) for command in lesson.commands)
+    )
 
 
 def _lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:
     name = data["name"]
     commands = tuple(
         Command(
-            one["run"],
-            _spoken(one, "see", f"{name}: {one['run']}"),
-            one["expect"],
-            one.get("status", 0),
-            one.get("ends", True),
+            entry["run"],
+            _spoken(entry, "see", f"{name}: {entry['run']}"),
+            entry["expect"],
+            entry.get("status", 0),
+            entry.get("ends", True),
         )
-        for one in data["command"]
+        for entry in data["command"]
     )
     return Lesson(
         name,

@@ -59,7 +59,7 @@ def members(status: str, names: dict[str, str]) -> tuple[Member, ...]:
         said: list[Any] = json.loads(status or "[]") or []
     except ValueError:
         return ()
-    answers = {urlsplit(one["Endpoint"]).hostname: one["Status"] for one in said}
+    answers = {urlsplit(member["Endpoint"]).hostname: member["Status"] for member in said}
     if not answers:
         return ()
     return tuple(

@@ -47,7 +47,7 @@ class Follower:
             told = live.read(file.parent)
             if told is not None and told.cluster == self._cluster and told.owner.is_alive():
                 found.append((file.parent, told))
-        return max(found, key=lambda one: one[1].started, default=None)
+        return max(found, key=lambda item: item[1].started, default=None)
 
     def _broken(self) -> tuple[list[dict[str, Any]], list[str]]:
         """Return the active faults: those that a running process will undo, and those whose process has ended."""
@@ -57,7 +57,7 @@ class Follower:
             for entry in entries
             if entry.owner.is_alive()
         ]
-        return alive, [one.fault for one in entries if not one.owner.is_alive()]
+        return alive, [entry.fault for entry in entries if not entry.owner.is_alive()]
 
     def _shown(self, told: Live, folder: Path, status: str, reason: str, now: float) -> dict[str, Any]:
         for lane in told.lanes:

@@ -137,7 +137,7 @@ class State:
 
 def nodes(state: State) -> list[dict[str, Any]]:
     """Return the nodes as rows: first the provider's, each with its Node object, then those that only the API knows."""
-    known: dict[str, NodeView] = {one.name: one for one in state.objects.get("nodes", {}).values()}
+    known: dict[str, NodeView] = {node.name: node for node in state.objects.get("nodes", {}).values()}
     rows = []
     for computer in state.computers:
         node = known.pop(computer.name, None)
@@ -146,7 +146,7 @@ def nodes(state: State) -> list[dict[str, Any]]:
         if computer.state == "running" and is_outdated:
             row["state"] = UNKNOWN
         rows.append(row)
-    for node in sorted(known.values(), key=lambda one: one.name):
+    for node in sorted(known.values(), key=lambda item: item.name):
         rows.append({"name": node.name, "role": "", "address": "", "state": "gone", "node": asdict(node)})
     return rows
 
@@ -184,27 +184,27 @@ def _members(state: State) -> list[Member]:
 def pods(state: State) -> list[dict[str, Any]]:
     """Return all pods, sorted by namespace and name."""
     found: list[PodView] = list(state.objects.get("pods", {}).values())
-    return [asdict(pod) for pod in sorted(found, key=lambda one: (one.namespace, one.name))]
+    return [asdict(pod) for pod in sorted(found, key=lambda item: (item.namespace, item.name))]
 
 
 def leases(state: State) -> dict[str, list[dict[str, Any]]]:
     """Return the leases of the leading controller manager and scheduler, and those of the nodes' kubelets."""
-    found: list[LeaseView] = sorted(state.objects.get("leases", {}).values(), key=lambda one: one.name)
+    found: list[LeaseView] = sorted(state.objects.get("leases", {}).values(), key=lambda lease: lease.name)
     return {
         # The holder's name in client-go's leader election is NODE_uuid.
         "leaders": [
-            {**asdict(one), "holder": one.holder.rpartition("_")[0] or one.holder}
-            for one in found
-            if one.namespace == "kube-system" and one.name in LEADERS
+            {**asdict(item), "holder": item.holder.rpartition("_")[0] or item.holder}
+            for item in found
+            if item.namespace == "kube-system" and item.name in LEADERS
         ],
-        "nodes": [asdict(one) for one in found if one.namespace == NODE_LEASES],
+        "nodes": [asdict(item) for item in found if item.namespace == NODE_LEASES],
     }
 
 
 def events(state: State) -> list[dict[str, Any]]:
     """Return the newest events, the newest first."""
     found: list[EventView] = list(state.objects.get("events", {}).values())
-    return [asdict(event) for event in sorted(found, key=lambda one: -one.at)[:_EVENTS]]
+    return [asdict(event) for event in sorted(found, key=lambda item: -item.at)[:_EVENTS]]
 
 
 def control(state: State) -> dict[str, Any]:
@@ -219,7 +219,7 @@ def control(state: State) -> dict[str, Any]:
     return {
         "last_failure": max(failures, default=0.0),
         "api": asdict(state.api) if state.api else None,
-        "servers": [{"node": name, **asdict(one)} for name, one in state.servers.items()],
+        "servers": [{"node": name, **asdict(server)} for name, server in state.servers.items()],
         "members": [asdict(member) for member in _members(state)],
         "etcd": state.etcd,
         "lost": dict(sorted(state.lost.items())),

@@ -89,7 +89,7 @@ def pod(item: Object) -> PodView:
         name=meta["name"],
         node=spec.get("nodeName", ""),
         status=word,
-        ready=f"{sum(bool(one.get('ready')) for one in containers)}/{wanted}",
+        ready=f"{sum(bool(container.get('ready')) for container in containers)}/{wanted}",
         well=word in ("Succeeded", "Completed") or (word == "Running" and objects.is_ready(item)),
         restarts=objects.restarts(item),
         why=why,
@@ -129,21 +129,21 @@ def _word(item: Object) -> tuple[str, str]:
     """Return the status of a pod in one word, as kubectl shows it, and the reason."""
     status = item.get("status", {})
     phase = status.get("phase", "")
-    states = [one.get("state", {}) for one in status.get("containerStatuses") or []]
-    first = [one.get("state", {}) for one in status.get("initContainerStatuses") or []]
+    states = [container.get("state", {}) for container in status.get("containerStatuses") or []]
+    first = [container.get("state", {}) for container in status.get("initContainerStatuses") or []]
     waiting = [state["waiting"] for state in first + states if "waiting" in state]
     ended = [state["terminated"] for state in states if "terminated" in state]
     if "deletionTimestamp" in item["metadata"]:
         return "Terminating", status.get("reason", "")
     if status.get("reason"):  # Evicted, NodeLost
         return status["reason"], status.get("message", "")
-    for one in waiting:
+    for state in waiting:
         # PodInitializing only means that the container waits for an init container.
-        if one.get("reason") not in (None, "PodInitializing"):
-            return one["reason"], one.get("message", "")
+        if state.get("reason") not in (None, "PodInitializing"):
+            return state["reason"], state.get("message", "")
     if phase == "Pending":
-        unmet = [one for one in status.get("conditions") or [] if one["status"] == "False"]
-        scheduled = next((one for one in unmet if one["type"] == "PodScheduled"), None)
+        unmet = [condition for condition in status.get("conditions") or [] if condition["status"] == "False"]
+        scheduled = next((condition for condition in unmet if condition["type"] == "PodScheduled"), None)
         return ("Pending", scheduled.get("message", "")) if scheduled else ("Starting", "")
     if phase == "Running" and ended:
         return ended[0].get("reason") or "Error", ended[0].get("message", "")

@@ -144,8 +144,8 @@ class ChangeObject(OnNode):
 
     def __post_init__(self) -> None:
         safe_name(self.namespace, "namespace")
-        for one in (self.resource, *([self.restart] if self.restart else [])):
-            kind, _, name = one.partition("/")
+        for resource in (self.resource, *([self.restart] if self.restart else [])):
+            kind, _, name = resource.partition("/")
             safe_name(kind, "kind")
             safe_name(name, "object")
 

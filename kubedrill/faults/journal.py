@@ -50,7 +50,7 @@ class Entry:
 
     def to_json(self) -> str:
         """Return the text of the entry's file."""
-        undo, healed = [to_data(one) for one in self.undo], [to_data(one) for one in self.healed]
+        undo, healed = [to_data(action) for action in self.undo], [to_data(condition) for condition in self.healed]
         whole = None if self.whole is None else to_data(self.whole)
         return json.dumps({**asdict(self), "undo": undo, "healed": healed, "whole": whole}, indent=1) + "\n"
 

@@ -331,7 +331,7 @@ def actions_of(data: Any) -> tuple[Action, ...]:
     Raises:
         ValueError: the data are no list of actions.
     """
-    return tuple(_read(one, Power, Command, *STEPS) for one in _listed(data))
+    return tuple(_read(action, Power, Command, *STEPS) for action in _listed(data))
 
 
 def checks_of(data: Any) -> tuple[Check, ...]:
@@ -340,7 +340,7 @@ def checks_of(data: Any) -> tuple[Check, ...]:
     Raises:
         ValueError: the data are no list of checks.
     """
-    return tuple(_read(one, StateIs, Command, RunsAsWritten) for one in _listed(data))
+    return tuple(_read(action, StateIs, Command, RunsAsWritten) for action in _listed(data))
 
 
 def whole_of(data: Any) -> ClusterUndo | None:

@@ -59,7 +59,7 @@ def perform(cluster: Computers, action: Action | Together) -> str:
         _run(cluster, action)
     elif isinstance(action, Together):
         with ThreadPoolExecutor(max_workers=16) as pool:
-            for done in [pool.submit(perform, cluster, one) for one in action.actions]:
+            for done in [pool.submit(perform, cluster, item) for item in action.actions]:
                 done.result()
     else:
         _switch(cluster, action)

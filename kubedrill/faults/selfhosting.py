@@ -127,7 +127,7 @@ class SelfHosted(OnNodes):
         there = tuple(Command.shell(name, static) for name in names)
         left = [f"kubectl --namespace kube-system get daemonset --selector {LABEL} -o name"]
         left += [f"kubectl get nodes --selector {node_label(component)} -o name" for component in COMPONENTS]
-        none = "set -e; " + "; ".join(f'found=$({one}); test -z "$found"' for one in left)
+        none = "set -e; " + "; ".join(f'found=$({pod}); test -z "$found"' for pod in left)
         return (
             Plan(
                 before=there,

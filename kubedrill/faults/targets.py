@@ -59,9 +59,9 @@ def leader_address(status: str) -> str:
         members: list[Any] = json.loads(status or "[]") or []
     except ValueError:
         return ""
-    addresses = {one["Status"]["header"]["member_id"]: urlsplit(one["Endpoint"]).hostname for one in members}
+    addresses = {member["Status"]["header"]["member_id"]: urlsplit(member["Endpoint"]).hostname for member in members}
     # A member that lost contact may name an old leader. The answer with the newest term is right.
-    newest = max(members, key=lambda one: int(one["Status"].get("raftTerm", 0)), default=None)
+    newest = max(members, key=lambda member: int(member["Status"].get("raftTerm", 0)), default=None)
     return (addresses.get(newest["Status"].get("leader")) or "") if newest else ""
 
 
@@ -94,7 +94,10 @@ def node_of_pod(cluster: Computers, selector: str, namespace: str = "default") -
         (pod["metadata"]["name"], pod["spec"].get("nodeName", ""))
         for pod in json.loads(text)["items"]
         if "deletionTimestamp" not in pod["metadata"]
-        and any(one["type"] == "Ready" and one["status"] == "True" for one in pod["status"].get("conditions", []))
+        and any(
+            condition["type"] == "Ready" and condition["status"] == "True"
+            for condition in pod["status"].get("conditions", [])
+        )
     )
     if not ready:
         raise NoTarget(f"no pod with {selector} is ready in {namespace}")
@@ -120,7 +123,7 @@ def labelled(cluster: Computers, selector: str) -> tuple[Target, ...]:
 
 def in_zone(cluster: Computers, zone: str) -> tuple[Target, ...]:
     """Return the Kubernetes nodes of a zone. Errors are those of `labelled`."""
-    return tuple(Target(one.node, f"is in {zone}") for one in labelled(cluster, f"{ZONE}={zone}"))
+    return tuple(Target(node.node, f"is in {zone}") for node in labelled(cluster, f"{ZONE}={zone}"))
 
 
 @dataclass(frozen=True)
@@ -152,15 +155,15 @@ def service(cluster: Computers, name: str) -> ServiceAddresses:
             f"there is no Service {name}", todo=["see which there are: kubectl get services --all-namespaces"]
         )
     spec, given = found[0]["spec"], found[0]["status"].get("loadBalancer", {}).get("ingress", ())
-    addresses = [one for one in spec.get("clusterIPs", ()) if one != "None"] + [
-        one["ip"] for one in given if "ip" in one
+    addresses = [address for address in spec.get("clusterIPs", ()) if address != "None"] + [
+        address["ip"] for address in given if "ip" in address
     ]
     slices = _kubectl(cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices")
     endpoints = list(_endpoints(json.loads(slices)["items"]))
     pods = [] if addresses else list(dict.fromkeys(address for address, _ in endpoints))
     if not addresses and not pods:
         raise NoTarget(f"the Service {name} has neither an address nor pods")
-    ports = [(one["nodePort"], one["protocol"].lower()) for one in spec.get("ports", ()) if "nodePort" in one]
+    ports = [(port["nodePort"], port["protocol"].lower()) for port in spec.get("ports", ()) if "nodePort" in port]
     listeners = [(address, port) for address, listening in endpoints for port in listening]
     return ServiceAddresses(tuple(addresses), tuple(ports), tuple(pods), tuple(listeners))
 

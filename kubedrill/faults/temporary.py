@@ -122,7 +122,7 @@ class VisitingRegistry(OnNode):
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
-        nodes = [node_name(cluster, one) for one in self.asking]
+        nodes = [node_name(cluster, node) for node in self.asking]
         units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)
         files = " ".join(
             f"{folder}/{name}{end}"

@@ -38,10 +38,10 @@ def stored(cluster: Cluster) -> list[str]:
     except NoSurvey:
         survey = None
     return [
-        f"{node.name}: {one}"
+        f"{node.name}: {data}"
         for node in cluster.nodes
-        for one in node_data.on_disk(cluster.spec, node, survey, OWN)
-        if one.stops and not (one.volume and one.volume.claim.partition("/")[0] in OWN)
+        for data in node_data.on_disk(cluster.spec, node, survey, OWN)
+        if data.stops and not (data.volume and data.volume.claim.partition("/")[0] in OWN)
     ]
 
 

@@ -40,7 +40,9 @@ def _require_nothing_newer(provider: Provider, name: str, checkpoint: str) -> No
         DataInTheWay: the checkpoint would replace such data.
     """
     there = cluster.attach(provider, name)
-    if there.restoring or checkpoint not in [one.name for one in checkpoints.keeper_of(provider).saved(name)]:
+    if there.restoring or checkpoint not in [
+        checkpoint.name for checkpoint in checkpoints.keeper_of(provider).saved(name)
+    ]:
         return
     if found := user_data.stored(there):
         raise DataInTheWay(
@@ -61,7 +63,7 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
         KubedrillError: a step failed. Another call starts from the beginning.
     """
     keeper = checkpoints.keeper_of(provider)
-    if checkpoints.valid_name(checkpoint) in [one.name for one in keeper.saved(name)]:
+    if checkpoints.valid_name(checkpoint) in [checkpoint.name for checkpoint in keeper.saved(name)]:
         checkpoints.restore(provider, name, checkpoint, console, forget=False)
     else:
         there = cluster.attach(provider, name)

@@ -106,7 +106,7 @@ class RunClock:
         """Return all sleeps and steps of the wall clock so far."""
         pairs = zip(self._stretches, self._stretches[1:], strict=False)
         found = [Jump(new.since, new.asleep - old.asleep, new.zero - old.zero) for old, new in pairs]
-        return [Jump(at, *(one if abs(one) >= _JUMP else 0.0 for one in jump)) for at, *jump in found]
+        return [Jump(at, *(stretch if abs(stretch) >= _JUMP else 0.0 for stretch in jump)) for at, *jump in found]
 
     def of_wall(self, wall: float) -> float:
         """Return the second of the run at which the wall clock showed a time.
@@ -131,7 +131,9 @@ class RunClock:
         if len(self._stretches) > 1 and lines:
             began = min(
                 self._stretches,
-                key=lambda one: median(abs(self._wall(self._since(told, one)) - shown) for shown, told in lines),
+                key=lambda stretch: median(
+                    abs(self._wall(self._since(told, stretch)) - shown) for shown, told in lines
+                ),
             )
         return lambda told: self._since(told, began)
 
@@ -149,10 +151,10 @@ class RunClock:
     def _since(self, told: float, began: Stretch) -> float:
         """Return the second of the run for a time of a process that began in a stretch."""
         awake = told - began.zero - began.asleep
-        slept = [one.asleep for one in self._stretches if one.since - one.asleep <= awake]
+        slept = [stretch.asleep for stretch in self._stretches if stretch.since - stretch.asleep <= awake]
         return awake + (slept[-1] if slept else 0.0)
 
     def _wall(self, since: float) -> float:
         """Return what the wall clock showed at a second of the run; infinite before the run, when no process began."""
-        zeros = [one.zero for one in self._stretches if one.since <= since]
+        zeros = [stretch.zero for stretch in self._stretches if stretch.since <= since]
         return since + zeros[-1] if zeros else math.inf

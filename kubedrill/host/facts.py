@@ -319,7 +319,7 @@ def _of_policies(proc: Path) -> list[ipaddress.IPv4Network]:
         if name.startswith("Id "):  # the others are the main table and this computer's own addresses
             for address, lines in route.findall(text):
                 found += [f"{address}/{size}" for size in re.findall(r"/(\d+) \S+ UNICAST", lines)]
-    return [ipaddress.IPv4Network(one) for one in found]
+    return [ipaddress.IPv4Network(item) for item in found]
 
 
 def _address(word: str) -> ipaddress.IPv4Address:

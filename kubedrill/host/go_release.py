@@ -63,7 +63,7 @@ def _fetch(name: str, target: Path) -> None:
     client = [sys.executable, "-m", "kubedrill.images.conda_client"]
     try:
         listed = json.loads(shell.run([*client, "list", _CHANNEL, name, "go"], timeout=_INDEX).stdout)
-        newest = max(listed, key=lambda one: [int(number) for number in re.findall(r"\d+", one["version"])])
+        newest = max(listed, key=lambda item: [int(number) for number in re.findall(r"\d+", item["version"])])
         package = [newest["url"], newest["sha256"]]
         shell.run([*client, "fetch", str(target.parent), *package], timeout=_PACKAGE)
     except (CommandFailed, ValueError) as error:  # ValueError: the channel has no such package

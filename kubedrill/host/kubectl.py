@@ -35,13 +35,13 @@ def program() -> str:
     # Nodes may have another processor or system than this computer.
     built = [found for pattern in _BUILT for found in paths.cache().glob(pattern)] if processor.is_the_same() else []
     # The cache may also hold a build for the nodes of another Docker host.
-    built = [one for one in built if _architecture(one) in (None, facts.architecture())]
+    built = [path for path in built if _architecture(path) in (None, facts.architecture())]
     if not built:
         todo = ["install it: https://kubernetes.io/docs/tasks/tools/"]
         if processor.is_the_same():
             todo.append("or build one with the nodes: invoke build")
         raise MissingPrerequisite("there is no command 'kubectl' on this machine", todo=todo)
-    return str(max(built, key=lambda one: one.stat().st_mtime))
+    return str(max(built, key=lambda path: path.stat().st_mtime))
 
 
 def _architecture(binary: Path) -> str | None:

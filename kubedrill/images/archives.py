@@ -219,7 +219,7 @@ def _of_oci(read: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image
         blob = read(_path(entry["digest"])).read()
         manifest = json.loads(blob)
         if "manifests" in manifest:
-            inner = [image for one in manifest["manifests"] for image in _of_oci(read, one, platform)]
+            inner = [image for item in manifest["manifests"] for image in _of_oci(read, item, platform)]
             fitting = [image for image in inner if image.platform == platform]
             if not fitting:
                 return inner

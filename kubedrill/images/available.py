@@ -15,10 +15,10 @@ Row = tuple[str, str, str, str]
 def rows(engine: Engine) -> list[Row]:
     """Return the rows of a table, the newest minor version first: minor version, source, versions, what they take."""
     found = [*_packages()]
-    found += [(build.CONDA_FORGE, one) for one in releases.ready_made()]
-    pinned = [versions.kubernetes_version(one).removeprefix("v") for one in versions.kubernetes_minors()]
+    found += [(build.CONDA_FORGE, version) for version in releases.ready_made()]
+    pinned = [versions.kubernetes_version(minor).removeprefix("v") for minor in versions.kubernetes_minors()]
     compiled = {versions.FIXED[versions.DEFAULT], *pinned, *kubernetes_modules.releases()}
-    found += [(build.MODULES, one) for one in compiled]
+    found += [(build.MODULES, version) for version in compiled]
     groups: dict[tuple[str, str], list[str]] = {}
     for source, version in found:
         groups.setdefault((versions.minor_of(version), source), []).append(version)
@@ -46,7 +46,7 @@ def _listed(found: Iterable[str]) -> str:
 
 
 def _takes(engine: Engine, source: str, found: Iterable[str]) -> str:
-    built = [one for one in found if build.is_built(engine, versions.parse(one), source)]
+    built = [release for release in found if build.is_built(engine, versions.parse(release), source)]
     if built:
         return f"{_listed(built)} is built already"
     return f"about {build.compiling_minutes()} min: it is compiled" if source == build.MODULES else "a few minutes"

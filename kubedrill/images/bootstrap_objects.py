@@ -46,8 +46,8 @@ def requests(lines: str) -> str:
     found = [json.loads(line) for line in lines.splitlines()]
     # Encode as JSON twice, because curl reads a quoted string. curl's escapes are the same as those that occur in JSON
     # without line breaks.
-    data = [json.dumps(json.dumps(one["object"], separators=(",", ":"))) for one in found]
-    return "next\n".join(REQUEST.format(path=one["path"], data=text) for one, text in zip(found, data, strict=True))
+    data = [json.dumps(json.dumps(item["object"], separators=(",", ":"))) for item in found]
+    return "next\n".join(REQUEST.format(path=item["path"], data=text) for item, text in zip(found, data, strict=True))
 
 
 # Released versions call this function `of`.

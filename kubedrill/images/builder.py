@@ -130,7 +130,9 @@ class Builder:
         if parts.POLICIES in folders:
             images.append(essentials.of_policies(folders[parts.POLICIES], bases["firewall"]))
         tags = dict(image.rpartition("/")[2].split(":") for image in of_kubeadm)
-        listed = tuple(replace(one, version=one.version or tags.get(one.name, "").lstrip("v")) for one in self.parts)
+        listed = tuple(
+            replace(part, version=part.version or tags.get(part.name, "").lstrip("v")) for part in self.parts
+        )
         sandbox = store.sandbox_among(of_kubeadm)
         names = (*of_kubeadm, flannel, *self._official_volumes(), *(image.name for image in images))
         # No tags of etcd and CoreDNS: the pulled images are those that kubeadm uses by default.
@@ -268,5 +270,5 @@ class OfSource(Builder):
         """Choose the list. Without a compiler, the source 'packages' leaves out all that is compiled."""
         lists = sources.lists(self.SOURCE, kubernetes, suite)
         without = compiler is None and self.SOURCE == sources.PACKAGES
-        listed = next(one for one in lists if sources.is_complete(one) != without)
+        listed = next(parts for parts in lists if sources.is_complete(parts) != without)
         super().__init__(engine, kubernetes, suite, listed, missing, say, compiler)

@@ -30,10 +30,10 @@ async def packages(channel: str, platform: str, *names: str) -> str:
         found = await gateway.query([channel], [Subdir(platform)], names, recursive=False)
     return json.dumps(
         [
-            {"name": one.name.normalized, "version": str(one.version), "url": one.url, "sha256": one.sha256.hex()}
+            {"name": item.name.normalized, "version": str(item.version), "url": item.url, "sha256": item.sha256.hex()}
             for records in found
-            for one in sorted(records, key=lambda one: one.build_number)
-            if one.sha256
+            for item in sorted(records, key=lambda record: record.build_number)
+            if item.sha256
         ]
     )
 

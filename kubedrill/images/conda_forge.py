@@ -47,9 +47,9 @@ def releases() -> Mapping[str, Release]:
     except CommandFailed:
         return {}
     found: dict[str, dict[str, tuple[str, str]]] = {}
-    for one in json.loads(listed):  # the newest build of a version comes last
-        if versions.is_supported(one["version"]):
-            found.setdefault(one["version"], {})[one["name"]] = (one["url"], one["sha256"])
+    for package in json.loads(listed):  # the newest build of a version comes last
+        if versions.is_supported(package["version"]):
+            found.setdefault(package["version"], {})[package["name"]] = (package["url"], package["sha256"])
     complete = {version: tuple(each.values()) for version, each in found.items() if len(each) == len(PACKAGES)}
     paths.write_whole(_record(), json.dumps(complete))
     return complete
@@ -57,7 +57,7 @@ def releases() -> Mapping[str, Release]:
 
 def pinned_releases() -> list[str]:
     """Return the Kubernetes versions that images/pinned.toml has for the nodes' architecture."""
-    return [one.version for name, one in pinned.of(CHANNEL).items() if name.startswith(versions.PREFIX) and one.files]
+    return [pin.version for name, pin in pinned.of(CHANNEL).items() if name.startswith(versions.PREFIX) and pin.files]
 
 
 def pin(part: str, version: str) -> pinned.Pin:
@@ -108,7 +108,11 @@ def _packages(part: str, version: str) -> Release:
     wanted = {_NAMES.get(part, part): version, **(_SECCOMP if part == parts.RUNC else {})}
     platform = _PLATFORMS.get(processor.of_nodes())
     listed = json.loads(_client("list", CHANNEL, platform, *wanted, timeout=_INDEX)) if platform else []
-    found = {one["name"]: (one["url"], one["sha256"]) for one in listed if one["version"] == wanted[one["name"]]}
+    found = {
+        package["name"]: (package["url"], package["sha256"])
+        for package in listed
+        if package["version"] == wanted[package["name"]]
+    }
     return tuple(found.values()) if len(found) == len(wanted) else ()
 
 

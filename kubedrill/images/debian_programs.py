@@ -42,7 +42,9 @@ def sources(etc: Path = Path("/etc")) -> str:
 def key(part: str = "") -> str:
     """Return the content address of the binaries of a part, or of all parts."""
     pins = pinned.of(parts.DEBIAN)
-    return digest.content_address(*(f"{pins[one].digest()} {PROGRAMS[one]}" for one in PROGRAMS if part in ("", one)))
+    return digest.content_address(
+        *(f"{pins[program].digest()} {PROGRAMS[program]}" for program in PROGRAMS if part in ("", program))
+    )
 
 
 def binaries(part: str, say: Callable[[str], None]) -> Path:

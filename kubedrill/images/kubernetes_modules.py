@@ -30,7 +30,11 @@ def releases() -> tuple[str, ...]:
         [*argv, "list", "-m", "-versions", MODULE], env={**env, "GOFLAGS": ""}, check=False, cwd=paths.cache()
     )
     found = [word.removeprefix("v") for word in listed.stdout.split()[1:]]
-    able = [one for one in found if versions.is_supported(one) and versions.number(one) >= versions.number(OLDEST)]
+    able = [
+        version
+        for version in found
+        if versions.is_supported(version) and versions.number(version) >= versions.number(OLDEST)
+    ]
     return tuple(sorted(able, key=versions.number))
 
 

@@ -51,13 +51,13 @@ def built_of(description: Description) -> Built:
 
 def builds() -> list[Loaded]:
     """Return the loaded builds that fit this checkout and Docker's architecture: of each version, the last loaded."""
-    last = {one.description.kubernetes: one for one in _recorded() if _is_current(one)}
+    last = {build.description.kubernetes: build for build in _recorded() if _is_current(build)}
     return [last[version] for version in sorted(last, key=versions.number, reverse=True)]
 
 
 def is_outdated(wanted: str) -> bool:
     """Return whether a Kubernetes version was loaded, but only for other versions of kubedrill."""
-    found = [one for one in _recorded() if is_wanted(wanted, one.description.kubernetes)]
+    found = [build for build in _recorded() if is_wanted(wanted, build.description.kubernetes)]
     return bool(found) and not any(map(_is_current, found))
 
 
@@ -67,8 +67,8 @@ def _recorded() -> list[Loaded]:
     for file in (paths.cache() / DIRECTORY).glob(f"v*/{saved_build.DESCRIPTION}"):
         with contextlib.suppress(OSError, ValueError):  # another version of kubedrill wrote it, or `prune` is at work
             found.append((file.stat().st_mtime, Loaded(file.parent, Description.model_validate_json(file.read_text()))))
-    ordered = (one for _, one in sorted(found, key=lambda pair: pair[0]))
-    return [one for one in ordered if one.description.architecture == processor.of_nodes()]
+    ordered = (build for _, build in sorted(found, key=lambda pair: pair[0]))
+    return [build for build in ordered if build.description.architecture == processor.of_nodes()]
 
 
 def _is_current(one: Loaded) -> bool:
@@ -79,9 +79,9 @@ def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
     """Return the loaded build of a Kubernetes version. None if there is none, or if Docker no longer has it."""
     from kubedrill.images import store
 
-    for one in builds():
-        if source in ("auto", one.description.source) and is_wanted(wanted, one.description.kubernetes):
-            built = one.built()
+    for build in builds():
+        if source in ("auto", build.description.source) and is_wanted(wanted, build.description.kubernetes):
+            built = build.built()
             if store.is_finished(engine, built.store.volume, built.node_image):
                 return built
     return None
@@ -94,7 +94,7 @@ def is_wanted(wanted: str, version: str) -> bool:
 
 def programs_of(component: str) -> Path | None:
     """Return the directory with a component's programs for nodes. None if no loaded build brought them."""
-    return next((one.directory / component for one in builds() if component in one.description.programs), None)
+    return next((build.directory / component for build in builds() if component in build.description.programs), None)
 
 
 def program(component: str, say: Callable[[str], None], *, here: bool = False) -> Path:
@@ -114,9 +114,13 @@ def program(component: str, say: Callable[[str], None], *, here: bool = False) -
 
 def needed_by(in_use: Collection[str]) -> list[str]:
     """Return the directories of the loaded builds whose stores have one of these content addresses."""
-    return [one.directory.name for one in builds() if one.built().store.volume.rpartition("-")[2] in in_use]
+    return [build.directory.name for build in builds() if build.built().store.volume.rpartition("-")[2] in in_use]
 
 
 def names() -> list[str]:
     """Return the names of everything that belongs to the loaded builds. Each name contains a content address."""
-    return [name for one in builds() for name in (one.directory.name, one.built().node_image, one.built().store.volume)]
+    return [
+        name
+        for build in builds()
+        for name in (build.directory.name, build.built().node_image, build.built().store.volume)
+    ]

@@ -142,7 +142,7 @@ def _named_here(description: Description, sums: Mapping[str, str], name: str) ->
 
 def _unpack_store(engine: Engine, built: Built, packed: Path) -> None:
     volume, build = built.store.volume, uuid.uuid4().hex
-    if any(one["Name"] == volume and store.LABEL not in (one["Labels"] or {}) for one in engine.volumes()):
+    if any(item["Name"] == volume and store.LABEL not in (item["Labels"] or {}) for item in engine.volumes()):
         raise KubedrillError(
             f"Docker has a volume {volume} that is not an image store",
             todo=[f"see it: docker volume inspect {volume}", "remove it if you do not need it, and load again"],

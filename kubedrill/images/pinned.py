@@ -35,4 +35,7 @@ _parse = functools.cache(tomllib.loads)
 def of(origin: str) -> dict[str, Pin]:
     """Return the pins of an origin, by name."""
     table: dict[str, Any] = _parse((paths.repository() / "images" / "pinned.toml").read_text())[origin]
-    return {name: Pin(one["version"], one.get(processor.of_nodes(), one.get("all", {}))) for name, one in table.items()}
+    return {
+        name: Pin(entry["version"], entry.get(processor.of_nodes(), entry.get("all", {})))
+        for name, entry in table.items()
+    }

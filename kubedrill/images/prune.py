@@ -85,7 +85,10 @@ def in_use(engine: Engine, vms: Path) -> frozenset[str]:
     Args:
         vms: the folder with kubedrill's files about clusters of VMs.
     """
-    texts = [f"{one['Image']} {[mount.get('Name', '') for mount in one['Mounts']]}" for one in engine.containers()]
+    texts = [
+        f"{container['Image']} {[mount.get('Name', '') for mount in container['Mounts']]}"
+        for container in engine.containers()
+    ]
     # A checkpoint's index says what its nodes are made of. The nodes themselves may be gone.
     texts += [str(volume["Labels"]) for volume in engine.volumes(CHECKPOINT)]
     texts += [file.read_text() for file in vms.glob("*/*.json")]

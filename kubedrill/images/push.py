@@ -76,7 +76,7 @@ def name_of(archive: Path) -> Reference:
             names = [tag for image in listed or () for tag in image["RepoTags"] or ()]
             if listed is None:
                 index = _read(tar, "index.json") or {"manifests": []}
-                notes = [one.get("annotations") or {} for one in index["manifests"]]
+                notes = [manifest.get("annotations") or {} for manifest in index["manifests"]]
                 kinds = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
                 names = [next((note[kind] for kind in kinds if note.get(kind)), "") for note in notes]
     except (tarfile.TarError, OSError, EOFError, ValueError, LookupError, TypeError, AttributeError) as error:

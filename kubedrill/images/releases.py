@@ -102,7 +102,7 @@ def has_next(kubernetes: str) -> bool:
 def newest(wanted: str, releases: Collection[str]) -> str | None:
     """Return the newest of some exact versions that is the wanted one."""
     wanted = versions.FIXED.get(wanted, wanted)
-    return _last(one for one in releases if versions.covers(wanted, one))
+    return _last(release for release in releases if versions.covers(wanted, release))
 
 
 def _last(releases: Iterable[str]) -> str | None:

@@ -97,7 +97,9 @@ def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
     origins = {parts.BASE: DISTRIBUTION, parts.RUNC: DISTRIBUTION}
     origins |= dict.fromkeys((parts.CONTAINERD, parts.CRI_TOOLS, parts.CNI), COMPILED)
     kept = (part for part in listed if part.name != parts.PROXY)
-    return tuple(_part(one.name, origins[one.name], "", suite) if one.name in origins else one for one in kept)
+    return tuple(
+        _part(origin.name, origins[origin.name], "", suite) if origin.name in origins else origin for origin in kept
+    )
 
 
 def component(part: Part) -> str:

@@ -266,7 +266,7 @@ def _build(place: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins
     for source, target in (
         (images / "files", ""),
         (images / "box", ""),
-        *((one, "usr/local/bin") for one in programs),
+        *((program, "usr/local/bin") for program in programs),
         (plugins, "opt/cni/bin"),
     ):
         (root / target).mkdir(parents=True, exist_ok=True)

@@ -151,7 +151,7 @@ def output(program: Path, *arguments: str) -> str:
     if processor.is_the_same():
         return shell.run([str(program), *arguments]).stdout
     engine = Engine()
-    tags = [tag for one in engine.images() for tag in one.get("RepoTags") or ()]
+    tags = [tag for image in engine.images() for tag in image.get("RepoTags") or ()]
     result, _ = engine.run_once(
         next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "") or image(engine, lambda _: None),
         [f"/{program.name}", *arguments],

@@ -40,7 +40,7 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
         NotFound: the cluster has no such node or no nodes at all, or the node is the load balancer.
     """
     nodes = [cluster.node(node)] if node else list(cluster.nodes)
-    looked_at = [one for one in nodes if one.role != "load-balancer"]
+    looked_at = [node for node in nodes if node.role != "load-balancer"]
     if not looked_at:
         if not nodes:
             raise NotFound("the cluster has no nodes", todo=[f"create them: invoke up --name {cluster.spec.name}"])
@@ -48,13 +48,13 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
             f"no component of Kubernetes runs on {nodes[0].name}",
             todo=[f"see the other nodes: invoke components --name {cluster.spec.name}"],
         )
-    facts, api = gather.gather(looked_at, [one for one in cluster.nodes if one.role == "control-plane"])
-    looked_for = kinds(external=any(one.role == "etcd" for one in cluster.nodes))
+    facts, api = gather.gather(looked_at, [node for node in cluster.nodes if node.role == "control-plane"])
+    looked_for = kinds(external=any(node.role == "etcd" for node in cluster.nodes))
     found = [
-        describe.component(each, one, api)
-        for one in facts
+        describe.component(each, node_facts, api)
+        for node_facts in facts
         for kind in looked_for
-        for each in find.on_node(kind, one, api)
+        for each in find.on_node(kind, node_facts, api)
     ]
     if node:
         return tuple(found)

@@ -41,11 +41,11 @@ def _node(node: Node) -> NodeFacts:
 
 def _api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFacts:
     silent = "no control plane is running"
-    for one in control_planes:
+    for plane in control_planes:
         try:
-            if one.state() != "running":
+            if plane.state() != "running":
                 continue
-            sections = _run(one, "api.sh", *(f"{node.name}={node.address}" for node in nodes))
+            sections = _run(plane, "api.sh", *(f"{node.name}={node.address}" for node in nodes))
         except KubedrillError as error:
             silent = _words(error)
             continue

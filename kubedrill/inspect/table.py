@@ -35,8 +35,8 @@ def blocks(components: Sequence[Component], *, detailed: bool, explained: bool) 
     if not detailed:
         yield from overview(components)
         return
-    for one in components:
-        yield from details(one, explained=explained)
+    for component in components:
+        yield from details(component, explained=explained)
 
 
 def as_data(one: Component, *, explained: bool) -> dict[str, Any]:
@@ -49,15 +49,15 @@ def as_data(one: Component, *, explained: bool) -> dict[str, Any]:
 
 def overview(components: Sequence[Component]) -> Iterator[Block]:
     """Yield a block for each node, with a line for each of its components."""
-    for node, found in groupby(components, key=lambda one: one.node):
+    for node, found in groupby(components, key=lambda component: component.node):
         each = list(found)
-        if all(one.state == "unknown" for one in each):
-            names = ", ".join(one.name for one in each)
+        if all(component.state == "unknown" for component in each):
+            names = ", ".join(component.name for component in each)
             yield Block(node, lines=(f"{each[0].why}; state unknown: {names}",))
         else:
             # Reasons are too long for a column, so they are printed below the table.
-            reasons = tuple(f"  {one.name}: {one.why}" for one in each if one.healthy is False)
-            yield Block(node, COLUMNS, tuple(_line(one) for one in each), reasons)
+            reasons = tuple(f"  {component.name}: {component.why}" for component in each if component.healthy is False)
+            yield Block(node, COLUMNS, tuple(_line(component) for component in each), reasons)
 
 
 def details(one: Component, *, explained: bool) -> Iterator[Block]:

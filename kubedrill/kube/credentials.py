@@ -173,7 +173,7 @@ class Credentials:
         self._loaded, self._due = time.time(), self._term.due
         if "tls" in self.__dict__ and self.tls is not None:
             self._present_certificate(self.tls)
-        token = next((one["value"] for one in self._settings.auth_settings().values()), "")
+        token = next((setting["value"] for setting in self._settings.auth_settings().values()), "")
         self._headers = {**({"Authorization": token} if token else {}), **acting}
 
 
@@ -304,4 +304,4 @@ def _entry(config: dict[str, Any], kind: str) -> dict[str, Any]:
 
 
 def _named(config: dict[str, Any], key: str, kind: str, name: str) -> dict[str, Any]:
-    return next(one[kind] or {} for one in config[key] if one["name"] == name)
+    return next(entry[kind] or {} for entry in config[key] if entry["name"] == name)

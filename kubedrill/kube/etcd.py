@@ -217,7 +217,7 @@ def healthy(cluster: Computers) -> list[str]:
     Raises:
         NotFound: no node with a member is running.
     """
-    node = next((one for one in etcd_nodes(cluster.nodes) if one.state() == "running"), None)
+    node = next((node for node in etcd_nodes(cluster.nodes) if node.state() == "running"), None)
     if node is None:
         raise NotFound("no node with an etcd member is running", todo=["see the nodes: invoke status"])
     # etcdctl exits with 1 as soon as one member is unhealthy; its output tells which.

@@ -237,7 +237,7 @@ def _earlier(root: MappingNode, name: str, current: str) -> list[str]:
     """
     known = _names(root, "contexts")
     found = dict.fromkeys([current, *_remembered(root, current), *_remembered(root, name)])
-    return [one for one in found if one not in ("", name) and (one in known or not one.startswith(PREFIX))]
+    return [entry for entry in found if entry not in ("", name) and (entry in known or not entry.startswith(PREFIX))]
 
 
 def _remembered(root: MappingNode, name: str) -> list[str]:
@@ -245,7 +245,7 @@ def _remembered(root: MappingNode, name: str) -> list[str]:
     for item in kubeconfig_yaml.items(entry(root, "contexts", name), "extensions"):
         if kubeconfig_yaml.name_of(item) == _EXTENSION:
             content = kubeconfig_yaml.get(item, "extension")
-            return [kubeconfig_yaml.scalar(one) or "" for one in kubeconfig_yaml.items(content, "previous")]
+            return [kubeconfig_yaml.scalar(entry) or "" for entry in kubeconfig_yaml.items(content, "previous")]
     return []
 
 
@@ -272,7 +272,7 @@ def _entries_from(
     if namespace:
         kubeconfig_yaml.put(ours, "namespace", kubeconfig_yaml.text(namespace))
     if earlier:
-        previous = kubeconfig_yaml.sequence([kubeconfig_yaml.text(one) for one in earlier])
+        previous = kubeconfig_yaml.sequence([kubeconfig_yaml.text(entry) for entry in earlier])
         extension = kubeconfig_yaml.mapping(
             extension=kubeconfig_yaml.mapping(previous=previous), name=kubeconfig_yaml.text(_EXTENSION)
         )

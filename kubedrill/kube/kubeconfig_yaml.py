@@ -79,7 +79,7 @@ def get(node: Node | None, key: str) -> Node | None:
     if not isinstance(node, MappingNode):
         return None
     merged = [value for name, value in node.value if scalar(name) == "<<"]
-    below = [each for one in merged for each in (one.value if isinstance(one, SequenceNode) else [one])]
+    below = [each for mapping in merged for each in (mapping.value if isinstance(mapping, SequenceNode) else [mapping])]
     own = (value for name, value in node.value if scalar(name) == key)
     return next(own, next(filter(None, (get(each, key) for each in below)), None))
 

@@ -34,12 +34,14 @@ class Announced(NamedTuple):
 def announced(api: Kube, namespace: str, service: str) -> Announced:
     """Return the address of a Service, and the node that announces it."""
     services = api.items(f"/api/v1/namespaces/{namespace}/services", fieldSelector=f"metadata.name={service}")
-    given = [one["ip"] for found in services for one in found["status"].get("loadBalancer", {}).get("ingress", [])]
+    given = [
+        ingress["ip"] for found in services for ingress in found["status"].get("loadBalancer", {}).get("ingress", [])
+    ]
     told = api.items(
         f"/apis/metallb.io/v1beta1/namespaces/{NAMESPACE}/servicel2statuses",
         labelSelector=f"metallb.io/service-namespace={namespace},metallb.io/service-name={service}",
     )
-    nodes = [one["metadata"]["labels"]["metallb.io/node"] for one in told]
+    nodes = [address["metadata"]["labels"]["metallb.io/node"] for address in told]
     return Announced(given[0], nodes[0]) if given and len(nodes) == 1 else Announced()
 
 
@@ -64,13 +66,13 @@ def metallb_manifest(published: str, image: str) -> str:
         published: the MetalLB project's own manifest, config/manifests/metallb-native.yaml.
         image: an image with the programs /controller and /speaker. Empty: the manifest's own images.
     """
-    documents: list[dict[str, Any]] = [one for one in yaml.safe_load_all(published) if one]
-    wanted = [one for one in documents if one["metadata"]["name"] not in _WEBHOOK]
-    for one in wanted:
-        if one["kind"] == "CustomResourceDefinition":
-            one["spec"].pop("conversion", None)  # a webhook, too
-        if one["kind"] in ("Deployment", "DaemonSet"):
-            _adjust(one["spec"]["template"], image)
+    documents: list[dict[str, Any]] = [document for document in yaml.safe_load_all(published) if document]
+    wanted = [document for document in documents if document["metadata"]["name"] not in _WEBHOOK]
+    for service in wanted:
+        if service["kind"] == "CustomResourceDefinition":
+            service["spec"].pop("conversion", None)  # a webhook, too
+        if service["kind"] in ("Deployment", "DaemonSet"):
+            _adjust(service["spec"]["template"], image)
     return to_yaml(wanted)
 
 

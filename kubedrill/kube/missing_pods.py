@@ -125,7 +125,9 @@ class MissingPods:
     def _said(self, pod: PodSnapshot, reasons: Collection[str]) -> str:
         """Return the newest Event of a pod with one of these reasons; '' if there is none."""
         found = [
-            one for one in self._events(pod.namespace) if one.subject == f"Pod {pod.name}" and one.reason in reasons
+            event
+            for event in self._events(pod.namespace)
+            if event.subject == f"Pod {pod.name}" and event.reason in reasons
         ]
         return f"{found[-1].reason}: {found[-1].message}" if found else ""
 
@@ -140,7 +142,7 @@ class MissingPods:
         """Return the taints that may keep a pod away, if the user may see them. The scheduler does not name them."""
         with contextlib.suppress(ApiUnavailable):
             nodes = self.api.nodes() if "taint" in pod.why else ()
-            if taints := sorted({one for node in nodes for one in node.taints if not one.startswith(_USUAL)}):
+            if taints := sorted({taint for node in nodes for taint in node.taints if not taint.startswith(_USUAL)}):
                 return f" (taints: {', '.join(taints)})"
         return ""
 

@@ -130,16 +130,16 @@ def free_subnet_within(
     occupied = [*taken, *(route for route in routes if route.prefixlen >= _WIDEST)]
     # Two subnets that overlap are one inside the other.
     shared = [
-        max(private, one, key=lambda each: each.prefixlen)
+        max(private, network, key=lambda each: each.prefixlen)
         for private in (POOL, *_RESERVES)
-        for one in allowed
-        if private.overlaps(one)
+        for network in allowed
+        if private.overlaps(network)
     ]
     return _last_free(24, occupied, shared)
 
 
 def _free(candidates: Iterable[IPv4Network], taken: Sequence[IPv4Network]) -> Iterator[IPv4Network]:
-    return (one for one in candidates if not any(one.overlaps(other) for other in taken))
+    return (candidate for candidate in candidates if not any(candidate.overlaps(other) for other in taken))
 
 
 def _last_free(

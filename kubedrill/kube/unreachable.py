@@ -51,7 +51,7 @@ def target(port: Object, pod: Object) -> int | None:
     wanted = port.get("targetPort", port["port"])
     if isinstance(wanted, int):
         return wanted
-    return next((int(one["containerPort"]) for one in _ports(pod) if one.get("name") == wanted), None)
+    return next((int(port["containerPort"]) for port in _ports(pod) if port.get("name") == wanted), None)
 
 
 def wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
@@ -60,7 +60,7 @@ def wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
     Args:
         refused: whether connections are refused. A process may listen on a port that its pod does not declare.
     """
-    number, declared = target(port, pod), [int(one["containerPort"]) for one in _ports(pod)]
+    number, declared = target(port, pod), [int(port["containerPort"]) for port in _ports(pod)]
     if (protocol := port.get("protocol", "TCP")) != "TCP":
         return f"its port {port['port']} is for {protocol}, and probes use TCP"
     if number is None:

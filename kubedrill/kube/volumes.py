@@ -68,13 +68,15 @@ class Volume:
     def nodes(self, known: Mapping[str, Labels]) -> list[str]:
         """Return the nodes that can use the volume. `known` has the labels of all nodes, by name."""
         terms = self.terms
-        return [name for name, labels in known.items() if not terms or any(_fits(one, name, labels) for one in terms)]
+        return [name for name, labels in known.items() if not terms or any(_fits(term, name, labels) for term in terms)]
 
     def used_by(self, pod: Item) -> bool:
         """Return whether a pod mounts the volume's claim."""
-        claims = [one.get("persistentVolumeClaim", {}).get("claimName") for one in pod["spec"].get("volumes", [])]
+        claims = [volume.get("persistentVolumeClaim", {}).get("claimName") for volume in pod["spec"].get("volumes", [])]
         own = [
-            f"{pod['metadata']['name']}-{one['name']}" for one in pod["spec"].get("volumes", []) if "ephemeral" in one
+            f"{pod['metadata']['name']}-{volume['name']}"
+            for volume in pod["spec"].get("volumes", [])
+            if "ephemeral" in volume
         ]
         namespace, _, name = self.claim.partition("/")
         return self.phase == "Bound" and pod["metadata"]["namespace"] == namespace and name in (*claims, *own)
@@ -97,5 +99,5 @@ def is_below(path: str, directory: str) -> bool:
 
 
 def _fits(term: Item, name: str, labels: Labels) -> bool:
-    by_label = all(match_expression(one, labels) for one in term.get("matchExpressions", []))
-    return by_label and all(match_expression(one, {"metadata.name": name}) for one in term.get("matchFields", []))
+    by_label = all(match_expression(expression, labels) for expression in term.get("matchExpressions", []))
+    return by_label and all(match_expression(field, {"metadata.name": name}) for field in term.get("matchFields", []))

@@ -109,8 +109,8 @@ class Table(_Strict):
     def times(self, cell: Cell) -> float:
         """Return the factor by which estimates are multiplied for a cluster."""
         longer = self.minutes.margin
-        for one in self.slower:
-            longer *= one.times if matches(one.where, cell) else 1
+        for rule in self.slower:
+            longer *= rule.times if matches(rule.where, cell) else 1
         return longer
 
 
@@ -148,7 +148,7 @@ def _problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
                 yield f"{what}: there is no axis '{key}'{nearest(key, list(table.axes))}"
             elif value not in table.axes[key]:
                 yield f"{what}: {key} cannot be {value!r}, only {', '.join(map(repr, table.axes[key]))}"
-    named = [(name, "except") for one in table.exceptions for name in (*one.drills, *one.spare)]
+    named = [(name, "except") for exception in table.exceptions for name in (*exception.drills, *exception.spare)]
     named += [(name, "night.always") for rule in table.night.always for name in rule.drills]
     for name, what in [
         *named,
@@ -165,4 +165,4 @@ def _problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
 def _explained(error: tomllib.TOMLDecodeError | ValidationError) -> list[str]:
     if isinstance(error, tomllib.TOMLDecodeError):
         return [str(error)]
-    return [f"{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors()]
+    return [f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()]

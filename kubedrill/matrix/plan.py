@@ -136,7 +136,7 @@ def from_data(data: Any) -> tuple[Job, ...]:
             Job(
                 str(job["name"]),
                 {"provider": str(job["provider"])},
-                tuple(Group(dict(one["settings"]), tuple(map(str, one["drills"]))) for one in job["groups"]),
+                tuple(Group(dict(group["settings"]), tuple(map(str, group["drills"]))) for group in job["groups"]),
                 float(job["minutes"]),
             )
             for job in data["jobs"]
@@ -156,7 +156,7 @@ def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
     """
     parts: list[list[Job]] = [[] for _ in range(of)]
     for job in sorted(jobs, key=lambda job: (-job.minutes, job.name)):
-        min(parts, key=lambda part: sum(one.minutes for one in part)).append(job)
+        min(parts, key=lambda part: sum(group.minutes for group in part)).append(job)
     mine = {job.name for job in parts[part - 1]}
     return tuple(job for job in jobs if job.name in mine)
 
@@ -186,9 +186,9 @@ def _why_not(table: Table, drill: Scenario, cell: Cell) -> str:
     against = drill.conflicts(cell)
     if against:
         return "; ".join(against)
-    for one in table.exceptions:
-        if one.holds(drill.name, drill.needs, cell):
-            return one.why
+    for exception in table.exceptions:
+        if exception.holds(drill.name, drill.needs, cell):
+            return exception.why
     try:
         drill.within(cell).spec("matrix")
     except InvalidSpec as error:
@@ -226,13 +226,13 @@ def _jobs(table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]) -> l
             # The cluster with the most hollow nodes comes last, so that what is left of it disturbs no other.
             tuple(
                 sorted(
-                    (Group(settings[key], tuple(sorted(names))) for key, names in one.clusters.items()),
+                    (Group(settings[key], tuple(sorted(names))) for key, names in item.clusters.items()),
                     key=lambda group: int(group.settings.get("hollow", 0)),
                 )
             ),
-            round(one.minutes, 1),
+            round(item.minutes, 1),
         )
-        for number, one in enumerate(bins, 1)
+        for number, item in enumerate(bins, 1)
     ]
 
 

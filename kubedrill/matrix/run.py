@@ -22,7 +22,7 @@ Outcome = Literal["passed", "failed", "inconclusive"]
 # Exit statuses of interrupted commands: those of kubedrill after these signals or a closed pipe, and those of programs
 # that do not handle them. pytest's status 2 is not included: it means Ctrl-C, but also that a file of drills cannot be
 # imported.
-ENDED = tuple(of for one in (*endings.SIGNALS, signal.SIGPIPE) for of in (128 + one, -one))
+ENDED = tuple(of for number in (*endings.SIGNALS, signal.SIGPIPE) for of in (128 + number, -number))
 
 
 @dataclass(frozen=True)
@@ -46,7 +46,7 @@ def run(jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.a
             return results + _left(jobs, results)
         if ending.status:
             # These drills count as failed, not as inconclusive. Otherwise nobody would notice drills that never run.
-            results += [Result(job.name, one, "failed", 0, "invoke setup failed") for one in job.drills]
+            results += [Result(job.name, drill, "failed", 0, "invoke setup failed") for drill in job.drills]
             continue
         for group in job.groups:
             ending, found = _group(job, group, attended)
@@ -96,8 +96,8 @@ def read(job: str, drills: Sequence[str], junit: Path, ending: Ending) -> list[R
 
 def _left(jobs: Sequence[Job], results: Sequence[Result]) -> list[Result]:
     """Return a result for each drill that did not run because of the interruption."""
-    done = {(one.job, one.drill) for one in results}
-    left = [(one.name, drill) for one in jobs for drill in one.drills if (one.name, drill) not in done]
+    done = {(result.job, result.drill) for result in results}
+    left = [(job.name, drill) for job in jobs for drill in job.drills if (job.name, drill) not in done]
     return [Result(name, drill, "inconclusive", 0, "interrupted") for name, drill in left]
 
 
@@ -127,7 +127,7 @@ def _outcome(case: ElementTree.Element) -> Outcome:
     told = _properties(case)
     if told.get("verdict") == "inconclusive" and told.get("cause") != "other":
         return "inconclusive"
-    tags = {one.tag for one in case}
+    tags = {child.tag for child in case}
     if tags & {"failure", "error"}:
         return "failed"
     return "inconclusive" if "skipped" in tags else "passed"
@@ -135,7 +135,7 @@ def _outcome(case: ElementTree.Element) -> Outcome:
 
 def _reason(case: ElementTree.Element) -> str:
     """Return why a drill did not pass: the drill's own reason, or the exception of a crash without traceback."""
-    problem = next((one for one in case if one.tag in ("failure", "error", "skipped")), None)
+    problem = next((child for child in case if child.tag in ("failure", "error", "skipped")), None)
     if problem is None:
         return ""
     text = _properties(case).get("reason") or problem.get("message") or problem.text or ""
@@ -144,4 +144,4 @@ def _reason(case: ElementTree.Element) -> str:
 
 def _properties(case: ElementTree.Element) -> dict[str, str]:
     """Return what the pytest plugin recorded of a drill as data."""
-    return {one.get("name", ""): one.get("value", "") for one in case.iter("property")}
+    return {entry.get("name", ""): entry.get("value", "") for entry in case.iter("property")}

@@ -115,7 +115,7 @@ def arguments(lanes: Sequence[PodLane], timeout: float) -> list[str]:
 
 def secret(lanes: Sequence[PodLane]) -> dict[str, Any] | None:
     """Return the Secret with the targets of confidential lanes; None if there are none."""
-    data = {one.variable: base64.b64encode(one.target.encode()).decode() for one in lanes if one.confidential}
+    data = {probe.variable: base64.b64encode(probe.target.encode()).decode() for probe in lanes if probe.confidential}
     about = {"name": SECRET, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": about, "data": data} if data else None
 
@@ -300,7 +300,7 @@ def placed(samples: PodSamples, place: Callable[[float], float]) -> PodSamples:
     return replace(
         samples,
         lanes={
-            name: tuple(replace(one, start=place(one.start), end=place(one.end)) for one in lane)
+            name: tuple(replace(sample, start=place(sample.start), end=place(sample.end)) for sample in lane)
             for name, lane in samples.lanes.items()
         },
     )

@@ -31,7 +31,7 @@ class Operations:
     def all(self) -> tuple[Operation, ...]:
         """Return all operations, in the order of their starts."""
         with self._lock:
-            return tuple(sorted(self._all, key=lambda one: one.start))
+            return tuple(sorted(self._all, key=lambda item: item.start))
 
     def read(self, key: str, client: str, start: float, content: Content) -> None:
         """Record a read that was answered just now. A read without an answer says nothing, so it is not recorded.

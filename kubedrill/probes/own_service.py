@@ -124,7 +124,7 @@ class OwnService:
 
 def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
     """Return a service with a number by which its lane differs from those of others."""
-    taken = {one.lane for one in others}
+    taken = {other.lane for other in others}
     while service.lane in taken:
         service = replace(service, number=service.number + 1)
     return service
@@ -222,7 +222,7 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
     """
     parts = _SERVICE.fullmatch(service.text)
     assert parts, service.name
-    ports = {int(one["port"]): one for one in (found or {}).get("spec", {}).get("ports") or ()}
+    ports = {int(port["port"]): port for port in (found or {}).get("spec", {}).get("ports") or ()}
     number = port(service, found)
     if ports and number not in ports:
         raise InvalidSpec(
@@ -338,16 +338,16 @@ def _unanswered(service: OwnService, error: Unanswered) -> KubedrillError:
 def _codes(text: str) -> tuple[tuple[int, int], ...]:
     if not text:
         return ((200, 299),)
-    found = [_CODES.fullmatch(one.strip()) for one in text.split(",")]
+    found = [_CODES.fullmatch(span.strip()) for span in text.split(",")]
     if not all(found):
         raise InvalidSpec(f"'{text}' names no status codes", todo=["write --good 200-299,401"])
-    return tuple((int(one[1]), int(one[2] or one[1])) for one in found if one)
+    return tuple((int(span[1]), int(span[2] or span[1])) for span in found if span)
 
 
 def _headers(texts: Iterable[str]) -> tuple[tuple[str, str], ...]:
     found = [_HEADER.fullmatch(text) for text in texts]
     if not all(found):  # the text may hold a secret
         raise InvalidSpec("a header is not valid", todo=["write --header 'NAME: VALUE'"])
-    if any(one[1].lower() == "host" for one in found if one):
+    if any(span[1].lower() == "host" for span in found if span):
         raise InvalidSpec("the header Host has a flag of its own", todo=["write --host NAME"])
-    return tuple((one[1], one[2]) for one in found if one)
+    return tuple((span[1], span[2]) for span in found if span)

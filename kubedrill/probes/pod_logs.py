@@ -107,7 +107,7 @@ class PodLogs:
     def _note(self, lines: Sequence[str]) -> None:
         for name, samples in in_pod.parse(lines, 0).lanes.items():
             last, good = self._newest.get(name, (0.0, samples[0].start))
-            ends = [one.end for one in samples if one.outcome == "ok"]
+            ends = [sample.end for sample in samples if sample.outcome == "ok"]
             self._newest[name] = max(last, samples[-1].end), max(good, *ends) if ends else good
 
     def _take(self, log: _Log, pod: str) -> None:

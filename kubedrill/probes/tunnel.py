@@ -93,7 +93,7 @@ def _addresses(host: str, deadline: float) -> list[str]:
     # getaddrinfo has no timeout of its own.
     asked = _resolver.submit(socket.getaddrinfo, host, None, type=socket.SOCK_STREAM)
     try:
-        found = [str(one[4][0]) for one in asked.result(left(deadline) / 2 if known else left(deadline))]
+        found = [str(answer[4][0]) for answer in asked.result(left(deadline) / 2 if known else left(deadline))]
     except OSError:  # TimeoutError is an OSError
         if not known:
             raise

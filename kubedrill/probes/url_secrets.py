@@ -45,8 +45,8 @@ def secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
     for _, value in headers:
         # The last word is the token of 'Bearer TOKEN'.
         found |= {value, *value.split()[-1:]}
-    forms = {form for one in found for form in (one, unquote(one), quote(one), json.dumps(one)[1:-1])}
-    return {one for one in forms if len(one) >= _SHORTEST and one not in public}
+    forms = {form for secret in found for form in (secret, unquote(secret), quote(secret), json.dumps(secret)[1:-1])}
+    return {form for form in forms if len(form) >= _SHORTEST and form not in public}
 
 
 def of_body(body: str) -> set[str]:

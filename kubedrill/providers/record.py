@@ -74,7 +74,7 @@ class ClusterRecord:
 
     def ended(self, task: Task) -> ClusterRecord:
         """Return the record without an interrupted task."""
-        return replace(self, unfinished={one: what for one, what in self.unfinished.items() if one != task})
+        return replace(self, unfinished={detail: what for detail, what in self.unfinished.items() if detail != task})
 
     def strings(self) -> dict[str, str]:
         """Return the strings that are stored."""

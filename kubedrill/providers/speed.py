@@ -45,7 +45,7 @@ def measure(node: Node) -> float:
     """
     # The faster of two runs counts, because a node is busy with other things right after its boot.
     said = [node.run(["sh", "-c", WORK], timeout=300, show=False).stdout.strip() for _ in range(2)]
-    if not all(one.isdecimal() for one in said):
+    if not all(line.isdecimal() for line in said):
         raise KubedrillError(f"the speed of {node.name} cannot be measured", evidence=said)
     return factor(min(map(int, said)) / 1000)
 

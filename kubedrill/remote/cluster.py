@@ -98,7 +98,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
         seen = Kube(login.kubeconfig, timeout=_SECONDS).nodes()
     except ApiUnavailable:
         seen = ()
-    nodes = [ForeignNode(one.name, "control-plane" if one.control_plane else "worker", one.address) for one in seen]
+    nodes = [ForeignNode(node.name, "control-plane" if node.control_plane else "worker", node.address) for node in seen]
     planes = sum(node.role == "control-plane" for node in nodes)
     spec = ForeignSpec.model_construct(
         name=short_name(login), control_planes=planes, workers=len(nodes) - planes, exact=version
@@ -151,7 +151,7 @@ def recall(name: str) -> tuple[Login, str, str] | None:
             evidence=[f"{file}: {error}"],
             todo=["run a drill there again, which writes it anew: invoke scenario hello --context NAME"],
         ) from error
-    return Login.among(context, [Path(one) for one in files]), image, secret
+    return Login.among(context, [Path(file) for file in files]), image, secret
 
 
 def _contexts() -> Path:

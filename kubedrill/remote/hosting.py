@@ -93,7 +93,7 @@ def _about(spec: ClusterSpec, nodes: Sequence[Object]) -> list[Finding]:
     if not able:
         return [Finding("hosts", f"{names}: no node takes privileged pods", "fail", "use another cluster")]
     needed, room = objects.requests(spec), [objects.allocatable(node) for node in able]
-    cores, memory = (sum(one[index] for one in room) for index in (0, 1))
+    cores, memory = (sum(amount[index] for amount in room) for index in (0, 1))
     fits = needed[0] <= cores and needed[1] <= memory
     return [
         Finding("hosts", f"{names}; {several(len(able), 'node')} take pods", "ok"),

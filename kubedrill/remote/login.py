@@ -62,8 +62,8 @@ class Login:
     @classmethod
     def among(cls, context: str, listed: Sequence[Path]) -> Login:
         """Return the login of a context in one of several files. See `of`."""
-        files = tuple(one.absolute() for one in listed)
-        roots = [(one.parent, kubeconfig_files.load(one)) for one in files]
+        files = tuple(entry.absolute() for entry in listed)
+        roots = [(file.parent, kubeconfig_files.load(file)) for file in files]
         name = context or kubeconfig.current_context(files)
         _, chosen = _find(roots, "contexts", name)
         if chosen is None:
@@ -105,7 +105,7 @@ class Login:
 
     def _has_plugin(self) -> bool:
         users = yaml.safe_load(self.kubeconfig).get("users") or []
-        return any((one.get("user") or {}).get("exec") for one in users)
+        return any((user.get("user") or {}).get("exec") for user in users)
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
         """Run kubectl on this computer, with the user's own kubeconfigs.
@@ -164,7 +164,7 @@ def _strings(node: Node) -> Node:
     if isinstance(node, ScalarNode):
         return node if node.tag == _NULL else kubeconfig_yaml.text(node.value)
     if isinstance(node, SequenceNode):
-        return kubeconfig_yaml.sequence([_strings(one) for one in node.value])
+        return kubeconfig_yaml.sequence([_strings(child) for child in node.value])
     return MappingNode(
         node.tag,
         [(key, value if kubeconfig_yaml.scalar(key) in _NO_STRINGS else _strings(value)) for key, value in node.value],

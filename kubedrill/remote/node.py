@@ -157,7 +157,7 @@ class RemoteComputers:
         if found is None:
             raise NotFound(
                 f"there is no node '{name}'",
-                evidence=[f"nodes: {', '.join(one.name for one in self.nodes)}"],
+                evidence=[f"nodes: {', '.join(node.name for node in self.nodes)}"],
                 todo=["see: kubectl get nodes"],
             )
         return found

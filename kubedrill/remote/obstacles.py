@@ -81,12 +81,12 @@ def _of_dns(kubectl: Kubectl) -> str:
     if len(servers) < 2:
         return "CoreDNS has a single pod, and names would fail without it"
     for pod in pods:
-        if any(_TARGET.search(" ".join(_command(one))) for one in pod["spec"].get("containers", [])):
+        if any(_TARGET.search(" ".join(_command(container))) for container in pod["spec"].get("containers", [])):
             return f"the autoscaler {pod['metadata']['name']} sets the number of CoreDNS's pods"
     # Few users may list these. Then nobody knows.
     said = kubectl("get", "horizontalpodautoscalers", *where, check=False)
     scalers: list[Object] = json.loads(said.stdout)["items"] if said.status == 0 and said.stdout else []
-    if any(one["spec"]["scaleTargetRef"]["name"] == _DEPLOYMENT for one in scalers):
+    if any(scaler["spec"]["scaleTargetRef"]["name"] == _DEPLOYMENT for scaler in scalers):
         return "a HorizontalPodAutoscaler sets the number of CoreDNS's pods"
     return ""
 

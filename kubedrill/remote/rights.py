@@ -241,7 +241,7 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
         kind = "Group" if user.startswith(_GROUP) else "User"
         subject = {"kind": kind, "apiGroup": "rbac.authorization.k8s.io", "name": user.removeprefix(_GROUP)}
     spaces = dict.fromkeys([*own, account[1]] if account else own)
-    objects = [one for name in spaces for one in own_objects(name)]
+    objects = [item for name in spaces for item in own_objects(name)]
     if account:
         about = {"namespace": account[1], "name": account[2]}
         objects.append({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": about})

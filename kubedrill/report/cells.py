@@ -33,10 +33,10 @@ class CellTable:
     @classmethod
     def of(cls, cells: Sequence[Cell]) -> CellTable:
         """Arrange cells in the order of their first mention; checks, which name no Service, come last."""
-        found = {(one.service, one.event): one for one in cells}
+        found = {(cell.service, cell.event): cell for cell in cells}
         checks = {cell.service for cell in cells if cell.kind == cell_sentences.CHECK}
-        events = list(dict.fromkeys(one.event for one in cells))
-        services = sorted(dict.fromkeys(one.service for one in cells), key=checks.__contains__)
+        events = list(dict.fromkeys(cell.event for cell in cells))
+        services = sorted(dict.fromkeys(cell.service for cell in cells), key=checks.__contains__)
         return cls(events, [(name, [found.get((name, event)) for event in events]) for name in services])
 
     def request(self, name: str) -> str:
@@ -168,8 +168,8 @@ def _recovery(cell: Cell) -> list[str]:
 
 def change(run: Run) -> str:
     """Return how many cells the fixes have changed."""
-    after = {(one.service, one.event): one.state for one in run.with_fixes}
-    bad = [(one.service, one.event) for one in run.cells if one.state in ("failed", "known")]
+    after = {(cell.service, cell.event): cell.state for cell in run.with_fixes}
+    bad = [(cell.service, cell.event) for cell in run.cells if cell.state in ("failed", "known")]
     new = [key for key, state in after.items() if state == "failed" and key not in bad]
     if not bad and not new:
         return "with the fixes, no cell fails either"

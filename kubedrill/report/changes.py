@@ -155,15 +155,15 @@ def going_on(found: Sequence[Series]) -> list[Series]:
     """Return the series that have not ended: the last run of their kind measured them, and was not long ago."""
     runs: dict[Key, str] = {}
     machines: dict[str, str] = {}
-    for one in found:
-        last, kind = one.points[-1].at, replace(one.key, figure="")
+    for series in found:
+        last, kind = series.points[-1].at, replace(series.key, figure="")
         runs[kind] = max(runs.get(kind, ""), last)
-        machines[one.key.machine] = max(machines.get(one.key.machine, ""), last)
+        machines[series.key.machine] = max(machines.get(series.key.machine, ""), last)
     return [
-        one
-        for one in found
-        if one.points[-1].at == runs[replace(one.key, figure="")]
-        and _days(machines[one.key.machine]) - _days(one.points[-1].at) <= LATELY
+        series
+        for series in found
+        if series.points[-1].at == runs[replace(series.key, figure="")]
+        and _days(machines[series.key.machine]) - _days(series.points[-1].at) <= LATELY
     ]
 
 
@@ -173,11 +173,11 @@ def _days(at: str) -> datetime:
 
 def changes(records: Iterable[Record]) -> list[Change]:
     """Return all changes beyond the noise, the relatively largest first."""
-    found = [change for one in going_on(series(records)) if (change := change_of(one)) is not None]
-    return sorted(found, key=lambda one: -abs(one.now - one.median) / max(one.median, SECONDS))
+    found = [change for item in going_on(series(records)) if (change := change_of(item)) is not None]
+    return sorted(found, key=lambda series: -abs(series.now - series.median) / max(series.median, SECONDS))
 
 
 def counted(records: Iterable[Record]) -> Counted:
     """Count the newest values, and those that are not judged, by reason."""
     found = going_on(series(records))
-    return Counted(len(found), sum(one.disturbed for one in found), sum(one.short for one in found))
+    return Counted(len(found), sum(series.disturbed for series in found), sum(series.short for series in found))

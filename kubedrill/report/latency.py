@@ -58,11 +58,11 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
 def points(samples: Sequence[Sample], end: float) -> list[tuple[float, float | None]]:
     """Return (seconds of the run, milliseconds) of a line. None stands for failures; empty if all failed."""
     parts: dict[int, list[Sample]] = {}
-    for one in sorted(samples, key=lambda one: one.start):
-        parts.setdefault(int(one.start / end * POINTS), []).append(one)
+    for item in sorted(samples, key=lambda sample: sample.start):
+        parts.setdefault(int(item.start / end * POINTS), []).append(item)
     line: list[tuple[float, float | None]] = []
     for part in parts.values():
-        slowest = max((one.end - one.start for one in part if one.outcome == "ok"), default=None)
+        slowest = max((sample.end - sample.start for sample in part if sample.outcome == "ok"), default=None)
         # A logarithmic axis has no 0.
         line.append((round(part[0].start, 2), None if slowest is None else max(round(1000 * slowest, 1), 0.1)))
     return line if any(took for _, took in line) else []

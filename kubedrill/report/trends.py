@@ -73,7 +73,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
     file.parent.mkdir(parents=True, exist_ok=True)
     html = template("trends.html").render(
         blocks=blocks(records, found),
-        changes=[str(one) for one in found],
+        changes=[str(trend) for trend in found],
         runs=len(records),
         width=WIDTH,
         height=HEIGHT,
@@ -89,11 +89,11 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
 
 def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[Block]:
     """Return the content of the page. For each machine, bring-ups come first, then drills by name."""
-    named = {one.key: one for one in changes}
+    named = {change.key: change for change in changes}
     grouped: dict[tuple[str, str, str], dict[str, list[Series]]] = {}
-    for one in noise.series(records):
-        where = (one.key.machine, one.key.name, one.key.cluster)
-        grouped.setdefault(where, {}).setdefault(one.key.figure, []).append(one)
+    for series in noise.series(records):
+        where = (series.key.machine, series.key.name, series.key.cluster)
+        grouped.setdefault(where, {}).setdefault(series.key.figure, []).append(series)
     order = sorted(grouped, key=lambda where: (where[0], where[1] != "bring-up", where[1], where[2]))
     return [
         Block(
@@ -105,16 +105,19 @@ def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[Bl
 
 
 def _chart(figure: str, series: Sequence[Series], named: Mapping[Key, Change]) -> Chart:
-    moments = [_moment(point) for one in series for point in one.points]
+    moments = [_moment(point) for trend in series for point in trend.points]
     first, last = min(moments), max(moments)
-    top = max(point.value for one in series for point in one.points)
-    ordered = sorted(series, key=lambda one: [int(part) for part in one.key.minor.split(".")])
+    top = max(point.value for trend in series for point in trend.points)
+    ordered = sorted(series, key=lambda trend: [int(part) for part in trend.key.minor.split(".")])
     return Chart(
         figure,
         formatting.seconds(top),
         f"{datetime.fromtimestamp(first, UTC):%Y-%m-%d}",
         f"{datetime.fromtimestamp(last, UTC):%Y-%m-%d}",
-        tuple(_line(one, number % STYLES, first, last, top, named.get(one.key)) for number, one in enumerate(ordered)),
+        tuple(
+            _line(trend, number % STYLES, first, last, top, named.get(trend.key))
+            for number, trend in enumerate(ordered)
+        ),
     )
 
 

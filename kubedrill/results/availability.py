@@ -75,7 +75,7 @@ def figures(
         gaps=gaps(ordered, lane.interval, run_end, min((start for start, _ in faults), default=math.inf)),
         until=run_end,
         interval=lane.interval,
-        first_bad=next((_told(one) for one in ordered if one.outcome != "ok"), ""),
+        first_bad=next((_told(sample) for sample in ordered if sample.outcome != "ok"), ""),
     )
 
 
@@ -100,7 +100,7 @@ def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
         elif sample.detail.endswith((REFUSED, _NO_ADDRESS)):
             moments.append((sample.start, True))
     moments.sort()
-    runs = [[at for at, _ in run] for was_refused, run in groupby(moments, key=lambda one: one[1]) if was_refused]
+    runs = [[at for at, _ in run] for was_refused, run in groupby(moments, key=lambda moment: moment[1]) if was_refused]
     return tuple((run[0], run[-1]) for run in runs)
 
 
@@ -181,7 +181,10 @@ def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: floa
         shortest = watched[waited] - watched[place]
         found.append(Gap(since, start, failed[first].end, end, shortest, silent(since, end), after - first))
     unseen = []
-    for since in [*([began] if began < asked[0] else []), *(one.start for one in ordered if one.outcome == "ok")]:
+    for since in [
+        *([began] if began < asked[0] else []),
+        *(sample.start for sample in ordered if sample.outcome == "ok"),
+    ]:
         end = min(answer_after(since), max(run_end, since))
         if end - since >= SHORTEST_LIMIT and not any(gap.since <= since and end <= gap.end for gap in found):
             unseen.append(Gap(since, end, end, end, 0.0, silent(since, end)))
@@ -421,10 +424,10 @@ def in_part(found: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
         return tuple(found)
     start, end = between
     ours = []
-    for one in found:
-        first, last = max(one.since, start), min(one.end, end)
-        if one.bad and one.start < end and one.begun >= start:
-            ours.append(one)
+    for outage in found:
+        first, last = max(outage.since, start), min(outage.end, end)
+        if outage.bad and outage.start < end and outage.begun >= start:
+            ours.append(outage)
         elif last - first >= SHORTEST_LIMIT:
-            ours.append(Gap(first, last, last, last, 0.0, min(one.silent, last - first)))
+            ours.append(Gap(first, last, last, last, 0.0, min(outage.silent, last - first)))
     return tuple(ours)

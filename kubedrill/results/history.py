@@ -128,11 +128,11 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
     titles = {lane.name: lane.title for lane in run.lanes}
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
     gaps: dict[str, float] = {}
-    for one in run.figures:
+    for figures in run.figures:
         # Each control plane has a lane of its own. Of lanes of the same kind, the longest gap counts.
-        title = _lasting(titles.get(one.lane, one.lane), spec.name)
-        if one.samples and not any(gap.silent > _UNMEASURED for gap in one.gaps):
-            for name, seconds in _of_lane(one):
+        title = _lasting(titles.get(figures.lane, figures.lane), spec.name)
+        if figures.samples and not any(gap.silent > _UNMEASURED for gap in figures.gaps):
+            for name, seconds in _of_lane(figures):
                 gaps[name + title] = max(seconds, gaps.get(name + title, 0.0))
     gaps = {name: seconds for name, seconds in gaps.items() if math.isfinite(seconds)}
     return Record(

@@ -86,19 +86,21 @@ def complete(operations: Sequence[Operation], restored: Restored | None) -> tupl
     """
     if restored is None or not operations:
         return tuple(operations)
-    end = max(max(one.end for one in operations), restored.at)
+    end = max(max(operation.end for operation in operations), restored.at)
     kept: dict[str, Operation] = {}
-    for one in operations:
-        if one.outcome == "ok" and one.revision is not None and one.revision <= restored.revision:
-            newest = kept.get(one.key)
-            if newest is None or newest.revision is None or one.revision > newest.revision:
-                kept[one.key] = one
-    values = {key: one.after if one.kind == "cas" else one.seen for key, one in kept.items()}
+    for operation in operations:
+        if operation.outcome == "ok" and operation.revision is not None and operation.revision <= restored.revision:
+            newest = kept.get(operation.key)
+            if newest is None or newest.revision is None or operation.revision > newest.revision:
+                kept[operation.key] = operation
+    values = {
+        key: operations.after if operations.kind == "cas" else operations.seen for key, operations in kept.items()
+    }
     return (
         *operations,
         *(
             Operation(key, "the restore", "restore", restored.at, end, "ok", after=values.get(key, NOTHING))
-            for key in sorted({one.key for one in operations})
+            for key in sorted({operation.key for operation in operations})
         ),
     )
 
@@ -109,7 +111,7 @@ def document(operations: Sequence[Operation], timeout: float) -> str:
     Args:
         timeout: seconds that the checker may take.
     """
-    return json.dumps({"timeout": timeout, "operations": [_given(one) for one in operations]})
+    return json.dumps({"timeout": timeout, "operations": [_given(operation) for operation in operations]})
 
 
 def _given(one: Operation) -> dict[str, Any]:
@@ -133,7 +135,7 @@ def judgement(answer: Mapping[str, Any], operations: Sequence[Operation], timeou
         operations: the operations that the checker was given, in the same order.
         timeout: seconds that the checker had.
     """
-    judged = Counter((one.kind, one.outcome) for one in operations)
+    judged = Counter((operation.kind, operation.outcome) for operation in operations)
     reads, writes, unknown = judged["read", "ok"], judged["cas", "ok"], judged["cas", "unknown"]
     measured = f"{answer['keys']} objects, {reads} reads, {writes} writes acknowledged, {unknown} of unknown outcome"
     match answer["result"]:
@@ -145,7 +147,7 @@ def judgement(answer: Mapping[str, Any], operations: Sequence[Operation], timeou
 
 
 def _reason(answer: Mapping[str, Any], operations: Sequence[Operation]) -> str:
-    stuck = sorted((operations[number] for number in answer.get("stuck", ())), key=lambda one: one.start)
+    stuck = sorted((operations[number] for number in answer.get("stuck", ())), key=lambda operation: operation.start)
     told = "; ".join(map(_told, stuck[:_TOLD])) + (f"; and {len(stuck) - _TOLD} more" if len(stuck) > _TOLD else "")
     return (
         f"{len(answer.get('order', ()))} operations on {answer['key']} fit into one order, which ends with "
@@ -168,7 +170,7 @@ def _shown(state: str) -> str:
 
 def save(operations: Iterable[Operation], folder: Path) -> None:
     """Write operations to a run's folder, one JSON line each, so that the run can be judged again."""
-    (folder / FILE).write_text("".join(f"{json.dumps(asdict(one))}\n" for one in operations))
+    (folder / FILE).write_text("".join(f"{json.dumps(asdict(operation))}\n" for operation in operations))
 
 
 def load(folder: Path) -> tuple[Operation, ...]:

@@ -53,7 +53,7 @@ def check(
     given = linearizability.complete(operations, restored)
     history = linearizability.document(given, timeout)
     (folder / PICTURE).unlink(missing_ok=True)
-    brought = next((one for one in loaded.builds() if COMPONENT in one.description.programs), None)
+    brought = next((build for build in loaded.builds() if COMPONENT in build.description.programs), None)
     if brought and not processor.is_the_same():
         program = brought.directory / COMPONENT / PROGRAM
         result = _in_container(brought.built().node_image, program, history, folder)

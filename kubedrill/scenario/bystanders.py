@@ -69,8 +69,8 @@ def unreachable_for(pod: Object) -> float:
 def _tolerated(pod: Object, key: str) -> float:
     """Return the seconds for which a pod stays on a node with a NoExecute taint. Its shortest toleration counts."""
     found = [
-        one.get("tolerationSeconds", math.inf)
-        for one in pod["spec"].get("tolerations") or ()
-        if one.get("key", "") in ("", key) and one.get("effect", "") in ("", "NoExecute")
+        toleration.get("tolerationSeconds", math.inf)
+        for toleration in pod["spec"].get("tolerations") or ()
+        if toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
     ]
     return float(min(found, default=0))

@@ -96,8 +96,8 @@ class Caretaker:
             KubedrillError: the user has a namespace with the name of the drill's, or the API does not respond.
         """
         said = lab.kubectl_retrying("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
-        found = [one["metadata"] for one in json.loads(said)["items"]] if said.strip() else []
-        others = [one["name"] for one in found if not manifest.OWNER.items() <= (one.get("labels") or {}).items()]
+        found = [item["metadata"] for item in json.loads(said)["items"]] if said.strip() else []
+        others = [item["name"] for item in found if not manifest.OWNER.items() <= (item.get("labels") or {}).items()]
         if workload.NAMESPACE in others:
             raise KubedrillError(
                 f"drills delete the namespace {workload.NAMESPACE}, and kubedrill did not create the one that exists",

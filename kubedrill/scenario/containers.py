@@ -26,7 +26,7 @@ def containers(node: Node, pod: str) -> list[Container]:
     if not told.strip():  # seen once on a busy computer: the engine did not pass the output on
         raise CommandFailed(shlex.join(line), 0, told, node.name)
     found = [
-        Container(one["id"], one["labels"]["io.kubernetes.pod.uid"], int(one["createdAt"]))
-        for one in json.loads(told)["containers"] or []
+        Container(container["id"], container["labels"]["io.kubernetes.pod.uid"], int(container["createdAt"]))
+        for container in json.loads(told)["containers"] or []
     ]
-    return sorted(found, key=lambda one: one.created)
+    return sorted(found, key=lambda item: item.created)

@@ -96,8 +96,8 @@ class Diagnoser:
             return Diagnosis(why, down=True)
         pod = (unreachable.serving(pods) or pods)[0]
         # Two ports may have one number, if their protocols differ.
-        ports = [one for one in spec.get("ports") or () if one["port"] == number] or [{"port": number}]
-        port = min(ports, key=lambda one: one.get("protocol", "TCP") != "TCP")
+        ports = [port for port in spec.get("ports") or () if port["port"] == number] or [{"port": number}]
+        port = min(ports, key=lambda port: port.get("protocol", "TCP") != "TCP")
         wrong = unreachable.wrong_port(port, pod, refused=detail.endswith(REFUSED) and "lookup " not in detail)
         target = unreachable.target(port, pod)
         if target and (denying := unreachable.denying_ingress(self._policies(namespace), PROBES, pod, target)):
@@ -116,7 +116,7 @@ class Diagnoser:
         except ApiUnavailable as error:
             self._unread.append(_unreadable(f"endpointslices in {namespace}", error))
             return None
-        if any(one.get("endpoints") for one in slices):
+        if any(endpoint_slice.get("endpoints") for endpoint_slice in slices):
             return None
         return Diagnosis("it has no selector and no endpoints", down=True)
 
@@ -129,7 +129,7 @@ class Diagnoser:
 
 
 def _named(policies: Sequence[Object]) -> str:
-    names = ", ".join(f"{one['metadata']['namespace']}/{one['metadata']['name']}" for one in policies)
+    names = ", ".join(f"{policy['metadata']['namespace']}/{policy['metadata']['name']}" for policy in policies)
     return f"the network {'policy' if len(policies) == 1 else 'policies'} {names}"
 
 

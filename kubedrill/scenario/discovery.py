@@ -78,7 +78,9 @@ def drills(folder: Path) -> list[Scenario]:
                 todo=["correct the file, then run: invoke scenario --list"],
             ) from error
         found += [
-            one for one in vars(module).values() if isinstance(one, Scenario) and one.body.__module__ == module.__name__
+            value
+            for value in vars(module).values()
+            if isinstance(value, Scenario) and value.body.__module__ == module.__name__
         ]
     return sorted(found, key=lambda drill: drill.name)
 
@@ -110,5 +112,5 @@ def without_replaced(found: Sequence[T], drill: Callable[[T], Scenario]) -> list
     def is_own(one: T) -> bool:
         return Path(inspect.getfile(drill(one).body)).parent == own()
 
-    theirs = {drill(one).name for one in found if not is_own(one)}
-    return [one for one in found if not is_own(one) or drill(one).name not in theirs]
+    theirs = {drill(item).name for item in found if not is_own(item)}
+    return [item for item in found if not is_own(item) or drill(item).name not in theirs]

@@ -20,7 +20,7 @@ _ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
 def without(events: Sequence[ClusterEvent], services: Sequence[OwnService]) -> tuple[ClusterEvent, ...]:
     """Return events without the secrets of these services. The kubelet quotes the URL of a failed readiness probe."""
     words = _words(services)
-    return tuple(replace(one, message=url_secrets.hidden(one.message, words)) for one in events)
+    return tuple(replace(event, message=url_secrets.hidden(event.message, words)) for event in events)
 
 
 def remove_from_logs(folder: Path, services: Sequence[OwnService]) -> None:
@@ -29,7 +29,7 @@ def remove_from_logs(folder: Path, services: Sequence[OwnService]) -> None:
     for logs in list(folder.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
         shutil.rmtree(logs)
     words = _words(services)
-    for file in [one for one in folder.rglob("*") if one.is_file() and (words or one.name == "processes.txt")]:
+    for file in [path for path in folder.rglob("*") if path.is_file() and (words or path.name == "processes.txt")]:
         if file.suffix == ".gz":  # an older part of a pod's log
             file.unlink()
             continue
@@ -38,4 +38,4 @@ def remove_from_logs(folder: Path, services: Sequence[OwnService]) -> None:
 
 
 def _words(services: Sequence[OwnService]) -> set[str]:
-    return {word for one in services for word in one.secrets}
+    return {word for service in services for word in service.secrets}

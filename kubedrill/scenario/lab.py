@@ -142,7 +142,7 @@ class Lab:
 
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
-        manifest = workload.manifest(*(workload.patient(one, self.cluster.slow) for one in objects))
+        manifest = workload.manifest(*(workload.patient(item, self.cluster.slow) for item in objects))
         try:
             self.kubectl_retrying(*slow_nodes.apply(self.cluster.slow), "-f", "-", stdin=manifest)
         except CommandFailed as error:
@@ -156,7 +156,7 @@ class Lab:
     def node_port(self, service: str) -> int | None:
         """Return the node port of a Service of the drill. It differs from the manifest's if a user has that one."""
         found = self.read(lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services"))
-        ports = [one["spec"]["ports"][0].get("nodePort") for one in found if one["metadata"]["name"] == service]
+        ports = [item["spec"]["ports"][0].get("nodePort") for item in found if item["metadata"]["name"] == service]
         return ports[0] if ports else None
 
     def in_pod(self, pod: str, command: str, *, check: bool = True) -> Result:
@@ -556,15 +556,15 @@ class Lab:
 
     def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
         """Add what the run itself lacks: the computer slept, or a lane never had a good answer."""
-        if steps := [f"by {one.stepped:+.1f} s, {one.at:.0f} s after the start" for one in jumps if one.stepped]:
+        if steps := [f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start" for jump in jumps if jump.stepped]:
             self.fact("the wall clock was set", "; ".join(steps))
             self.say(f"the wall clock was set {'; '.join(steps)}: the run has a clock of its own")
-        lacks = [rules.awake([(one.at, one.slept) for one in jumps if one.slept])]
+        lacks = [rules.awake([(jump.at, jump.slept) for jump in jumps if jump.slept])]
         figures = [self.figures(name) for name in self.monitor.samples()]
-        lacks.append(rules.answered({self.monitor.lane(one.lane).title: one for one in figures}))
-        for one in lacks:
-            if one is not None:
-                self.add_requirement(one)
+        lacks.append(rules.answered({self.monitor.lane(of_probe.lane).title: of_probe for of_probe in figures}))
+        for lack in lacks:
+            if lack is not None:
+                self.add_requirement(lack)
 
     def too_slow(self) -> Excuse | None:
         """Return the excuse for a time limit that slow nodes missed; None if the nodes are not slow."""

@@ -116,7 +116,7 @@ class Services:
         for text in self.watched.spared(only_unknown=self.has_table) if self._lab.monitor.names() else ():
             self._lab.note(text)
         for lane, samples in self._lab.monitor.samples().items():
-            never = len(samples) >= rules.FEWEST and not any(one.outcome == "ok" for one in samples)
+            never = len(samples) >= rules.FEWEST and not any(sample.outcome == "ok" for sample in samples)
             if never and lane in self._lab.monitor.inside_names() and self._diagnose(lane, samples[-1]).down:
                 self._lab.add_requirement(
                     Requirement(f"{self._lab.monitor.lane(lane).title}: a pod is ready", "never", False)
@@ -138,7 +138,7 @@ class Services:
             self._lab.probe_limits.require(lane, RequestLimit(kind or DOWNTIME, at_most))
 
     def _ever(self, lane: str) -> bool:
-        return any(one.outcome == "ok" for one in self._lab.monitor.samples()[lane])
+        return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[lane])
 
     def times_without_pod(self, lane: str) -> list[tuple[float, float]]:
         """Return the times in which the Service of a probe is known to have had no ready pod."""
@@ -153,28 +153,39 @@ class Services:
             Unmet: the Service has no ready pod.
             Inconclusive: it may serve others than the probe.
         """
-        services = [one for one in self._lab.monitor.own if one.inside]
+        services = [service for service in self._lab.monitor.own if service.inside]
 
         def silent() -> dict[str, list[Sample]]:
             found = self._lab.monitor.heard()
-            if any(_OLD_PROBE in line for one in found for line in one.noise):
+            if any(_OLD_PROBE in line for service in found for line in service.noise):
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",
                     todo=["write the new image: invoke build --image probe.tar", "then load it: invoke load probe.tar"],
                 )
-            heard = {one.lane: [each for pod in found for each in pod.lanes.get(one.lane, ())] for one in services}
-            return {lane: samples for lane, samples in heard.items() if all(one.outcome != "ok" for one in samples)}
+            heard = {
+                service.lane: [each for pod in found for each in pod.lanes.get(service.lane, ())]
+                for service in services
+            }
+            return {
+                lane: samples for lane, samples in heard.items() if all(sample.outcome != "ok" for sample in samples)
+            }
 
         def known(lanes: dict[str, list[Sample]]) -> tuple[bool, str]:
-            return all(one and one[-1].end - one[0].start >= _SILENT for one in lanes.values()), "too few requests"
+            return all(
+                service and service[-1].end - service[0].start >= _SILENT for service in lanes.values()
+            ), "too few requests"
 
         try:
             lanes = self._lab.expect_quietly(silent, known, within=_FIRST)
         except TimedOut:
             lanes = self._lab.read(silent)
-        found = {one.name: self._diagnose(one.lane, lanes[one.lane][-1]) for one in services if lanes.get(one.lane)}
+        found = {
+            service.name: self._diagnose(service.lane, lanes[service.lane][-1])
+            for service in services
+            if lanes.get(service.lane)
+        }
         if found:
-            error = Unmet if any(one.down for one in found.values()) else Inconclusive
+            error = Unmet if any(samples.down for samples in found.values()) else Inconclusive
             raise error(f"before any fault, pods got no good response from {', '.join(found)}")
 
     def _diagnose(self, lane: str, newest: Sample) -> Diagnosis:
@@ -182,7 +193,7 @@ class Services:
         if lane in self._diagnoses:
             return self._diagnoses[lane]
         search = Diagnoser(self._lab.api, self._lab.context())
-        if service := next((one for one in self._lab.monitor.own if one.lane == lane), None):
+        if service := next((service for service in self._lab.monitor.own if service.lane == lane), None):
             there = self.watched.found(lane)
             name, found = service.name, search.of_service(there, own_service.port(service, there), newest.detail)
         elif lane == "pod-service":

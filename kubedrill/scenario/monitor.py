@@ -116,8 +116,8 @@ class Monitor:
 
     def lanes(self) -> list[Lane]:
         """Return all lanes, in the order of the report."""
-        asked = [replace(one.lane, ended=self._ended.get(name)) for name, one in self._samplers.items()]
-        return asked + [one.lane for one in self._pod_lanes()]
+        asked = [replace(sampler.lane, ended=self._ended.get(name)) for name, sampler in self._samplers.items()]
+        return asked + [probe.lane for probe in self._pod_lanes()]
 
     def lane(self, name: str) -> Lane:
         """Return a lane by its name."""
@@ -288,7 +288,7 @@ class Monitor:
         If the lane's interval is longer than usual, the extra wait is subtracted. So a lane that always answers is not
         silent for longer just because it is sampled less often.
         """
-        last = next((one.end for one in reversed(self._samplers[name].samples()) if one.outcome == "ok"), 0.0)
+        last = next((sample.end for sample in reversed(self._samplers[name].samples()) if sample.outcome == "ok"), 0.0)
         return max(0.0, self._now() - last - (self._interval - INTERVAL))
 
     def was_down(self, nodes: str, start: float, end: float) -> None:
@@ -382,7 +382,9 @@ class Monitor:
         """Return the probes that call nodes by their addresses: a node port, and each of several API servers."""
         control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
         workers = [node for node in self._cluster.nodes if node.role == "worker"] or control_planes
-        hosts = [self._cluster.spec.in_families(one.address, f"[{ipv6.address(one.address)}]")[0] for one in workers]
+        hosts = [
+            self._cluster.spec.in_families(worker.address, f"[{ipv6.address(worker.address)}]")[0] for worker in workers
+        ]
         urls = [f"http://{host}:{self.node_port}/" for host in hosts]
         title = "Service from outside the cluster"
         lane = Lane("service", title, self._hello_interval(), "service", "new")
@@ -406,7 +408,7 @@ class Monitor:
 
     def inside_names(self) -> list[str]:
         """Return the names of the lanes that pods sample."""
-        return [one.lane.name for one in self._pod_lanes()]
+        return [probe.lane.name for probe in self._pod_lanes()]
 
     def _take_from_the_pod(self) -> list[str]:
         if set(self.inside_names()) <= set(self._recordings):
@@ -437,14 +439,14 @@ class Monitor:
 
     def _take(self, found: Sequence[in_pod.PodSamples], whose: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled."""
-        self._doubts += [f"{whose} logged: {line}" for one in found for line in one.noise[:3]]
+        self._doubts += [f"{whose} logged: {line}" for sample in found for line in sample.noise[:3]]
         for name in self.inside_names():
-            heard = [sample for one in found for sample in service_lanes.of_pod(name, one)]
+            heard = [sample for item in found for sample in service_lanes.of_pod(name, item)]
             samples = [sample for sample in heard if 0 <= sample.start <= self._end]
             mine = tuple(sorted(samples, key=lambda sample: sample.start))
-            self._recordings[name] = Recording(mine, max((one.overhead for one in found), default=0.0), ())
+            self._recordings[name] = Recording(mine, max((sample.overhead for sample in found), default=0.0), ())
             write_samples(mine, self._folder, name)
-        if not any(one.lanes for one in found):
+        if not any(sample.lanes for sample in found):
             self._doubts.append(f"no pod has sampled{self._why_not()}")  # also for the next call, which reads nothing
 
     def _why_not(self) -> str:

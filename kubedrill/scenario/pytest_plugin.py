@@ -119,7 +119,9 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:
             raise DrillInconclusive(f"{NOT_BUILT}: {error}", "other") from error
         # A new cluster would lack the user's Services.
-        theirs = self.config.getoption("--drill-cluster") or any(one.inside for one in self._watching().services)
+        theirs = self.config.getoption("--drill-cluster") or any(
+            service.inside for service in self._watching().services
+        )
         try:
             cluster = pool.cluster((self.drill.lenient() if theirs else self.drill).within(settings))
         except Unsupported as error:
@@ -247,7 +249,7 @@ def pytest_collect_file(
         discovery.allow_imports(file_path.parent)
     if _of_drills(file_path) and file_path.parent == discovery.own():
         return [OwnDrills.from_parent(parent, path=file_path)]
-    if _of_drills(file_path) and not any(type(one) is pytest.Module for one in found):
+    if _of_drills(file_path) and not any(type(collector) is pytest.Module for collector in found):
         return [*found, pytest.Module.from_parent(parent, path=file_path)]
     return found
 
@@ -334,7 +336,7 @@ def pytest_sessionfinish(session: pytest.Session) -> Iterator[None]:
         session.exitstatus = pytest.ExitCode.TESTS_FAILED
     elif _has_drills(session) and reporter is not None and session.exitstatus == pytest.ExitCode.TESTS_FAILED:
         failed, errors = (reporter.stats.get(kind, []) for kind in ("failed", "error"))
-        if errors and not failed and all(("verdict", "inconclusive") in one.user_properties for one in errors):
+        if errors and not failed and all(("verdict", "inconclusive") in error.user_properties for error in errors):
             session.exitstatus = INCONCLUSIVE
     return result
 

@@ -38,7 +38,9 @@ def node_grace(lab: Lab) -> int:
     flags = [f"--{key}={value}" for key, value in lab.cluster.spec.extra_args.get("controllerManager", {}).items()]
     with contextlib.suppress(ApiUnavailable):
         pods = lab.api.items("/api/v1/namespaces/kube-system/pods", labelSelector="component=kube-controller-manager")
-        flags += [word for pod in pods for one in pod["spec"]["containers"] for word in one.get("command") or ()]
+        flags += [
+            word for pod in pods for container in pod["spec"]["containers"] for word in container.get("command") or ()
+        ]
     given = [word.partition("=")[2] for word in flags if word.startswith(f"--{_GRACE}=")]
     parts = re.findall(r"([0-9.]+)(ms|[hms])", given[-1]) if given else []
     return round(sum(float(number) * _UNITS[unit] for number, unit in parts)) or slow_nodes.NODE_GRACE

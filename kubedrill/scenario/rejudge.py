@@ -64,7 +64,7 @@ def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
         # A run that ended before a pod's log was read has no samples of the lanes in that pod.
         lanes = [lane for lane in saved.lanes if run.samples_file(folder, lane.name).exists()]
         samples = {
-            lane.name: tuple(one for one in run.read_samples(folder, lane.name) if one.detail != _INVENTED)
+            lane.name: tuple(sample for sample in run.read_samples(folder, lane.name) if sample.detail != _INVENTED)
             for lane in lanes
         }
     except (OSError, ValueError, TypeError, KeyError) as error:
@@ -80,7 +80,7 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], folder: Pat
     """Return a run with the figures and requirements that its samples give. Its verdict stays."""
     last = max((sample.end for lane in samples.values() for sample in lane), default=saved.duration)
     faults = [(span.injected, span.healed if span.healed is not None else last) for span in saved.faults]
-    before = {one.lane: one for one in saved.figures}
+    before = {figures.lane: figures for figures in saved.figures}
 
     def add_up(lane: Lane) -> LaneFigures:
         was = before.get(lane.name)
@@ -100,11 +100,11 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], folder: Pat
     titles = {lane.name: lane.title for lane in saved.lanes}
     first_fault = min((start for start, _ in faults), default=math.inf)
     requirements = tuple(
-        rules.again(one, titles, figures, check, judge_order, samples, first_fault)
-        for one in saved.requirements
-        if one.kind != rules.ANSWERED
+        rules.again(requirement, titles, figures, check, judge_order, samples, first_fault)
+        for requirement in saved.requirements
+        if requirement.kind != rules.ANSWERED
     )
-    if dead := rules.answered({titles[name]: one for name, one in figures.items()}):
+    if dead := rules.answered({titles[name]: item for name, item in figures.items()}):
         requirements = (*requirements, dead)
     return recoveries.add_to_run(replace(saved, requirements=requirements, figures=tuple(figures.values())), samples)
 
@@ -122,10 +122,12 @@ def _excused(saved: Run) -> tuple[Sequence[Requirement], bool]:
     requirements = list(saved.requirements)
     final = False
     for part in saved.reason.split("; "):
-        for number, one in enumerate(requirements):
-            if part.startswith(said := f"{one.text}: {one.measured} ("):
+        for number, requirement in enumerate(requirements):
+            if part.startswith(said := f"{requirement.text}: {requirement.measured} ("):
                 excuse = part.removeprefix(said).removesuffix(")")
-                requirements[number] = rules.excused(one, excuse, "busy" if excuse.endswith(TOO_BUSY) else "other")
+                requirements[number] = rules.excused(
+                    requirement, excuse, "busy" if excuse.endswith(TOO_BUSY) else "other"
+                )
                 break
         else:
             final = final or not _LATE.fullmatch(part)

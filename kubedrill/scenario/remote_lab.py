@@ -81,7 +81,9 @@ class RemoteLab(Lab):
         # Pods prefer nodes that can bear a fault, so that a drill finds one under them.
         able = [node.name for node in self._breakable()]
         prefer = able[:_PREFERRED] if len(able) < len(self.cluster.nodes) else ()
-        self.kubectl_retrying("apply", "-f", "-", stdin=to_yaml([adapted(one, self._foreign, prefer) for one in made]))
+        self.kubectl_retrying(
+            "apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign, prefer) for item in made])
+        )
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads. If their image is missing, tell once how to bring it."""
@@ -144,7 +146,7 @@ class RemoteLab(Lab):
 
     def has_lane(self, name: str) -> bool:
         """Return whether a lane is sampled here. If not, the report says so."""
-        there = name in [one.name for one in self.monitor.lanes()]
+        there = name in [probe.name for probe in self.monitor.lanes()]
         if not there:
             self.fact(f"not measured on this cluster: {name}", "it needs the addresses of nodes")
         return there

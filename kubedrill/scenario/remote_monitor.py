@@ -72,7 +72,7 @@ class RemoteMonitor(Monitor):
         self._apply(objects)
 
     def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
-        self._kubectl("apply", "-f", "-", stdin=to_yaml([adapted(one, self._foreign) for one in objects]))
+        self._kubectl("apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign) for item in objects]))
 
     def _with_secret(self, lanes: list[in_pod.PodLane]) -> list[in_pod.PodLane]:
         """Create the Secret that lanes need. If the user may not, return lanes that do without it."""
@@ -84,7 +84,7 @@ class RemoteMonitor(Monitor):
                 # kubectl may quote the object.
                 raise KubedrillError(f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created") from None
             self.without_secret = True
-            return [replace(one, confidential=False) for one in lanes]
+            return [replace(probe, confidential=False) for probe in lanes]
         return lanes
 
     def _work(self, took: float) -> float:

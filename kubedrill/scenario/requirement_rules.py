@@ -39,7 +39,9 @@ def gaps(
     Args:
         longer: leave out outages of up to this many seconds.
     """
-    return tuple((one.start, one.end) for one in counted(figures, between) if one.bad and one.measured > longer)
+    return tuple(
+        (outage.start, outage.end) for outage in counted(figures, between) if outage.bad and outage.measured > longer
+    )
 
 
 def sampling_of(figures: LaneFigures, unseen: float = UNSEEN, in_a_row: int = 0) -> Sampling:
@@ -102,11 +104,11 @@ def _beside(figures: LaneFigures, between: tuple[float, float] | None) -> str:
     """Return what the length of a gap does not tell: failed requests, and a longer gap in another part of the run."""
     bad, found = figures.failed + figures.unknown, counted(figures, between)
     # Reports of older versions do not say in which gap a request failed.
-    then = sum(one.bad for one in found) if figures.gaps else bad
+    then = sum(item.bad for item in found) if figures.gaps else bad
     told = f"; {bad} of {figures.samples} requests failed" if bad else ""
     if then != bad:
         told = f"; {several(then, 'request')} failed then, {bad} of {figures.samples} in the whole run"
-    if between and figures.longest > max((one.measured for one in found), default=0.0) + 0.005:
+    if between and figures.longest > max((item.measured for item in found), default=0.0) + 0.005:
         told += f"; another part of the run has an outage of {figures.longest:.2f} s"
     return told
 
@@ -167,16 +169,16 @@ def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
     """
     (length, pair) = max(
         (
-            (length, (one.lane, other.lane))
-            for one, other in combinations(lanes, 2)
-            if (length := together(one.refused, other.refused))
+            (length, (probe.lane, other.lane))
+            for probe, other in combinations(lanes, 2)
+            if (length := together(probe.refused, other.refused))
         ),
         default=(0.0, ("", "")),
     )
-    silent = [one.lane for one in lanes if not one.samples]
+    silent = [probe.lane for probe in lanes if not probe.samples]
     measured = f"{pair[0]} and {pair[1]} for {length:.2f} s" if length else "never two"
     measured += f"; no requests on {', '.join(silent)}" if silent else ""
-    rule = {"kind": "together", "what": what, "lanes": [one.lane for one in lanes]}
+    rule = {"kind": "together", "what": what, "lanes": [probe.lane for probe in lanes]}
     ok = not length and not silent
     found = {"lanes": list(pair), "measured": length}
     one = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
@@ -247,7 +249,7 @@ def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
     Args:
         lanes: {title of a lane: its figures}.
     """
-    dead = [title for title, one in lanes.items() if FEWEST <= one.samples == one.failed + one.unknown]
+    dead = [title for title, probe in lanes.items() if FEWEST <= probe.samples == probe.failed + probe.unknown]
     if not dead:
         return None
     told = f"never, from beginning to end: {', '.join(dead)}"
@@ -257,9 +259,9 @@ def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
 def undecided(requirements: Iterable[Requirement]) -> list[str]:
     """Describe the undecided requirements. They are the reason why a run has no verdict."""
     return [
-        f"{one.text}: {one.measured}{f' ({one.excuse})' if one.excuse else ''}"
-        for one in requirements
-        if one.state == "undecided"
+        f"{requirement.text}: {requirement.measured}{f' ({requirement.excuse})' if requirement.excuse else ''}"
+        for requirement in requirements
+        if requirement.state == "undecided"
     ]
 
 

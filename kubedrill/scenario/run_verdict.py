@@ -86,23 +86,23 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
         doubts: reasons why the measurements cannot be trusted.
     """
     # What the run itself lacks comes first in each reason.
-    lacks = undecided([one for one in requirements if one.kind in (AWAKE, ANSWERED)])
+    lacks = undecided([requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)])
     if ending.untrustworthy:
         return Judged("inconclusive", "; ".join([*lacks, ending.error]), "other" if lacks else ending.cause)
     if doubts:
         return Judged("inconclusive", "; ".join([*lacks, *doubts]), "other")
-    unmet = [one for one in requirements if one.state == "not met"]
-    if facts := [one for one in unmet if proven(one)]:
+    unmet = [requirement for requirement in requirements if requirement.state == "not met"]
+    if facts := [requirement for requirement in unmet if proven(requirement)]:
         return Judged("failed", "; ".join([*lacks, _not_met(facts)]), lanes=_lanes_of(facts), by_requirements=True)
-    if any(one.kind == AWAKE for one in requirements):
+    if any(requirement.kind == AWAKE for requirement in requirements):
         return Judged("inconclusive", "; ".join(lacks), "other", by_requirements=True)
     if ending.error:
         return Judged("failed", "; ".join([*lacks, ending.error]))
     if unmet:
         return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), lanes=_lanes_of(unmet), by_requirements=True)
-    if open_ones := [one for one in requirements if one.state == "undecided"]:
-        cause: Cause = "busy" if all(one.undecided == "busy" for one in open_ones) else "other"
-        others = [one for one in undecided(open_ones) if one not in lacks]
+    if open_ones := [requirement for requirement in requirements if requirement.state == "undecided"]:
+        cause: Cause = "busy" if all(requirement.undecided == "busy" for requirement in open_ones) else "other"
+        others = [requirement for requirement in undecided(open_ones) if requirement not in lacks]
         return Judged("inconclusive", "; ".join([*lacks, *others]), cause, _lanes_of(open_ones), by_requirements=True)
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
@@ -131,7 +131,7 @@ def _lanes_of(requirements: Sequence[Requirement]) -> tuple[str, ...]:
 
 
 def _not_met(requirements: Sequence[Requirement]) -> str:
-    return "not met: " + "; ".join(f"{one.text}: {one.measured}" for one in requirements)
+    return "not met: " + "; ".join(f"{requirement.text}: {requirement.measured}" for requirement in requirements)
 
 
 # Released versions use this name.

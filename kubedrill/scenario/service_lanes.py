@@ -17,7 +17,7 @@ _ADMITTED = 2.0
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
     """Return the probes with which this computer asks services of the user's."""
-    return [OwnUrl(_lane(one, interval), one) for one in services if not one.inside]
+    return [OwnUrl(_lane(service, interval), service) for service in services if not service.inside]
 
 
 def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, of_hello: float = 0) -> list[PodLane]:
@@ -51,7 +51,7 @@ def of_pod(lane: str, found: in_pod.PodSamples) -> Sequence[Sample]:
     Nodes learn a moment late that a network policy admits a new pod. That is no outage of the Service.
     """
     samples = found.lanes.get(lane, ())
-    first = next((number for number, one in enumerate(samples) if one.outcome == "ok"), 0)
+    first = next((number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0)
     new = first and lane.startswith(OWN) and samples[first].start - samples[0].start <= _ADMITTED
     return samples[first:] if new else samples
 

@@ -63,12 +63,14 @@ class Limit:
             InvalidSpec: the text names no lane or no duration.
         """
         name, _, seconds = text.strip().partition(" ")
-        meant = [one for one in services if one.text == name] or [one for one in services if one.is_called(name)]
-        own = [one.lane for one in meant]
+        meant = [service for service in services if service.text == name] or [
+            service for service in services if service.is_called(name)
+        ]
+        own = [service.lane for service in meant]
         if len(own) > 1:
             raise InvalidSpec(f"'{shown(name)}' may mean several services", todo=["write it as in --service or --url"])
         if not own and name not in LANES:
-            known = [*LANES, *(one.name for one in services)]
+            known = [*LANES, *(service.name for service in services)]
             raise InvalidSpec(
                 f"there is no probe '{shown(name)}'{nearest(shown(name), known)}",
                 evidence=[f"probes: {', '.join(known)}"],

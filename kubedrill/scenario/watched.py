@@ -73,8 +73,8 @@ class Watched:
 
     def begin(self, api: Kube) -> None:
         """Note the ready pods before anything is broken."""
-        for one in self._seen.values():
-            one.pods = one.read(api)
+        for seen in self._seen.values():
+            seen.pods = seen.read(api)
 
     def aim(self, api: Kube, nodes: Sequence[str]) -> Target | None:
         """Return the node that runs pods of the most Services; of several, the one that leaves the fewest pods."""
@@ -82,19 +82,19 @@ class Watched:
         self.begin(api)
 
         def there(node: str) -> list[_Seen]:
-            return [one for one in self._seen.values() if node in one.nodes]
+            return [seen for seen in self._seen.values() if node in seen.nodes]
 
         def left(node: str) -> int:
-            return min(sum(pod["spec"]["nodeName"] != node for pod in one.pods or ()) for one in there(node))
+            return min(sum(pod["spec"]["nodeName"] != node for pod in service.pods or ()) for service in there(node))
 
         node = min(filter(there, nodes), key=lambda node: (-len(there(node)), left(node)), default=None)
         if node is None:
             return None
-        return Target(node, f"runs a pod of {', '.join(dict.fromkeys(one.name for one in there(node)))}", "")
+        return Target(node, f"runs a pod of {', '.join(dict.fromkeys(service.name for service in there(node)))}", "")
 
     def on(self, node: str) -> bool:
         """Return whether a node had a pod of one of the Services before the first fault."""
-        return any(node in one.nodes for one in self._seen.values())
+        return any(node in seen.nodes for seen in self._seen.values())
 
     def struck(self, nodes: Collection[str], down: tuple[float, float] | None) -> None:
         """Record a fault that concerns all pods of some nodes.
@@ -102,28 +102,28 @@ class Watched:
         Args:
             down: when the nodes were down; None if they only lost packets.
         """
-        for one in self._seen.values():
-            one.hit = one.hit or not one.nodes.isdisjoint(nodes)
+        for seen in self._seen.values():
+            seen.hit = seen.hit or not seen.nodes.isdisjoint(nodes)
         if down:
             for node in nodes:
                 self._down.setdefault(node, []).append(down)
 
     def slowed(self, service: str) -> None:
         """Record a fault that concerns the Service NAMESPACE/NAME as a whole."""
-        for one in self._seen.values():
-            one.hit = one.hit or one.name == service
+        for seen in self._seen.values():
+            seen.hit = seen.hit or seen.name == service
 
     def look(self, api: Kube) -> None:
         """Record which Services have a pod that is gone, has restarted, or was not ready for a while."""
-        for one in self._seen.values():
-            if one.pods and not one.hit:
-                now = one.read(api)
-                one.compared = now is not None
-                one.hit = now is not None and not set(map(_state, one.pods)) <= set(map(_state, now))
+        for seen in self._seen.values():
+            if seen.pods and not seen.hit:
+                now = seen.read(api)
+                seen.compared = now is not None
+                seen.hit = now is not None and not set(map(_state, seen.pods)) <= set(map(_state, now))
 
     def back(self, api: Kube) -> CheckResult:
         """Return whether each Service has as many ready pods as before the first fault."""
-        few = [one.name for one in self._seen.values() if one.pods and len(one.read(api) or ()) < len(one.pods)]
+        few = [seen.name for seen in self._seen.values() if seen.pods and len(seen.read(api) or ()) < len(seen.pods)]
         return not few, ", ".join(dict.fromkeys(few))
 
     def down_times(self, lane: str) -> list[tuple[float, float]]:
@@ -141,19 +141,21 @@ class Watched:
     def missed(self, lane: str) -> bool:
         """Return whether the drill aimed at the pods of a lane's Service, and has hit no pod of any Service."""
         known = lane in self._seen and self._seen[lane].compared
-        return self.aimed and known and not any(one.hit for one in self._seen.values())
+        return self.aimed and known and not any(seen.hit for seen in self._seen.values())
 
     def spared(self, *, only_unknown: bool = False) -> list[str]:
         """Return a sentence for each Service whose pods no fault is known to have hit."""
         told = []
-        for one in self._seen.values():
-            if one.pods is None or (one.pods and not one.hit and not one.compared):
+        for seen in self._seen.values():
+            if seen.pods is None or (seen.pods and not seen.hit and not seen.compared):
                 why = (
-                    "it has no selector" if one.found and not one.found["spec"].get("selector") else "cannot list pods"
+                    "it has no selector"
+                    if seen.found and not seen.found["spec"].get("selector")
+                    else "cannot list pods"
                 )
-                told.append(f"it is unknown whether a pod of {one.name} was hit ({why})")
-            elif one.pods and not one.hit and not only_unknown:
-                told.append(f"no pod of {one.name} was hit (none was stopped, evicted or cut off)")
+                told.append(f"it is unknown whether a pod of {seen.name} was hit ({why})")
+            elif seen.pods and not seen.hit and not only_unknown:
+                told.append(f"no pod of {seen.name} was hit (none was stopped, evicted or cut off)")
         return list(dict.fromkeys(told))
 
 

@@ -47,11 +47,11 @@ class Watching:
         found += [own_service.of_service(text, good, headers, host) for text in services]
         if not found and (good or headers or host):
             raise InvalidSpec("--good, --header and --host go with --url or --service", todo=["name what to probe"])
-        if len({one.text for one in found}) < len(found):
+        if len({service.text for service in found}) < len(found):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
         distinct: list[OwnService] = []
-        for one in found:
-            distinct.append(own_service.beside(one, distinct))
+        for service in found:
+            distinct.append(own_service.beside(service, distinct))
         made = cls(tuple(distinct), tuple(limits), target.strip())
         made.judged()
         return made
@@ -66,9 +66,9 @@ class Watching:
 
     def require_good(self) -> None:
         """Raise if a URL has no good answer now. Services of the cluster are asked later, by pods."""
-        for one in self.services:
-            if not one.inside:
-                own_service.require_good(one)
+        for service in self.services:
+            if not service.inside:
+                own_service.require_good(service)
 
     def dumps(self) -> str:
         """Return everything as text for `loads`."""

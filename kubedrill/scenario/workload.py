@@ -222,8 +222,8 @@ def service(name: str, node_port: int | None = None) -> dict[str, Any]:
 def on_any_port(objects: Sequence[dict[str, Any]]) -> tuple[dict[str, Any], ...]:
     """Return objects whose Services leave it to the API which port of the nodes they get."""
     changed = copy.deepcopy(tuple(objects))
-    for one in changed:
-        for port in one["spec"]["ports"] if one["kind"] == "Service" else ():
+    for item in changed:
+        for port in item["spec"]["ports"] if item["kind"] == "Service" else ():
             port.pop("nodePort", None)
     return changed
 

@@ -150,10 +150,10 @@ def _draw(text: str) -> None:
     """Draw the text, cut to one line: a line that wraps could not be erased."""
     global _drawn
     room = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
-    letters = [one if one.isprintable() else " " for one in text[:room]]
-    widths = itertools.accumulate(2 if unicodedata.east_asian_width(one) in "WF" else 1 for one in letters)
+    letters = [letter if letter.isprintable() else " " for letter in text[:room]]
+    widths = itertools.accumulate(2 if unicodedata.east_asian_width(letter) in "WF" else 1 for letter in letters)
     _drawn = True
-    _write(ERASE + "".join(one for one, width in zip(letters, widths, strict=True) if width <= room))
+    _write(ERASE + "".join(letter for letter, width in zip(letters, widths, strict=True) if width <= room))
 
 
 def _write(text: str) -> None:

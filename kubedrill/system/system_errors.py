@@ -73,7 +73,7 @@ def problem_with(folder: Path) -> str:
 
 def unwritable() -> tuple[str, ...]:
     """Return why builds, runs and locks could not be written, a line for each folder. Nothing is created."""
-    places = (next(one for one in (folder, *folder.parents) if one.exists()) for folder in paths.folders())
+    places = (next(path for path in (folder, *folder.parents) if path.exists()) for folder in paths.folders())
     return tuple(dict.fromkeys(problem for place in places if (problem := problem_with(place))))
 
 
@@ -103,7 +103,7 @@ def _full() -> list[str]:
     found = []
     for folder in (*paths.folders(), Path(os.environ.get("TMPDIR") or "/tmp")):
         with contextlib.suppress(OSError):
-            there = next(one for one in (folder, *folder.parents) if one.exists())
+            there = next(path for path in (folder, *folder.parents) if path.exists())
             status = os.statvfs(there)
             if status.f_bavail * status.f_frsize < _ROOM:
                 found.append(f"no space is left in {folder}")

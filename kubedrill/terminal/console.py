@@ -316,7 +316,7 @@ class Console:
         headers = [Column(name, overflow="fold") for name in columns]
         if self._terminal and cells:
             words = [max(map(len, " ".join(column).split()), default=0) for column in zip(*lines, strict=False)]
-            if sum(min(one, _WORD) + 2 for one in words) > self._terminal.width:
+            if sum(min(word, _WORD) + 2 for word in words) > self._terminal.width:
                 self._rows(lines, widths)  # an address that is cut in two looks like another one
                 return
             for header, width, word in list(zip(headers, widths, words, strict=False))[:-1]:
@@ -360,4 +360,6 @@ def _typed(argv: Sequence[str], stdin: str | None) -> str:
 
 def _without_secrets(manifest: str) -> str:
     documents = re.split(r"^---\n", manifest, flags=re.MULTILINE)
-    return "---\n".join("# a Secret, which is not shown\n" if _SECRET.search(one) else one for one in documents)
+    return "---\n".join(
+        "# a Secret, which is not shown\n" if _SECRET.search(document) else document for document in documents
+    )

@@ -111,7 +111,7 @@ def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str
     Args:
         builds: names of all other builds. There is an image for each image store.
     """
-    volumes = [one for one in builds if one.startswith("kubedrill-store-")]
+    volumes = [build for build in builds if build.startswith("kubedrill-store-")]
     return [balancer_name(suite), *(name(volume, suite, compiler) for volume in volumes)]
 
 

@@ -133,8 +133,8 @@ def _beside_kind(
         for group in wanted:
             sheet.add(group, lambda group=group: take(group))  # type: ignore[misc]
     _machine(console, sheet.machine)
-    for one in helps:
-        console.line(f"kind needed help here: {one}")
+    for text in helps:
+        console.line(f"kind needed help here: {text}")
     titles = (
         "figure",
         "kubedrill",
@@ -147,8 +147,8 @@ def _beside_kind(
         "hypervisor took over 5 %",
     )
     _print(console, titles, peer.rows(ours, theirs))
-    for one in compare.explained(compare.compare(theirs, ours)):
-        console.line(one)
+    for comparison in compare.explained(compare.compare(theirs, ours)):
+        console.line(comparison)
 
 
 def _machine(console: Console, described: Mapping[str, str]) -> None:
@@ -159,15 +159,15 @@ def _table(console: Console, bench: Bench) -> None:
     _machine(console, bench.machine)
     rows = [
         (
-            one.what,
-            f"{one.median:.1f} {one.unit}",
-            f"{one.low:.1f} to {one.high:.1f}",
-            str(len(one.values)),
-            percent(one.busy),
-            percent(one.taken),
-            one.goal,
+            figure.what,
+            f"{figure.median:.1f} {figure.unit}",
+            f"{figure.low:.1f} to {figure.high:.1f}",
+            str(len(figure.values)),
+            percent(figure.busy),
+            percent(figure.taken),
+            figure.goal,
         )
-        for one in bench.figures
+        for figure in bench.figures
     ]
     _print(
         console, ("figure", "median", "spread", "runs", "cores busy", "taken by the hypervisor, at most", "goal"), rows
@@ -179,14 +179,14 @@ def _compare(console: Console, old: Bench, new: Bench) -> None:
     console.line(f"{names[0]}, and now {names[1]}:")
     rows = [
         (
-            one.what,
-            f"{one.old:.1f} {one.unit}",
-            f"{one.new:.1f} {one.unit}",
-            "" if one.ratio is None else f"{one.ratio:.2f}",
-            one.word,
-            one.taken,
+            comparison.what,
+            f"{comparison.old:.1f} {comparison.unit}",
+            f"{comparison.new:.1f} {comparison.unit}",
+            "" if comparison.ratio is None else f"{comparison.ratio:.2f}",
+            comparison.word,
+            comparison.taken,
         )
-        for one in compare.compare(old.figures, new.figures)
+        for comparison in compare.compare(old.figures, new.figures)
     ]
     _print(console, ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %"), rows)
     for line in compare.unlike(old.machine, new.machine):

@@ -78,10 +78,10 @@ def checkup(
     there = _take(login, prove.partition("/")[0] or namespace)
     unknown = gate.annotate(there)
     everything = rules.findings_of(there)
-    findings = [one for one in everything if not one.accepted]
+    findings = [finding for finding in everything if not finding.accepted]
     if prove:
         target = live.find_workload(there.serving, prove)
-        findings = [one for one in findings if one.subject is target.item]
+        findings = [finding for finding in findings if finding.subject is target.item]
         proof.victim(target, delete_data=delete_data)
         rights.require(login.kubectl, rights.CHECKUP)
         obstacles.require_none(login.kubectl, rights.CHECKUP)
@@ -135,12 +135,14 @@ def _take(login: Login, namespace: str) -> Inventory:
 
 def _proofs(findings: Sequence[Finding], there: Inventory, commands: _Commands) -> dict[str, list[str]]:
     """Return for each workload the lines with commands that show its findings."""
-    serving = {id(one.item): one for one in there.serving}
+    serving = {id(workload.item): workload for workload in there.serving}
     found: dict[str, dict[str, None]] = {}
-    for one in findings:
-        if (workload := serving.get(id(one.subject))) and not one.note:
-            steps = zip(("to see it", "and in another terminal"), _proof(one, workload, there, commands), strict=False)
-            found.setdefault(one.workload, {}).update({f"{when}: {command}": None for when, command in steps})
+    for finding in findings:
+        if (workload := serving.get(id(finding.subject))) and not finding.note:
+            steps = zip(
+                ("to see it", "and in another terminal"), _proof(finding, workload, there, commands), strict=False
+            )
+            found.setdefault(finding.workload, {}).update({f"{when}: {command}": None for when, command in steps})
     return {name: list(lines) for name, lines in found.items()}
 
 
@@ -161,8 +163,8 @@ def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Comm
 
 
 def _advice(findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str, gate: Gate) -> Iterator[str]:
-    counted = [one for one in findings if not one.note]
-    patched = any(one.patch for one in counted)
+    counted = [finding for finding in findings if not finding.note]
+    patched = any(finding.patch for finding in counted)
     if patched and patch:
         yield f"the patches are in {patch}: {commands.kubectl('apply', '--filename', patch)}"
     elif patched:
@@ -172,7 +174,7 @@ def _advice(findings: Sequence[Finding], commands: _Commands, patch: str, namesp
         yield f"to write the patches to a file: {commands.ours('checkup', *narrowed, '--patch', 'FILE')}"
     elif patch and counted:
         yield f"no change is safe to make for you, so {patch} is empty"
-    if doubled := [one.workload for one in counted if one.adds_pods]:
+    if doubled := [finding.workload for finding in counted if finding.adds_pods]:
         yield f"the patches set replicas to 2 for {', '.join(doubled)}: if you scale first, run checkup again"
     yield from checkup_files.warnings(findings)
 
@@ -181,7 +183,7 @@ def _no_workloads(login: Login, there: Inventory, namespace: str) -> NotFound:
     what = f"there are no workloads behind a Service{f' in {namespace}' if namespace else ''}"
     with contextlib.suppress(CommandFailed):  # the user may not list namespaces
         listed = json.loads(login.kubectl("get", "namespaces", "--output=json").stdout)["items"] if namespace else []
-        if (known := [one["metadata"]["name"] for one in listed]) and namespace not in known:
+        if (known := [item["metadata"]["name"] for item in listed]) and namespace not in known:
             what = f"there is no namespace '{namespace}'{nearest(namespace, known)}"
     see = "see all namespaces: kubectl get services --all-namespaces"
     return NotFound(what, evidence=scope.left_out(there)[:-1], todo=[see])

@@ -61,7 +61,7 @@ def checkup(
         inventory = replace(inventory, previous=_list_inventory(read.old, namespace))
     unknown = gate.annotate(inventory)
     everything = rules.findings_of(inventory)
-    findings = [one for one in everything if not one.accepted]
+    findings = [finding for finding in everything if not finding.accepted]
     if patch and (texts := component.files(findings, inventory)):
         component.write(Path(patch), texts)
     shown = [finding for finding in findings if not (finding.known and gate.only_new)]
@@ -129,10 +129,12 @@ def show(console: Console, result: Checked, form: str) -> None:
 
 def warnings(findings: Sequence[Finding]) -> Iterator[str]:
     """Say what the patches do to running pods, and how to accept a finding."""
-    if replaced := dict.fromkeys(one.workload for one in findings for p in one.patches if "template" in p["spec"]):
+    if replaced := dict.fromkeys(
+        finding.workload for finding in findings for p in finding.patches if "template" in p["spec"]
+    ):
         lost = "data in their memory, /tmp and emptyDir will be lost"
         yield f"applying the patches will replace the pods of {', '.join(replaced)}: {lost}"
-    if counted := [one for one in findings if not one.note]:
+    if counted := [finding for finding in findings if not finding.note]:
         new = [finding for finding in counted if not finding.known]
         example = (new or counted)[-1]
         rule, workload = example.rule, example.workload
@@ -140,7 +142,7 @@ def warnings(findings: Sequence[Finding]) -> Iterator[str]:
 
 
 def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
-    patched = [one for one in findings if one.patch]
+    patched = [finding for finding in findings if finding.patch]
     subjects = [finding.subject for finding in patched]
     is_helm = any(isinstance(item, Located) and item.template for item in subjects)
     if patched and patch:

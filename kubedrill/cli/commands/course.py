@@ -33,8 +33,8 @@ def course(console: Console, name: str | None, language: str, cluster_name: str 
         InvalidSpec: nothing has that name, or the course is not available in that language.
     """
     spoken, all_lessons = syllabus.language(language), syllabus.lessons()
-    labs = {one.name: one for one in catalogue.repairs()}
-    known = [*(one.name for one in all_lessons), *labs, *curriculum.domains(), overview.LESSONS]
+    labs = {repair.name: repair for repair in catalogue.repairs()}
+    known = [*(lesson.name for lesson in all_lessons), *labs, *curriculum.domains(), overview.LESSONS]
     now = practice.current(cluster_name)
     open_lab = now.lab if now and now.since and now.lab in labs else ""
     if not name:
@@ -83,7 +83,7 @@ def show(console: Console, lines: Iterable[str]) -> None:
 
 
 def _nearest(name: str, known: list[str]) -> str:
-    return "".join(f"; did you mean '{one}'?" for one in difflib.get_close_matches(name, known, n=1, cutoff=0.5))
+    return "".join(f"; did you mean '{guess}'?" for guess in difflib.get_close_matches(name, known, n=1, cutoff=0.5))
 
 
 def require_one(*flags: bool) -> None:
@@ -95,7 +95,7 @@ def require_one(*flags: bool) -> None:
 def begin(console: Console, name: str, lab: str | None, language: str) -> None:
     """Undo the last lab, and break the cluster for another. Without a name, take the next one to study."""
     spoken = syllabus.language(language)
-    tasks = {one.name: one.labs[0] for one in syllabus.lessons() if one.labs}
+    tasks = {lesson.name: lesson.labs[0] for lesson in syllabus.lessons() if lesson.labs}
     if lab in curriculum.domains():
         raise InvalidSpec(f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"])
     wanted = catalogue.find(tasks.get(lab, lab)) if lab else None
@@ -299,7 +299,7 @@ def _current(name: str) -> tuple[Repair, Practice]:
 def _choose(spec: ClusterSpec) -> Repair:
     """Return the next lab to study that fits the cluster. If all are solved, return any."""
     last, done = practice.current(spec.name), practice.solved()
-    fitting = [one for one in catalogue.repairs() if not practice.needs_another(one, spec)]
+    fitting = [repair for repair in catalogue.repairs() if not practice.needs_another(repair, spec)]
     if not fitting:
         raise KubedrillError(
             f"no lab fits {spec.name}", todo=["use a new cluster: invoke course --break --name repair"]

@@ -97,9 +97,9 @@ def _require_control_plane(there: cluster.Cluster, notes: Journal) -> None:
     entries, _ = notes.read()
     undos = [action for entry in entries for action in entry.undo]
     planes = {node.name for node in there.nodes if node.role in ("control-plane", "etcd")}
-    if any(entry.whole for entry in entries) or any(isinstance(one, Power) and one.node in planes for one in undos):
+    if any(entry.whole for entry in entries) or any(isinstance(undo, Power) and undo.node in planes for undo in undos):
         return
-    places = {one.node for one in undos}
+    places = {undo.node for undo in undos}
     try:
         if places & {ANY_CONTROL_PLANE, CONTROL_PLANES}:
             running_control_planes(there)
@@ -116,7 +116,7 @@ def _require_control_plane(there: cluster.Cluster, notes: Journal) -> None:
 
 def list_drills(console: Console) -> int:
     """Print all drills and the clusters that they need."""
-    rows = [(one.name, discovery.needs(one), one.title) for one in found_in(discovery.folders())]
+    rows = [(drill.name, discovery.needs(drill), drill.title) for drill in found_in(discovery.folders())]
     console.table(("drill", "needs", "what it does"), rows)
     return 0
 
@@ -169,7 +169,7 @@ def scenario(
     folders = discovery.folders()
     there = found_in(folders)
     known = [drill.name for drill in there]
-    unknown = [f"'{one}'{spec.nearest(one, known)}" for one in names if one not in known]
+    unknown = [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]
     if unknown or (not names and not everything):
         what, evidence = (
             ("there is no such drill", unknown) if unknown else ("name at least one drill", ["none was named"])
@@ -189,7 +189,7 @@ def scenario(
             f"--fresh means a new cluster, but the drills would break the existing cluster '{name}'",
             todo=["leave out --name or --fresh"],
         )
-    arguments = [f"--drill={one}" for one in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
+    arguments = [f"--drill={name}" for name in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
     if endpoint is not None:
         endpoints.check(endpoint, [drill for drill in there if drill.name in names], there, settings)
         arguments.append(f"--drill-endpoint={endpoint}")
@@ -197,7 +197,7 @@ def scenario(
         operations.require_checkpoint(console, checkpoint, name)
         arguments.append(f"--drill-from-checkpoint={checkpoint}")
     arguments += [f"--drill-cluster={name}"] if name else []
-    arguments += [f"--drill-with={one}" for one in settings]
+    arguments += [f"--drill-with={setting}" for setting in settings]
     arguments += elsewhere.options() if elsewhere else []
     if watching and watching != Watching():
         watching.require_good()

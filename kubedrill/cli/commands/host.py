@@ -89,7 +89,9 @@ def _set_up_containers() -> list[str]:
 
     def look(answers: Callable[[], bool]) -> install.Machine:
         found = install.look(answers)
-        return replace(found, packages=tuple(one for one in found.packages if one not in ("mmdebstrap", "uidmap")))
+        return replace(
+            found, packages=tuple(package for package in found.packages if package not in ("mmdebstrap", "uidmap"))
+        )
 
     return install.setup(look=look) if loaded.builds() else install.setup()
 
@@ -166,10 +168,10 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     places = pruning.shelves(engine, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh)
     gone, refused = pruning.prune(places, kept, dry=dry)
     if gone:
-        console.table(("what", "name", "MiB"), [(one.kind, one.name, str(one.mebibytes)) for one in gone])
+        console.table(("what", "name", "MiB"), [(item.kind, item.name, str(item.mebibytes)) for item in gone])
     for line in refused:
         console.say(f"not removed: {line}; when nothing uses it any more, run: invoke prune")
-    size = sum(one.mebibytes for one in gone)
+    size = sum(item.mebibytes for item in gone)
     console.say(f"{size} MiB {'would be' if dry else 'are'} free again" if gone else "there are no unused builds")
     return 1 if refused else 0
 

@@ -47,9 +47,9 @@ def components(console: Console, name: str, node: str | None, component: str, *,
     place = cluster.lab(console)
     there = cluster.attach(place.provider, name)
     found = inspect.components_of(there, node)
-    shown = [one for one in found if component in ("", one.name)]
+    shown = [item for item in found if component in ("", item.name)]
     if as_json:
-        data = [inspect.as_data(one, explained=explained) for one in shown]
+        data = [inspect.as_data(component, explained=explained) for component in shown]
         listed = [asdict(part) for part in there.parts]
         raw(json.dumps({"cluster": name, "components": data, "parts": listed}, indent=1) + "\n")
     else:
@@ -67,7 +67,7 @@ def components(console: Console, name: str, node: str | None, component: str, *,
                 for part in there.parts
             ]
             console.table(("part", "version", "origin", "digest"), rows)
-    return 0 if all(one.healthy is not False for one in shown) else 1
+    return 0 if all(component.healthy is not False for component in shown) else 1
 
 
 def addons(console: Console, name: str, *, remove: bool) -> None:

@@ -122,9 +122,9 @@ def run(console: Console, *, shard: str, job: str, plan: str = "", night: str = 
         )
     results = running.run(chosen, console.say)
     console.line()
-    rows = [(one.job, one.drill, one.outcome, f"{one.seconds:.0f} s", one.reason) for one in results]
+    rows = [(result.job, result.drill, result.outcome, f"{result.seconds:.0f} s", result.reason) for result in results]
     console.table(("job", "drill", "verdict", "took", "why"), rows)
-    counts = {kind: sum(one.outcome == kind for one in results) for kind in ("passed", "failed", "inconclusive")}
+    counts = {kind: sum(result.outcome == kind for result in results) for kind in ("passed", "failed", "inconclusive")}
     console.line(", ".join(f"{count} {kind}" for kind, count in counts.items()))
     return running.exit_status(results)
 
@@ -137,8 +137,8 @@ def as_data(
     Args:
         further: the Kubernetes minor that a drill needs built besides its cluster's, by the drill's name.
     """
-    also = {one.name: _also(one, further) for one in jobs}
-    needed = {str(one.cell["kubernetes"]) for one in jobs} | {minor for minor in also.values() if minor}
+    also = {job.name: _also(job, further) for job in jobs}
+    needed = {str(job.cell["kubernetes"]) for job in jobs} | {minor for minor in also.values() if minor}
     keys = {minor: build_key(minor, compiler) for minor in sorted(needed, key=versions.number)}
     newest = versions.newest_minor()
     builds = [{"kubernetes": minor, "cache": key, "newest": minor == newest} for minor, key in keys.items()]
@@ -146,19 +146,19 @@ def as_data(
         "schema": SCHEMA,
         "jobs": [
             {
-                "name": one.name,
-                **{key: str(value) for key, value in one.cell.items()},
-                "drills": " ".join(one.drills),
-                "minutes": one.minutes,
-                "cache": keys[str(one.cell["kubernetes"])],
-                "also": also[one.name],
-                "also_cache": keys.get(also[one.name], ""),
-                "groups": [{"settings": dict(each.settings), "drills": list(each.drills)} for each in one.groups],
+                "name": job.name,
+                **{key: str(value) for key, value in job.cell.items()},
+                "drills": " ".join(job.drills),
+                "minutes": job.minutes,
+                "cache": keys[str(job.cell["kubernetes"])],
+                "also": also[job.name],
+                "also_cache": keys.get(also[job.name], ""),
+                "groups": [{"settings": dict(each.settings), "drills": list(each.drills)} for each in job.groups],
             }
-            for one in jobs
+            for job in jobs
         ],
         "builds": builds,
-        "skipped": [{"drill": one.drill, "cluster": dict(one.cell), "why": one.why} for one in skipped],
+        "skipped": [{"drill": skip.drill, "cluster": dict(skip.cell), "why": skip.why} for skip in skipped],
     }
 
 
@@ -180,8 +180,8 @@ def skipped_rows(skipped: Sequence[Skipped]) -> list[tuple[str, str, str]]:
     Drills that do not run on the same clusters for the same reason share a row.
     """
     cells: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
-    for one in skipped:
-        cells.setdefault((one.drill, one.why), []).append(one.cell)
+    for skip in skipped:
+        cells.setdefault((skip.drill, skip.why), []).append(skip.cell)
     drills: dict[tuple[str, str], list[str]] = {}
     for (drill, why), where in cells.items():
         drills.setdefault((_common(where), why), []).append(drill)
@@ -260,10 +260,10 @@ def _chosen(jobs: Sequence[Job], shard: str, job: str) -> Sequence[Job]:
         NotFound: the job does not exist.
     """
     if job:
-        found = [one for one in jobs if one.name == job]
+        found = [item for item in jobs if item.name == job]
         if not found:
             todo = ["invoke matrix", "each night has jobs of its own: invoke matrix --night N"]
-            raise NotFound(f"there is no job '{job}'{nearest(job, [one.name for one in jobs])}", todo=todo)
+            raise NotFound(f"there is no job '{job}'{nearest(job, [job.name for job in jobs])}", todo=todo)
         jobs = found
     if not shard:
         return jobs

@@ -103,7 +103,7 @@ def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: 
         with alone(console, name) as (place, _):
             require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
             if not checkpoints.keeper_of(place.provider).forget(name, checkpoints.valid_name(remove)):
-                known = ", ".join(one.name for one in checkpoints.listed(place.provider, name)) or "none"
+                known = ", ".join(checkpoint.name for checkpoint in checkpoints.listed(place.provider, name)) or "none"
                 raise NotFound(
                     f"there is no checkpoint '{remove}' of {name}",
                     evidence=[f"checkpoints: {known}"],
@@ -159,7 +159,7 @@ def remove_node(console: Console, node: str, name: str, *, delete_data: bool = F
     with alone(console, name) as (place, there):
         # `invoke heal` stops at a node that a drill added, if users have data on it. Only this command can go on.
         faults, unread = Journal.of(name).read()
-        if unread or not faults or not all(isinstance(one.whole, ShrinkBack) for one in faults):
+        if unread or not faults or not all(isinstance(fault.whole, ShrinkBack) for fault in faults):
             require_healed(name)
         left = scaling.remove(place.provider, there, node, console, delete_data=delete_data)
         if left.server != there.server:
@@ -198,7 +198,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
                 console.line(f"{image} does not have the digest of {unproven}; pods get it under that name anyway")
             if not registry:
                 loaded_images.remove_replaced(place.provider, there, console)
-            if not registry and any(one.endswith(":latest") for one in archive.names):
+            if not registry and any(name.endswith(":latest") for name in archive.names):
                 console.line("pods need imagePullPolicy: IfNotPresent, since Kubernetes pulls :latest each time")
 
 
@@ -233,12 +233,12 @@ def _list(console: Console, name: str) -> None:
     cluster.attach(place.provider, name)
     rows = [
         (
-            one.name,
-            time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(one.taken)),
-            str(len(one.nodes)),
-            f"{one.mebibytes} MiB",
+            checkpoint.name,
+            time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(checkpoint.taken)),
+            str(len(checkpoint.nodes)),
+            f"{checkpoint.mebibytes} MiB",
         )
-        for one in checkpoints.listed(place.provider, name)
+        for checkpoint in checkpoints.listed(place.provider, name)
     ]
     if rows:
         console.table(("checkpoint", "taken", "nodes", "size"), rows)

@@ -30,12 +30,12 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
             fail(error)
             broken = True
     if as_json:
-        raw(hinted(json.dumps([asdict(one) for one, _ in found], indent=1), keep_names=True) + "\n")
+        raw(hinted(json.dumps([asdict(status) for status, _ in found], indent=1), keep_names=True) + "\n")
     elif not found and not broken:
         console.line("there is no cluster; create one with: invoke up")
-    for one, waiting in found if not as_json else []:
-        _print(console, one, waiting)
-    return 0 if not broken and all(one.healthy for one, _ in found) else 1
+    for status, waiting in found if not as_json else []:
+        _print(console, status, waiting)
+    return 0 if not broken and all(status.healthy for status, _ in found) else 1
 
 
 def _read(there: Cluster) -> tuple[ClusterStatus, list[str]]:

@@ -62,10 +62,12 @@ def translate(to: Translation) -> None:
     for label in k3s.parts("nodeLabels"):
         _label(to, label.text("label"), label, _selected(to, label, nodes))
     arguments = k3s.parts("extraArgs")
-    if any("flannel-backend=none" in str(one.left.get("arg")) for one in arguments):
+    if any("flannel-backend=none" in str(argument.left.get("arg")) for argument in arguments):
         # Without flannel, kubedrill leaves network policies to the user's network plugin, too.
-        arguments = [one for one in arguments if "disable-network-policy" not in str(one.left.get("arg"))]
-    written = [str(one.left.get("arg")).lstrip("-").partition("=") for one in arguments]
+        arguments = [
+            argument for argument in arguments if "disable-network-policy" not in str(argument.left.get("arg"))
+        ]
+    written = [str(argument.left.get("arg")).lstrip("-").partition("=") for argument in arguments]
     storage = [value for name, _, value in written if name == "default-local-storage-path"]
     storage += [f"{value}/storage" for name, _, value in written if name == "data-dir"]
     for argument in arguments:
@@ -83,8 +85,10 @@ def translate(to: Translation) -> None:
 def _selected(to: Translation, part: Part, nodes: Sequence[str]) -> list[str]:
     """Return the nodes that the filters choose; all without a filter."""
     filters = part.take("nodeFilters", ["all"])
-    chosen = [_FILTER.fullmatch(str(one)) for one in (filters if isinstance(filters, list) else [filters])]
-    found = [key for key in nodes if any(one and _chooses(one, key) for one in chosen)]
+    chosen = [
+        _FILTER.fullmatch(str(node_filter)) for node_filter in (filters if isinstance(filters, list) else [filters])
+    ]
+    found = [key for key in nodes if any(item and _chooses(item, key) for item in chosen)]
     if not found:
         to.leave_out(part.path, "its nodeFilters choose no node")
     return found

@@ -156,9 +156,9 @@ def _newest(patches: list[Part]) -> list[Part]:
         kind = str(patch.left.get("kind"))
         newest[kind] = max(newest.get(kind, ""), str(patch.left.get("apiVersion", "")))
     return [
-        one
-        for one in patches
-        if one.left.get("apiVersion", newest[str(one.left.get("kind"))]) == newest[str(one.left.get("kind"))]
+        patch
+        for patch in patches
+        if patch.left.get("apiVersion", newest[str(patch.left.get("kind"))]) == newest[str(patch.left.get("kind"))]
     ]
 
 
@@ -221,8 +221,8 @@ def _component(to: Translation, part: Part, component: str) -> None:
 def _register(to: Translation, part: Part, nodes: Sequence[str], kubelet: dict[str, _Flags]) -> None:
     """Set labels and taints of nodes, and gather the other flags of their kubelets."""
     flags = part.flags("kubeletExtraArgs")
-    labels = [one.partition("=") for one in str(flags.pop("node-labels", "")).split(",") if one]
-    more = [one for one in str(flags.pop("register-with-taints", "")).split(",") if one]
+    labels = [label.partition("=") for label in str(flags.pop("node-labels", "")).split(",") if label]
+    more = [taint for taint in str(flags.pop("register-with-taints", "")).split(",") if taint]
     listed, taints = part.has("taints"), []
     for taint in part.parts("taints"):
         value = taint.text("value")

@@ -50,7 +50,7 @@ def of_k3d(target: str) -> str:
 
 def holds_volumes(target: str, storage: Collection[str] = ()) -> bool:
     """Return whether the other tool's PersistentVolumes are at a path, or below it."""
-    return any(node_paths.is_within(one, target) for one in (*_STORAGE, *storage))
+    return any(node_paths.is_within(path, target) for path in (*_STORAGE, *storage))
 
 
 def translate(
@@ -79,7 +79,7 @@ def translate(
             to.tell(origin, f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes")
     elif holds_volumes(target, storage) and node_paths.normal(target) != "/tmp":
         to.tell(origin, f"{target} is mounted, but kubedrill keeps nothing there; {KEEP_VOLUMES}")
-    elif any(node_paths.is_within(target, one) for one in _UNKNOWN_HERE):
+    elif any(node_paths.is_within(target, prefix) for prefix in _UNKNOWN_HERE):
         to.tell(origin, f"{target} is mounted, but has no meaning in a node of kubedrill")
 
 

@@ -63,7 +63,7 @@ class Part:
         """Take a list whose items have keys."""
         items = self.take(key, [])
         items = items if isinstance(items, list) else [items]
-        return [Part(self._file, one, (*self.path, key, number)) for number, one in enumerate(items)]
+        return [Part(self._file, item, (*self.path, key, number)) for number, item in enumerate(items)]
 
     def documents(self, key: str) -> list[Part]:
         """Take a list of texts that are YAML themselves."""
@@ -72,7 +72,7 @@ class Part:
         for number, text in enumerate(items if isinstance(items, list) else [items]):
             path = (*self.path, key, number)
             try:
-                found += [Part(self._file, one, path) for one in yaml.safe_load_all(str(text)) if one]
+                found += [Part(self._file, document, path) for document in yaml.safe_load_all(str(text)) if document]
             except yaml.YAMLError as error:
                 raise self._invalid(path, "; ".join(str(error).splitlines())) from error
         return found
@@ -248,10 +248,10 @@ def dotted(path: Keys) -> str:
 def joined(value: object) -> str:
     """Return a value as a flag has it: 'a=1,b=2' for keys and values, 'a,b' for a list."""
     if isinstance(value, Mapping):
-        return ",".join(f"{key}={as_text(one)}" for key, one in value.items())
-    return ",".join(str(as_text(one)) for one in value) if isinstance(value, list) else str(as_text(value))
+        return ",".join(f"{key}={as_text(item)}" for key, item in value.items())
+    return ",".join(str(as_text(item)) for item in value) if isinstance(value, list) else str(as_text(value))
 
 
 def ipv4(subnets: str) -> str:
     """Return the first IPv4 subnet of a list with commas; '' if there is none."""
-    return next((one.strip() for one in subnets.split(",") if ":" not in one), "")
+    return next((subnet.strip() for subnet in subnets.split(",") if ":" not in subnet), "")

@@ -14,7 +14,7 @@ _USUAL = 1500
 
 def gateways(bridges: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the addresses that the engine's machine has in its bridge networks."""
-    pools = [pool for one in bridges for pool in one.get("IPAM", {}).get("Config") or []]
+    pools = [pool for bridge in bridges for pool in bridge.get("IPAM", {}).get("Config") or []]
     pools = [pool for pool in pools if ":" not in pool.get("Subnet", ":")]
     # Older engines do not name the gateway of their default bridge. It is the first address.
     return [pool.get("Gateway") or str(IPv4Network(pool["Subnet"])[1]) for pool in pools]
@@ -36,7 +36,7 @@ def options(bridges: Sequence[Mapping[str, Any]], mtu: int) -> dict[str, str]:
     Args:
         mtu: the largest packet that leaves this machine, in bytes; 0 if it is unknown.
     """
-    told = [(one.get("Options") or {}) for one in bridges]
-    known = [int(one.get(MTU, 0)) for one in told if one.get(_DEFAULT) == "true"]
+    told = [(bridge.get("Options") or {}) for bridge in bridges]
+    known = [int(entry.get(MTU, 0)) for entry in told if entry.get(_DEFAULT) == "true"]
     least = min([size for size in (mtu, *known) if size], default=_USUAL)
     return {MTU: str(least)} if least < _USUAL else {}

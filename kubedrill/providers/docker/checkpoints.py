@@ -95,7 +95,7 @@ class DockerCheckpoints:
         """Replace all nodes of a cluster by those of a checkpoint."""
         index = self._index(cluster, checkpoint)
         if index is None:
-            known = ", ".join(one.name for one in self.saved(cluster)) or "none"
+            known = ", ".join(checkpoint.name for checkpoint in self.saved(cluster)) or "none"
             raise NotFound(
                 f"there is no checkpoint '{checkpoint}' of {cluster}",
                 evidence=[f"checkpoints: {known}"],
@@ -132,7 +132,7 @@ class DockerCheckpoints:
                 index = json.loads(labels[INDEX])
                 made = (labels[CHECKPOINT], index["taken"], tuple(index["nodes"]), index["mebibytes"])
                 found.append(Checkpoint(*made, NetworkSpec(_subnet(index["nodes"]), index["metadata"])))
-        return sorted(found, key=lambda one: one.taken)
+        return sorted(found, key=lambda item: item.taken)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
         """Remove a checkpoint, or what is left of an incomplete one.
@@ -168,7 +168,7 @@ class DockerCheckpoints:
         """
         label = f"{CLUSTER}={cluster}"
         used = {found["ImageID"] for found in self._engine.containers(label)}
-        whole = {one.name for one in self.saved(cluster)}
+        whole = {checkpoint.name for checkpoint in self.saved(cluster)}
         for image in images_of(self._engine, cluster):
             named = any("<none>" not in tag for tag in image["RepoTags"] or [])
             if image["Id"] not in used and not (named and image["Labels"].get(CHECKPOINT) in whole):
@@ -181,7 +181,7 @@ class DockerCheckpoints:
         volumes = {volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")}
         gone = [f"no volume {one}" for node in nodes if (one := _copy(cluster, checkpoint, node)) not in volumes]
         images = [_image(cluster, checkpoint, node) for node in nodes]
-        gone += [f"no image {one}" for one in images if not self._engine.has_image(one)]
+        gone += [f"no image {image}" for image in images if not self._engine.has_image(image)]
         if gone:
             raise KubedrillError(
                 f"parts of the checkpoint '{checkpoint}' were removed, perhaps by docker's prune; nothing was restored",
@@ -228,7 +228,7 @@ class DockerCheckpoints:
         return int(result.stdout)
 
     def _make(self, cluster: str, checkpoint: str, name: str, recipe: Mapping[str, Any]) -> None:
-        ports = [(int(port), protocol) for port, _, protocol in (one.partition("/") for one in recipe["ports"])]
+        ports = [(int(port), protocol) for port, _, protocol in (port.partition("/") for port in recipe["ports"])]
         self._engine.create_container(
             name,
             _image(cluster, checkpoint, name),
@@ -249,11 +249,11 @@ class DockerCheckpoints:
         there = {volume["Name"] for volume in self._engine.volumes()}
         own = {disk(name) for name in recipes}
         sources = {bind.partition(":")[0] for recipe in recipes.values() for bind in recipe["host"]["Binds"]}
-        gone = sorted(one for one in sources - own if not one.startswith("/") and one not in there)
+        gone = sorted(source for source in sources - own if not source.startswith("/") and source not in there)
         if gone:
             raise KubedrillError(
                 f"the checkpoint '{checkpoint}' of {cluster} cannot be restored: volumes of its nodes are missing",
-                evidence=[f"no volume {one}" for one in gone],
+                evidence=[f"no volume {item}" for item in gone],
                 todo=["run: invoke build", "if another revision of kubedrill created the checkpoint, run it there"],
             )
 

@@ -40,7 +40,7 @@ class DockerDisks:
 
     def set_aside(self, cluster: str, node: str) -> str:
         """Copy the volume of a lost node to a volume with another name, then remove the first one."""
-        there = {one["Name"] for one in self._engine.volumes(f"{CLUSTER}={cluster}")}
+        there = {volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")}
         if disk(node) not in there:
             raise NotFound(f"{node} has left no disk")
         image = self._image(cluster)

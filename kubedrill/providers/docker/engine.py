@@ -127,7 +127,7 @@ class Engine(ImageCalls):
         """Return the size of each volume in MiB. The engine reads all volumes for it."""
         with translated():
             volumes = self._api.df()["Volumes"] or []
-        return {str(one["Name"]): int(one["UsageData"]["Size"]) // 2**20 for one in volumes}
+        return {str(volume["Name"]): int(volume["UsageData"]["Size"]) // 2**20 for volume in volumes}
 
     def containers(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Return the containers with a label ('key' or 'key=value'), running or not; all containers without one."""

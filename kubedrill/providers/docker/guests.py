@@ -14,13 +14,13 @@ def holder(engine: Engine, cluster: str, address: str) -> str:
     """Return the name of the user's container that has an address in a cluster's network; '' if none has."""
     network = docker_labels.network(cluster)
     found = _of(engine, cluster).items()
-    return next((name for name, one in found if _networks(one).get(network, {}).get("IPAddress") == address), "")
+    return next((name for name, guest in found if _networks(guest).get(network, {}).get("IPAddress") == address), "")
 
 
 def users_of(engine: Engine, cluster: str, volume: str) -> list[str]:
     """Return the names of the user's containers that mount a volume, running or not."""
     found = _of(engine, cluster).items()
-    return [name for name, one in found if volume in [mount.get("Name") for mount in one.get("Mounts") or ()]]
+    return [name for name, guest in found if volume in [mount.get("Name") for mount in guest.get("Mounts") or ()]]
 
 
 def disconnect(engine: Engine, cluster: str) -> list[str]:
@@ -42,9 +42,9 @@ def _of(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
         is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
         return is_node or BUILDER in labels or cluster in (labels.get(ENTRANCE), labels.get(HELPS))
 
-    found = [one for one in engine.containers() if one["Names"] and not is_own(one)]
+    found = [container for container in engine.containers() if container["Names"] and not is_own(container)]
     # A container that another one links to also has names such as /other/alias.
-    return {min(one["Names"], key=lambda name: name.count("/")).lstrip("/"): one for one in found}
+    return {min(guest["Names"], key=lambda name: name.count("/")).lstrip("/"): guest for guest in found}
 
 
 def _networks(container: Mapping[str, Any]) -> Mapping[str, Mapping[str, Any]]:

@@ -42,7 +42,9 @@ def read(engine: Engine, cluster: str) -> NetworkSpec | None:
         labels = changes[max(changes)] if changes else found["Labels"]
         metadata = {key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)}
         # Docker lists the subnets of a network with IPv6 in any order.
-        return NetworkSpec(next(one["Subnet"] for one in found["IPAM"]["Config"] if ":" not in one["Subnet"]), metadata)
+        return NetworkSpec(
+            next(config["Subnet"] for config in found["IPAM"]["Config"] if ":" not in config["Subnet"]), metadata
+        )
     return None
 
 
@@ -63,7 +65,7 @@ def change(engine: Engine, cluster: str, metadata: Mapping[str, str]) -> None:
 
 def _changes(engine: Engine, cluster: str) -> dict[int, Mapping[str, str]]:
     volumes = engine.volumes(f"{CLUSTER}={cluster}")
-    return {int(one["Labels"][CHANGE]): one["Labels"] for one in volumes if CHANGE in (one["Labels"] or {})}
+    return {int(volume["Labels"][CHANGE]): volume["Labels"] for volume in volumes if CHANGE in (volume["Labels"] or {})}
 
 
 def _name(cluster: str, number: int) -> str:
@@ -84,7 +86,11 @@ def is_node(container: Mapping[str, Any]) -> bool:
 
 def nodes(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
     """Return the containers that are a cluster's nodes, by name."""
-    return {one["Names"][0].lstrip("/"): one for one in engine.containers(f"{CLUSTER}={cluster}") if is_node(one)}
+    return {
+        container["Names"][0].lstrip("/"): container
+        for container in engine.containers(f"{CLUSTER}={cluster}")
+        if is_node(container)
+    }
 
 
 def network(cluster: str) -> str:

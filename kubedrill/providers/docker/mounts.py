@@ -35,7 +35,7 @@ def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
     binds = [bind.split(":") for bind in host_config.get("Binds") or () if bind.startswith("/")]
     return [
         *((host, node, mode == ["ro"]) for host, node, *mode in binds if host not in OF_EVERY_NODE),
-        *((one["Source"], one["Target"], bool(one.get("ReadOnly"))) for one in host_config.get("Mounts") or ()),
+        *((mount["Source"], mount["Target"], bool(mount.get("ReadOnly"))) for mount in host_config.get("Mounts") or ()),
     ]
 
 
@@ -75,7 +75,7 @@ def nearest(path: Path) -> Path | None:
     with contextlib.suppress(OSError):
         for part in path.parts[1:]:
             if not (found / part).exists():
-                names = {one.name.lower(): one.name for one in found.iterdir() if one.exists()}
+                names = {child.name.lower(): child.name for child in found.iterdir() if child.exists()}
                 close = difflib.get_close_matches(part.lower(), names, n=1, cutoff=0.7)
                 if not close:
                     return None

@@ -42,7 +42,10 @@ def forward(place: Place, cluster: str, metadata: Mapping[str, str]) -> None:
     """Forward the proxy's port and the user's TCP ports to this machine, if Docker is reached by ssh://."""
     if place_of(place, metadata).ssh:
         published = of(ClusterSpec.of_metadata(metadata)) if SPEC in metadata else []
-        wanted = {urlsplit(metadata[PROXY]).port or 0, *(one.host_port for one in published if one.protocol == "tcp")}
+        wanted = {
+            urlsplit(metadata[PROXY]).port or 0,
+            *(port.host_port for port in published if port.protocol == "tcp"),
+        }
         ssh_ports.ensure(place.ssh, cluster, wanted)
 
 

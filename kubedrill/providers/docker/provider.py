@@ -69,7 +69,9 @@ class DockerProvider:
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if a mount of a node that has yet to be created cannot be used."""
         wanted = {
-            f"{spec.name}-{key}": [(one.host_path, one.node_path, one.read_only) for one in spec.settings(key).mounts]
+            f"{spec.name}-{key}": [
+                (mount.host_path, mount.node_path, mount.read_only) for mount in spec.settings(key).mounts
+            ]
             for key in spec.node_keys()
         }
         if any(wanted.values()):
@@ -287,7 +289,11 @@ class DockerProvider:
         with ThreadPoolExecutor(max_workers=8) as pool:
             names = docker_labels.nodes(engine, cluster)
             list(pool.map(lambda name: remove("node", name, lambda: engine.remove_container(name)), names))
-            disks = [one["Name"] for one in engine.volumes(label) if not guests.users_of(engine, cluster, one["Name"])]
+            disks = [
+                volume["Name"]
+                for volume in engine.volumes(label)
+                if not guests.users_of(engine, cluster, volume["Name"])
+            ]
             list(pool.map(lambda name: remove("volume", name, lambda: engine.remove_volume(name)), disks))
         for image in images_of(engine, cluster):  # after the nodes: a restored node uses such an image
             # By its name: Docker then keeps the layers if an image of the user is based on them.

@@ -43,7 +43,7 @@ def explained(engine: Engine, cluster: str, address: str, what: str, error: Kube
     if "address already in use" in text and (name := guests.holder(engine, cluster, address)):
         network = docker_labels.network(cluster)
         free = IPv4Network(bridges.free_range(f"{address}/24"))
-        spare = next((str(one) for one in free if not guests.holder(engine, cluster, str(one))), "ADDRESS")
+        spare = next((str(subnet) for subnet in free if not guests.holder(engine, cluster, str(subnet))), "ADDRESS")
         move = f"docker network disconnect {network} {name} && docker network connect --ip {spare} {network} {name}"
         return Refused(
             f"{what}: your container {name} has its address, {address}",

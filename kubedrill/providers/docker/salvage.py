@@ -26,8 +26,11 @@ done"""
 
 def kept_disks(engine: Engine, cluster: str) -> dict[str, str]:
     """Return the Docker volume that was last set aside for each lost node of a cluster, by host name."""
-    kept = [one for one in engine.volumes(f"{CLUSTER}={cluster}") if LOST in (one["Labels"] or {})]
-    return {one["Labels"][LOST]: one["Name"] for one in sorted(kept, key=lambda one: (len(one["Name"]), one["Name"]))}
+    kept = [volume for volume in engine.volumes(f"{CLUSTER}={cluster}") if LOST in (volume["Labels"] or {})]
+    return {
+        volume["Labels"][LOST]: volume["Name"]
+        for volume in sorted(kept, key=lambda item: (len(item["Name"]), item["Name"]))
+    }
 
 
 def copy_back(engine: Engine, cluster: str, node: str, kept: str, paths: Sequence[str]) -> list[str]:

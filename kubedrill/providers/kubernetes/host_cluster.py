@@ -99,11 +99,13 @@ def addresses_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
     found = []
     for node in nodes:
         status = node["status"]
-        ready = any(one["type"] == "Ready" and one["status"] == "True" for one in status.get("conditions", []))
+        ready = any(
+            condition["type"] == "Ready" and condition["status"] == "True" for condition in status.get("conditions", [])
+        )
         found += [
-            one["address"]
-            for one in status.get("addresses", [])
-            if ready and one["type"] in ("InternalIP", "ExternalIP") and ":" not in one["address"]
+            address["address"]
+            for address in status.get("addresses", [])
+            if ready and address["type"] in ("InternalIP", "ExternalIP") and ":" not in address["address"]
         ]
     return found
 

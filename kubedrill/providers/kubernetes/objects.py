@@ -171,9 +171,13 @@ def is_lost(pod: Mapping[str, Any]) -> bool:
 def why_waiting(pod: Mapping[str, Any]) -> str:
     """Return why a pod does not run yet, in Kubernetes' words; '' if it runs."""
     status = pod.get("status", {})
-    waiting = [one.get("state", {}).get("waiting") for one in status.get("containerStatuses", [])]
-    reasons = [f"{one['reason']}: {one.get('message', '')}" for one in waiting if one]
-    reasons += [one.get("message", "") for one in status.get("conditions", []) if one.get("reason") == "Unschedulable"]
+    waiting = [container.get("state", {}).get("waiting") for container in status.get("containerStatuses", [])]
+    reasons = [f"{reason['reason']}: {reason.get('message', '')}" for reason in waiting if reason]
+    reasons += [
+        condition.get("message", "")
+        for condition in status.get("conditions", [])
+        if condition.get("reason") == "Unschedulable"
+    ]
     return "; ".join(reasons) or ("" if status.get("phase") == "Running" else f"the pod is {status.get('phase')}")
 
 

@@ -97,7 +97,7 @@ class Stored:
         if not self.index.exists():
             raise NotFound(
                 f"there is no checkpoint '{self.name}' of {cluster}",
-                evidence=[f"checkpoints: {', '.join(one.name for one in all_of(self.folder)) or 'none'}"],
+                evidence=[f"checkpoints: {', '.join(checkpoint.name for checkpoint in all_of(self.folder)) or 'none'}"],
                 todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
             )
         needed = {
@@ -131,7 +131,7 @@ class Stored:
 def all_of(folder: Path) -> list[Checkpoint]:
     """Return the complete checkpoints in a cluster's directory, oldest first."""
     names = [index.stem.removeprefix(_PREFIX) for index in folder.glob(f"{_PREFIX}*.json")]
-    return sorted((Stored(folder, name).summary() for name in names), key=lambda one: one.taken)
+    return sorted((Stored(folder, name).summary() for name in names), key=lambda name: name.taken)
 
 
 def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:

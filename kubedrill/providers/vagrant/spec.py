@@ -132,7 +132,7 @@ def network_xml(cluster: VmCluster) -> str:
     """
     subnet = IPv4Network(cluster.subnet)
     gateway, *addresses = subnet.hosts()
-    hosts = "\n".join(f"      <host mac='{mac(str(one))}' ip='{one}'/>" for one in addresses)
+    hosts = "\n".join(f"      <host mac='{mac(str(address))}' ip='{address}'/>" for address in addresses)
     return f"""\
 <network>
   <name>{cluster.network}</name>
