@@ -51,7 +51,7 @@ PATCH = "--request PATCH --header 'Content-Type: application/merge-patch+json' -
 
 
 @dataclass(frozen=True)
-class Trial:
+class AccessCheck:
     """A request, and the response that it must get.
 
     Args:
@@ -73,7 +73,7 @@ class Trial:
 
 
 @dataclass(frozen=True)
-class Answer:
+class ApiResponse:
     """An answer: its HTTP status, the ID of the request in the audit log, and the message of a refusal."""
 
     status: int
@@ -81,7 +81,7 @@ class Answer:
     message: str
 
 
-def trials(kubelet: str, other: str) -> list[Trial]:
+def trials(kubelet: str, other: str) -> list[AccessCheck]:
     """Return all requests of the drill.
 
     Args:
@@ -91,7 +91,7 @@ def trials(kubelet: str, other: str) -> list[Trial]:
     reader, node = f"system:serviceaccount:{workload.NAMESPACE}:{READER}", f"system:node:{kubelet}"
     role = json.dumps({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}})
     return [
-        Trial(
+        AccessCheck(
             "a token may list pods in its namespace",
             AS_READER,
             f"/api/v1/namespaces/{workload.NAMESPACE}/pods",
@@ -100,8 +100,8 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             "allow",
             pod=True,
         ),
-        Trial("the token may not read Secrets", AS_READER, SECRETS, 403, reader, "forbid", pod=True),
-        Trial(
+        AccessCheck("the token may not read Secrets", AS_READER, SECRETS, 403, reader, "forbid", pod=True),
+        AccessCheck(
             "the token may not list pods in another namespace",
             AS_READER,
             "/api/v1/namespaces/kube-system/pods",
@@ -110,7 +110,7 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             "forbid",
             pod=True,
         ),
-        Trial(
+        AccessCheck(
             "the token may not grant itself more permissions",
             AS_READER,
             f"/apis/rbac.authorization.k8s.io/v1/namespaces/{workload.NAMESPACE}/rolebindings",
@@ -120,7 +120,7 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             "--request POST --header 'Content-Type: application/json' --data '{}'",
             pod=True,
         ),
-        Trial(
+        AccessCheck(
             "a kubelet may read the Secret of a pod on its node",
             AS_KUBELET,
             f"{SECRETS}/of-{kubelet}",
@@ -128,7 +128,7 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             node,
             "allow",
         ),
-        Trial(
+        AccessCheck(
             "a kubelet may not read the Secret of a pod on another node",
             AS_KUBELET,
             f"{SECRETS}/of-{other}",
@@ -136,8 +136,8 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             node,
             "forbid",
         ),
-        Trial("a kubelet may not list Secrets", AS_KUBELET, SECRETS, 403, node, "forbid"),
-        Trial(
+        AccessCheck("a kubelet may not list Secrets", AS_KUBELET, SECRETS, 403, node, "forbid"),
+        AccessCheck(
             "a kubelet may not change another Node",
             AS_KUBELET,
             f"/api/v1/nodes/{other}/status",
@@ -146,7 +146,7 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             "allow",
             f"{PATCH} '{{}}'",
         ),
-        Trial(
+        AccessCheck(
             "a kubelet may not label its node as a control plane",
             AS_KUBELET,
             f"/api/v1/nodes/{kubelet}",
@@ -155,9 +155,11 @@ def trials(kubelet: str, other: str) -> list[Trial]:
             "allow",
             f"{PATCH} '{role}'",
         ),
-        Trial("an anonymous client may read /livez", ON_NODE, "/livez", 200, "system:anonymous", "allow"),
-        Trial("an anonymous client may not read Secrets", ON_NODE, SECRETS, 403, "system:anonymous", "forbid"),
-        Trial("a token without a valid signature is refused, even for /livez", AS_STRANGER, "/livez", 401, "", ""),
+        AccessCheck("an anonymous client may read /livez", ON_NODE, "/livez", 200, "system:anonymous", "allow"),
+        AccessCheck("an anonymous client may not read Secrets", ON_NODE, SECRETS, 403, "system:anonymous", "forbid"),
+        AccessCheck(
+            "a token without a valid signature is refused, even for /livez", AS_STRANGER, "/livez", 401, "", ""
+        ),
     ]
 
 
@@ -236,7 +238,7 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
     lab.require_writes()
 
 
-def _tried(lab: Lab, plane: Node, worker: Node, trial: Trial) -> None:
+def _tried(lab: Lab, plane: Node, worker: Node, trial: AccessCheck) -> None:
     """Send a request, and find it in the audit log by the ID in the response."""
     lab.command(f"{_line(plane, trial)}     (in {f'the pod {READER}' if trial.pod else worker.name})")
     answer = lab.read(lambda: _ask(lab, plane, worker, trial))
@@ -263,7 +265,7 @@ def _tried(lab: Lab, plane: Node, worker: Node, trial: Trial) -> None:
 
 def _granted(lab: Lab, plane: Node, worker: Node) -> None:
     """Check that new rights take effect at once, and so does their removal."""
-    trial = Trial("", AS_READER, SECRETS, 200, "", "", pod=True)
+    trial = AccessCheck("", AS_READER, SECRETS, 200, "", "", pod=True)
     for wanted, line in ((200, "create"), (403, "delete")):
         arguments = ["rolebinding", "more", "--namespace", workload.NAMESPACE]
         more = ["--role=secrets", f"--serviceaccount={workload.NAMESPACE}:{READER}"] if line == "create" else []
@@ -279,27 +281,27 @@ def _granted(lab: Lab, plane: Node, worker: Node) -> None:
         )
 
 
-def _status(wanted: int, answer: Answer) -> CheckResult:
+def _status(wanted: int, answer: ApiResponse) -> CheckResult:
     return answer.status == wanted, f"{answer.status} {answer.message}"
 
 
-def _livez() -> Trial:
-    return Trial("", AS_READER, "/livez", 200, "", "", pod=True)
+def _livez() -> AccessCheck:
+    return AccessCheck("", AS_READER, "/livez", 200, "", "", pod=True)
 
 
-def _line(plane: Node, trial: Trial) -> str:
+def _line(plane: Node, trial: AccessCheck) -> str:
     options = f" {trial.options}" if trial.options else ""
     return f"curl --include --silent {trial.client}{options} https://{plane.address}:{API_PORT}{trial.path}"
 
 
-def _ask(lab: Lab, plane: Node, worker: Node, trial: Trial) -> Answer:
+def _ask(lab: Lab, plane: Node, worker: Node, trial: AccessCheck) -> ApiResponse:
     line = _line(plane, trial).replace("curl ", "curl --max-time 5 ", 1)
     if trial.pod:
         return answer_of(lab.in_pod(READER, line).stdout)
     return answer_of(worker.run(["sh", "-c", line]).stdout)
 
 
-def answer_of(text: str) -> Answer:
+def answer_of(text: str) -> ApiResponse:
     """Parse the output of `curl --include`."""
     head, _, body = text.replace("\r\n", "\n").partition("\n\n")
     first, *lines = head.split("\n")
@@ -310,7 +312,7 @@ def answer_of(text: str) -> Answer:
         content = None
     message = content.get("message", "") if isinstance(content, dict) else ""
     words = first.split()
-    return Answer(int(words[1]) if len(words) > 1 else 0, headers.get("audit-id", ""), str(message))
+    return ApiResponse(int(words[1]) if len(words) > 1 else 0, headers.get("audit-id", ""), str(message))
 
 
 def _audit(plane: Node, identity: str) -> Mapping[str, Any]:

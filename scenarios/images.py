@@ -51,7 +51,7 @@ UPSTREAM, CACHE = ("upstream", 5010), ("cache", 5011)
 
 
 @dataclass(frozen=True)
-class Pod:
+class PulledPod:
     """A pod of the Deployment. `waits` is the reason why its container is not running, or ''."""
 
     name: str
@@ -203,7 +203,7 @@ def _pulled_through(lab: Lab, nodes: Sequence[Node], *, pointed: bool) -> None:
         )
 
 
-def _diagnosed(lab: Lab, pod: Pod) -> None:
+def _diagnosed(lab: Lab, pod: PulledPod) -> None:
     """Find the cause as a person would: in the pod's status, its events, and the container runtime of its node."""
     lab.command(f"kubectl get pods: {pod.name} is {pod.waits}")
     lab.command(f"kubectl get events --field-selector involvedObject.name={pod.name},reason=Failed")
@@ -224,13 +224,13 @@ def _diagnosed(lab: Lab, pod: Pod) -> None:
     )
 
 
-def _load(lab: Lab, pod: Pod) -> None:
+def _load(lab: Lab, pod: PulledPod) -> None:
     """Build an image of the running program, and load it as `invoke load` does."""
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as folder:
         load.archive(_made(lab, pod, NEW, Path(folder)), lab.cluster.nodes)
 
 
-def _made(lab: Lab, pod: Pod, image: str, folder: Path) -> Path:
+def _made(lab: Lab, pod: PulledPod, image: str, folder: Path) -> Path:
     """Return the archive of a new image that contains the program of a running pod.
 
     A label file makes the image different from all existing ones.
@@ -256,7 +256,7 @@ def _has(node: Node, image: str = NEW) -> bool:
     return bool(node.run(listed_image(image).split(), show=False).stdout.strip())
 
 
-def _failed(lab: Lab, pod: Pod) -> str:
+def _failed(lab: Lab, pod: PulledPod) -> str:
     return lab.kubectl(
         "get",
         "events",
@@ -269,12 +269,12 @@ def _failed(lab: Lab, pod: Pod) -> str:
     ).stdout
 
 
-def _pods(lab: Lab) -> list[Pod]:
+def _pods(lab: Lab) -> list[PulledPod]:
     text = lab.kubectl("get", "pods", "--namespace", workload.NAMESPACE, "--selector", "app=hello", "-o", "json").stdout
     return pods_of(text)
 
 
-def pods_of(text: str) -> list[Pod]:
+def pods_of(text: str) -> list[PulledPod]:
     """Return the pods in kubectl's JSON, without those that are terminating."""
     found = []
     for item in json.loads(text)["items"]:
@@ -283,7 +283,7 @@ def pods_of(text: str) -> list[Pod]:
         statuses: Sequence[Any] = item["status"].get("containerStatuses") or [{}]
         state = statuses[0].get("state") or {}
         found.append(
-            Pod(
+            PulledPod(
                 item["metadata"]["name"],
                 item["spec"].get("nodeName", ""),
                 item["spec"]["containers"][0]["image"],
@@ -294,13 +294,13 @@ def pods_of(text: str) -> list[Pod]:
     return found
 
 
-def _one(wanted: Callable[[Pod], bool]) -> Callable[[list[Pod]], CheckResult]:
+def _one(wanted: Callable[[PulledPod], bool]) -> Callable[[list[PulledPod]], CheckResult]:
     return lambda pods: (any(map(wanted, pods)), _told(pods))
 
 
-def _all_ready(image: str, count: int) -> Callable[[list[Pod]], CheckResult]:
+def _all_ready(image: str, count: int) -> Callable[[list[PulledPod]], CheckResult]:
     return lambda pods: (len(pods) == count and all(pod.ready and pod.image == image for pod in pods), _told(pods))
 
 
-def _told(pods: list[Pod]) -> str:
+def _told(pods: list[PulledPod]) -> str:
     return ", ".join(f"{pod.image} {pod.waits or ('ready' if pod.ready else 'not ready')}" for pod in pods) or "none"

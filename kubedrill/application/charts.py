@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from kubedrill.application import schemas
-from kubedrill.application.rendering import Chart
+from kubedrill.application.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
@@ -24,7 +24,7 @@ def of_flags(
     api_versions: Sequence[str] = (),
     kubernetes: str = "",
     release: str = "",
-) -> list[Chart]:
+) -> list[HelmChart]:
     """Return the chart at a path; none if the path is ''.
 
     Args:
@@ -55,7 +55,7 @@ def of_flags(
         )
     served = [*schemas.list_stable_kinds(), *list_custom_versions(installed), *further]
     exact = f"{version[1]}{version[2] or '.0'}" if version else ""
-    return [Chart(path, values, served, release, settings=settings, kubernetes=exact)]
+    return [HelmChart(path, values, served, release, settings=settings, kubernetes=exact)]
 
 
 def list_custom_versions(items: Sequence[Object]) -> list[str]:

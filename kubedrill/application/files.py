@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kubedrill.application import parsing, rendering
 from kubedrill.application.omissions import Omission
-from kubedrill.application.rendering import Chart
+from kubedrill.application.rendering import HelmChart
 from kubedrill.config import config_file
 from kubedrill.errors import InvalidSpec
 
@@ -34,7 +34,7 @@ _RENDER_CHART = "name a chart with --chart, or pass the output of `helm template
 
 
 @dataclass(frozen=True)
-class Manifest:
+class ManifestFile:
     """The text of one file with Kubernetes objects.
 
     Args:
@@ -49,7 +49,7 @@ class Manifest:
     chart_versions: tuple[str, ...] = ()
 
     @cached_property
-    def documents(self) -> list[parsing.Node]:
+    def documents(self) -> list[parsing.ParsedValue]:
         """The documents that are not empty. Raises InvalidSpec if the text cannot be parsed."""
         try:
             documents = parsing.parse(self.text)
@@ -61,9 +61,9 @@ class Manifest:
 def read(
     paths: Sequence[str],
     leave_out: Callable[[Omission], None],
-    charts: Sequence[Chart] = (),
+    charts: Sequence[HelmChart] = (),
     namespace: str = "",
-) -> list[Manifest]:
+) -> list[ManifestFile]:
     """Return the manifests of some charts, then those at some paths, in order.
 
     Directories are searched at any depth, unless they are a kustomization. '-' is standard input.
@@ -85,7 +85,7 @@ def read(
     return reader.manifests
 
 
-def split_chart(chart: Chart, text: str) -> list[Manifest]:
+def split_chart(chart: HelmChart, text: str) -> list[ManifestFile]:
     """Return a manifest for each object that Helm has printed."""
     name = f"{OF_CHART}{chart.path}"
     pieces = re.split(r"^---\n(?=# Source: )", text, flags=re.MULTILINE)
@@ -93,9 +93,9 @@ def split_chart(chart: Chart, text: str) -> list[Manifest]:
 
 
 @lru_cache(maxsize=MAX_FILES)
-def _reuse(name: str, text: str, chart_versions: tuple[str, ...]) -> Manifest:
+def _reuse(name: str, text: str, chart_versions: tuple[str, ...]) -> ManifestFile:
     """A chart is rendered several times, and most of its objects need only one parse."""
-    return Manifest(name, text, chart_versions=chart_versions)
+    return ManifestFile(name, text, chart_versions=chart_versions)
 
 
 class _Reader:
@@ -103,7 +103,7 @@ class _Reader:
 
     def __init__(self, leave_out: Callable[[Omission], None]) -> None:
         self._leave_out = leave_out
-        self.manifests: list[Manifest] = []
+        self.manifests: list[ManifestFile] = []
         self._bytes_left = MAX_MIB << 20
         self._values_left = parsing.MAX_VALUES
 
@@ -127,9 +127,9 @@ class _Reader:
     def add_data(self, name: str, data: bytes, source: str = "") -> None:
         """Add the content of one file, unless it has no document."""
         self._count(name, len(data))
-        self._append(Manifest(name, config_file.decoded(data, name), source))
+        self._append(ManifestFile(name, config_file.decoded(data, name), source))
 
-    def add(self, manifest: Manifest) -> None:
+    def add(self, manifest: ManifestFile) -> None:
         """Add a part of a rendered chart, unless it has no document."""
         self._count(manifest.name, len(manifest.text))
         self._append(manifest)
@@ -143,7 +143,7 @@ class _Reader:
                 todo=["name fewer files, and apply the others with kubectl"],
             )
 
-    def _append(self, manifest: Manifest) -> None:
+    def _append(self, manifest: ManifestFile) -> None:
         for document in manifest.documents:
             _require_object(manifest, document)
             self._values_left -= document.size
@@ -217,7 +217,7 @@ def is_object(value: object) -> bool:
     return False
 
 
-def _require_object(manifest: Manifest, document: parsing.Node) -> None:
+def _require_object(manifest: ManifestFile, document: parsing.ParsedValue) -> None:
     if is_object(document.value):
         # Flux has an ordinary object of the kind Kustomization, in another group.
         is_kustomization = document.value["apiVersion"].startswith("kustomize.config.k8s.io/")
@@ -230,7 +230,7 @@ def _require_object(manifest: Manifest, document: parsing.Node) -> None:
         raise _invalid(manifest, document.line, NO_OBJECT)
 
 
-def _invalid(manifest: Manifest, line: int, why: str, todo: str = "") -> InvalidSpec:
+def _invalid(manifest: ManifestFile, line: int, why: str, todo: str = "") -> InvalidSpec:
     """Return the error for a place in a file."""
     if manifest.name.startswith(OF_CHART):
         template = manifest.text.partition("\n")[0].removeprefix("# Source: ")
@@ -240,5 +240,5 @@ def _invalid(manifest: Manifest, line: int, why: str, todo: str = "") -> Invalid
     return InvalidSpec(f"{manifest.name}, line {line}: {why}", todo=[todo])
 
 
-def _belongs_to_chart(manifest: Manifest) -> bool:
+def _belongs_to_chart(manifest: ManifestFile) -> bool:
     return "{{" in manifest.text or Path(manifest.name).name in ("Chart.yaml", "values.yaml")

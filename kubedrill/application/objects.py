@@ -8,10 +8,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from kubedrill.application import files, parsing
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.application.metadata import api_group
 from kubedrill.application.omissions import Omission
-from kubedrill.application.rendering import Chart
+from kubedrill.application.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
@@ -138,7 +138,9 @@ class Installation(NamedTuple):
     later_hooks: Sequence[Located] = ()
 
 
-def read(paths: Sequence[str], namespace: str = "", charts: Sequence[Chart] = ()) -> Installation:
+def read(
+    paths: Sequence[str], namespace: str = "", charts: Sequence[HelmChart] = ()
+) -> Installation:
     """Read files, directories, standard input and charts. `namespace` is for objects without one.
 
     Raises:
@@ -149,7 +151,7 @@ def read(paths: Sequence[str], namespace: str = "", charts: Sequence[Chart] = ()
 
 
 def install(
-    manifests: Sequence[Manifest], namespace: str, omitted: Sequence[Omission] = ()
+    manifests: Sequence[ManifestFile], namespace: str, omitted: Sequence[Omission] = ()
 ) -> Installation:
     """Return what an installation makes of manifests."""
     omissions = list(omitted)
@@ -197,12 +199,12 @@ def list_hooks(item: Object) -> str:
     return ""
 
 
-def as_manifests(items: Sequence[Located]) -> list[Manifest]:
+def as_manifests(items: Sequence[Located]) -> list[ManifestFile]:
     """Return objects as JSON for kubectl, under the names of their files."""
     lines: dict[str, list[str]] = {}
     for item in items:
         lines.setdefault(item.file, []).append(json.dumps(item))
-    return [Manifest(file, "\n".join(lines[file])) for file in lines]
+    return [ManifestFile(file, "\n".join(lines[file])) for file in lines]
 
 
 def dotted(path: FieldPath) -> str:
@@ -225,7 +227,7 @@ def find_differences(old: Any, new: Any, path: FieldPath = ()) -> Iterator[Field
         yield path
 
 
-def objects(manifests: Sequence[Manifest]) -> list[Located]:
+def objects(manifests: Sequence[ManifestFile]) -> list[Located]:
     """Return all objects of manifests in order, also those in Lists.
 
     Raises:

@@ -63,7 +63,7 @@ class Fields(dict[str, Any]):
 
 
 @dataclass(slots=True)
-class Node:
+class ParsedValue:
     """A value and its line. `size` counts its keys and values, with aliases expanded."""
 
     value: Any
@@ -72,7 +72,7 @@ class Node:
     depth: int = 0
 
 
-def parse(text: str) -> list[Node]:
+def parse(text: str) -> list[ParsedValue]:
     """Return the documents of a text that are not empty. An alias shares its anchor's value.
 
     Raises:
@@ -93,22 +93,22 @@ def parse(text: str) -> list[Node]:
 class _Open:
     """A list or mapping that has not ended, and the key whose value comes next."""
 
-    node: Node
+    node: ParsedValue
     anchor: str | None
-    key: Node | None = None
+    key: ParsedValue | None = None
 
 
 class _Tree:
     """Builds documents from the beginnings and ends of collections, and the values in between."""
 
     def __init__(self) -> None:
-        self.documents: list[Node] = []
-        self._anchors: dict[str | None, Node] = {}
+        self.documents: list[ParsedValue] = []
+        self._anchors: dict[str | None, ParsedValue] = {}
         self._open: list[_Open] = []
         self._size = 0
 
     def begin(self, line: int, anchor: str | None = None, *, is_mapping: bool) -> None:
-        node = Node(Fields(line) if is_mapping else [], line, depth=1)
+        node = ParsedValue(Fields(line) if is_mapping else [], line, depth=1)
         self._count(node, line)
         # An alias inside the collection would mean the collection itself, not an earlier anchor.
         self._anchors.pop(anchor, None)
@@ -119,7 +119,7 @@ class _Tree:
         self._attach(ended.node, ended.anchor)
 
     def add_scalar(self, value: object, line: int, anchor: str | None = None) -> None:
-        node = Node(value, line)
+        node = ParsedValue(value, line)
         self._count(node, line)
         self._attach(node, anchor)
 
@@ -129,14 +129,14 @@ class _Tree:
         self._count(self._anchors[anchor], line)
         self._attach(self._anchors[anchor], None)
 
-    def _count(self, node: Node, line: int) -> None:
+    def _count(self, node: ParsedValue, line: int) -> None:
         self._size += node.size
         if self._size > MAX_VALUES:
             raise Unreadable(line, TOO_MANY)
         if len(self._open) + node.depth > MAX_DEPTH:
             raise Unreadable(line, f"nested more than {MAX_DEPTH} levels deep")
 
-    def _attach(self, node: Node, anchor: str | None) -> None:
+    def _attach(self, node: ParsedValue, anchor: str | None) -> None:
         if anchor:
             self._anchors[anchor] = node
         if not self._open:
@@ -154,7 +154,7 @@ class _Tree:
             parent.key = None
 
 
-def _set_field(fields: Fields, key: Node, value: Any) -> None:
+def _set_field(fields: Fields, key: ParsedValue, value: Any) -> None:
     if isinstance(key.value, dict | list):  # YAML reads {{ name }} as a mapping in a key's place
         raise Unreadable(key.line, UNRENDERED)
     if key.value == "<<" and isinstance(value, dict | list):

@@ -44,7 +44,7 @@ _QUOTED_LINES = 10
 
 
 @dataclass(frozen=True)
-class Chart:
+class HelmChart:
     """A Helm chart on this machine.
 
     Args:
@@ -73,7 +73,7 @@ def is_chart(path: str) -> bool:
     return (chart / "Chart.yaml").is_file() or (chart.suffix == ".tgz" and chart.is_file())
 
 
-def render_chart(chart: Chart, namespace: str) -> str:
+def render_chart(chart: HelmChart, namespace: str) -> str:
     """Return what `helm install` would create.
 
     Raises:
@@ -82,7 +82,9 @@ def render_chart(chart: Chart, namespace: str) -> str:
     return _dry_run(["template", "--validate", "--include-crds"], chart, namespace)
 
 
-def render_upgrade(chart: Chart, namespace: str, stored: Sequence[Object], revision: int) -> str:
+def render_upgrade(
+    chart: HelmChart, namespace: str, stored: Sequence[Object], revision: int
+) -> str:
     """Return the objects and hooks of the `helm upgrade` that follows a revision.
 
     Args:
@@ -98,7 +100,7 @@ def render_upgrade(chart: Chart, namespace: str, stored: Sequence[Object], revis
 
 def _dry_run(
     command: Sequence[str],
-    chart: Chart,
+    chart: HelmChart,
     namespace: str,
     stored: Sequence[Object] = (),
     revision: int = 0,
@@ -136,7 +138,7 @@ def _dry_run(
     return _dry_run(command, chart, namespace, stored, revision, [*unlisted, kind])
 
 
-def list_arguments(chart: Chart) -> list[str]:
+def list_arguments(chart: HelmChart) -> list[str]:
     """Return the last arguments of Helm's commands: the values, the release and the chart."""
     _require_chart(chart)
     flags = []
@@ -147,7 +149,7 @@ def list_arguments(chart: Chart) -> list[str]:
     return [*flags, "--", chart.release, _absolute(chart.path)]
 
 
-def identify(chart: Chart) -> Chart:
+def identify(chart: HelmChart) -> HelmChart:
     """Return a chart with its versions, and with its name as that of its release if it has none."""
     _require_chart(chart)
     about = dict(_ABOUT.findall(_show(chart, "chart")))
@@ -156,7 +158,7 @@ def identify(chart: Chart) -> Chart:
     return replace(chart, release=release, versions=numbers)
 
 
-def read_defaults(chart: Chart) -> object:
+def read_defaults(chart: HelmChart) -> object:
     """Return the content of a chart's values.yaml; None if it has none that can be read."""
     try:
         documents = parsing.parse(_show(chart, "values"))
@@ -165,7 +167,7 @@ def read_defaults(chart: Chart) -> object:
     return documents[0].value if documents else None
 
 
-def _show(chart: Chart, part: str) -> str:
+def _show(chart: HelmChart, part: str) -> str:
     what = f"Helm cannot render the chart {chart.path}"
     return run_helm(["show", part, _absolute(chart.path)], what)
 
@@ -177,7 +179,7 @@ def run_helm(
     return _run([find_helm(), *arguments], what, environment)
 
 
-def _require_chart(chart: Chart) -> None:
+def _require_chart(chart: HelmChart) -> None:
     if not is_chart(chart.path):
         raise InvalidSpec(
             f"there is no chart at '{chart.path}'",

@@ -33,7 +33,7 @@ class Backend(NamedTuple):
     field: FieldPath
 
 
-class Rule(NamedTuple):
+class RouteRule(NamedTuple):
     """A request that a route sends to a Service.
 
     Args:
@@ -49,7 +49,7 @@ class Rule(NamedTuple):
     condition: str = ""
 
 
-def find_rules(route: Object) -> Iterator[Rule]:
+def find_rules(route: Object) -> Iterator[RouteRule]:
     """Yield a request for each host and match of each rule that leads to a Service.
 
     Raises:
@@ -61,18 +61,20 @@ def find_rules(route: Object) -> Iterator[Rule]:
         with_certificate += certificate.get("hosts", ())
     for backend in find_backends(route):
         if backend.field[1] == "defaultBackend":
-            yield Rule("", "/", backend)
+            yield RouteRule("", "/", backend)
             continue
         rule = spec["rules"][backend.field[2]]
         if route["kind"] == "Ingress":
             host = rule.get("host", "")
             path = rule["http"]["paths"][backend.field[5]].get("path")
-            yield Rule(_example_host(host), _example_path(path), backend, host in with_certificate)
+            yield RouteRule(
+                _example_host(host), _example_path(path), backend, host in with_certificate
+            )
             continue
         for host, match in product(spec.get("hostnames") or [""], rule.get("matches") or [{}]):
             path = match.get("path", {}).get("value")
             condition = "gRPC" if route["kind"] == "GRPCRoute" else _describe_condition(match)
-            yield Rule(_example_host(host), _example_path(path), backend, condition=condition)
+            yield RouteRule(_example_host(host), _example_path(path), backend, condition=condition)
 
 
 def count_other_rules(route: Object) -> int:

@@ -9,7 +9,7 @@ from typing import Any
 
 from kubedrill.application import charts, files, objects, rendering
 from kubedrill.application.objects import FieldPath, Installation, Located
-from kubedrill.application.rendering import Chart
+from kubedrill.application.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
@@ -18,7 +18,7 @@ _RESTARTING = ("Deployment", "StatefulSet", "DaemonSet")
 _Key = tuple[str, str, str]
 
 
-def read(chart: Chart, namespace: str, old: Installation, new: Installation) -> Installation:
+def read(chart: HelmChart, namespace: str, old: Installation, new: Installation) -> Installation:
     """Return the objects after an upgrade from an old version.
 
     A field that one more upgrade would change again is random, and gets its old value here.
@@ -40,7 +40,7 @@ def read(chart: Chart, namespace: str, old: Installation, new: Installation) -> 
     )
 
 
-def mark_random_secrets(chart: Chart, namespace: str, installation: Installation) -> None:
+def mark_random_secrets(chart: HelmChart, namespace: str, installation: Installation) -> None:
     """Set `random_keys` of each Secret that an upgrade to the same version would change."""
     items = [item for item in installation.objects if item.is_of_chart]
     if any(item["kind"] == "Secret" for item in items):
@@ -49,7 +49,9 @@ def mark_random_secrets(chart: Chart, namespace: str, installation: Installation
             list(_find_random_fields(chart, namespace, items, revision=1))
 
 
-def _render(chart: Chart, namespace: str, stored: Sequence[Located], revision: int) -> Installation:
+def _render(
+    chart: HelmChart, namespace: str, stored: Sequence[Located], revision: int
+) -> Installation:
     placed: list[Object] = []
     for item in stored:
         metadata = {**item["metadata"], "namespace": _identify(item, namespace)[1]}
@@ -60,7 +62,7 @@ def _render(chart: Chart, namespace: str, stored: Sequence[Located], revision: i
 
 
 def _find_random_fields(
-    chart: Chart, namespace: str, items: Sequence[Located], revision: int
+    chart: HelmChart, namespace: str, items: Sequence[Located], revision: int
 ) -> Iterator[tuple[Located, FieldPath]]:
     """Yield each field that the next upgrade changes, and note it in its object."""
     again = _index(_render(chart, namespace, items, revision).objects, namespace)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from kubedrill.application import charts, defaults, exports, objects, rendering, subcharts, upgrades
 from kubedrill.application.objects import Installation
-from kubedrill.application.rendering import Chart
+from kubedrill.application.rendering import HelmChart
 from kubedrill.application.revisions import Revision
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
@@ -51,10 +51,10 @@ class Versions:
 
     new: Installation
     old: Installation | None = None
-    chart: Chart | None = None
+    chart: HelmChart | None = None
     namespace: str = ""
     notes: Sequence[str] = ()
-    old_chart: Chart | None = None
+    old_chart: HelmChart | None = None
     upgraded: Installation | None = None
 
 
@@ -114,7 +114,7 @@ def _read_new(sources: Sources, release: str = "") -> Versions:
 
 
 def _read_old(
-    sources: Sources, new_chart: Chart | None, shown: Mapping[str, str] | None = None
+    sources: Sources, new_chart: HelmChart | None, shown: Mapping[str, str] | None = None
 ) -> Versions:
     """Return the old version as `new`. `shown` has the names of temporary paths, for errors."""
     try:

@@ -78,7 +78,7 @@ class PodVolume:
 
 
 @dataclass(frozen=True)
-class Mount:
+class VolumeMount:
     """One container's use of a volume.
 
     Args:
@@ -97,7 +97,7 @@ def declared(spec: Object) -> list[PodVolume]:
     return [_read_volume(entry) for entry in spec.get("volumes") or ()]
 
 
-def mounts(spec: Object) -> list[Mount]:
+def mounts(spec: Object) -> list[VolumeMount]:
     """Return the mounts of all containers of a pod, those of init containers last."""
     by_name = {volume.name: volume for volume in declared(spec)}
     all_mounts = []
@@ -121,7 +121,7 @@ def written(spec: Object) -> list[PodVolume]:
     return [volume for volume in declared(spec) if volume in used]
 
 
-def written_while_running(spec: Object) -> list[Mount]:
+def written_while_running(spec: Object) -> list[VolumeMount]:
     """Return the mounts that the running application can write to.
 
     Init containers do not count: in a new pod they write their files again.
@@ -151,7 +151,9 @@ def _read_volume(entry: Object) -> PodVolume:
     return PodVolume(entry["name"], EMPTY_DIR, {})
 
 
-def _read_mounts(container: Object, by_name: dict[str, PodVolume], *, running: bool) -> list[Mount]:
+def _read_mounts(
+    container: Object, by_name: dict[str, PodVolume], *, running: bool
+) -> list[VolumeMount]:
     entries = [*(container.get("volumeMounts") or ()), *(container.get("volumeDevices") or ())]
     container_mounts = []
     for entry in entries:
@@ -159,5 +161,5 @@ def _read_mounts(container: Object, by_name: dict[str, PodVolume], *, running: b
         if volume:
             path = entry.get("mountPath") or entry.get("devicePath", "")
             writable = not (volume.read_only or entry.get("readOnly"))
-            container_mounts.append(Mount(volume, path, writable, running))
+            container_mounts.append(VolumeMount(volume, path, writable, running))
     return container_mounts

@@ -96,7 +96,7 @@ Check = Callable[[Inventory], Iterable[Problem]]
 
 
 @dataclass(frozen=True)
-class Rule:
+class CheckupRule:
     """A rule of a check-up. `rule` describes the fields."""
 
     name: str
@@ -171,7 +171,7 @@ def rule(
     fix: str,
     explains: Collection[Disruption],
     provable: Disruption | None,
-) -> Callable[[Check], Rule]:
+) -> Callable[[Check], CheckupRule]:
     """Declare a rule. No argument has a default, so an omission fails at import.
 
     Args:
@@ -196,19 +196,19 @@ def rule(
     if provable not in _PROVABLE:
         raise ValueError(f"rule '{name}': provable must be DRAIN, ROLLOUT or None")
 
-    def declare(check: Check) -> Rule:
-        return Rule(name, rank, severity, about, fix, frozenset(explains), provable, check)
+    def declare(check: Check) -> CheckupRule:
+        return CheckupRule(name, rank, severity, about, fix, frozenset(explains), provable, check)
 
     return declare
 
 
-def by_name(rules: Iterable[Rule]) -> dict[str, Rule]:
+def by_name(rules: Iterable[CheckupRule]) -> dict[str, CheckupRule]:
     """Return rules by their names, worst first.
 
     Raises:
         ValueError: two rules have the same name.
     """
-    named_rules: dict[str, Rule] = {}
+    named_rules: dict[str, CheckupRule] = {}
     for declared in sorted(rules, key=lambda declared: (declared.rank, declared.name)):
         if named_rules.setdefault(declared.name, declared) is not declared:
             raise ValueError(f"two rules have the name '{declared.name}'")

@@ -19,7 +19,7 @@ _EXAMPLE = "write RULE:NAMESPACE/NAME, such as one-replica:shop/cart"
 
 
 @dataclass(frozen=True)
-class Gate:
+class CheckupGate:
     """What fails a check-up.
 
     Args:

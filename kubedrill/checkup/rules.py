@@ -16,21 +16,21 @@ from dataclasses import replace
 from kubedrill import checkup
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import patch_file
-from kubedrill.checkup.declaration import Rule, by_name
+from kubedrill.checkup.declaration import CheckupRule, by_name
 from kubedrill.checkup.findings import Finding
 from kubedrill.checkup.placement import takes_pods
 
 __all__ = ["RULES", "Finding", "changed", "examine", "findings_of", "takes_pods"]
 
 
-def _declared_rules() -> Iterator[Rule]:
+def _declared_rules() -> Iterator[CheckupRule]:
     for entry in pkgutil.iter_modules(checkup.__path__):
         if entry.name.startswith("rules_of_"):
             module = importlib.import_module(f"{checkup.__name__}.{entry.name}")
-            yield from (value for value in vars(module).values() if isinstance(value, Rule))
+            yield from (value for value in vars(module).values() if isinstance(value, CheckupRule))
 
 
-RULES: Mapping[str, Rule] = by_name(_declared_rules())
+RULES: Mapping[str, CheckupRule] = by_name(_declared_rules())
 
 
 def findings_of(inventory: Inventory) -> list[Finding]:

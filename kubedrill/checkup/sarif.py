@@ -11,7 +11,7 @@ from urllib.parse import quote
 import kubedrill
 from kubedrill.application.files import STDIN
 from kubedrill.application.objects import Located
-from kubedrill.checkup.declaration import Rule
+from kubedrill.checkup.declaration import CheckupRule
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.rules import RULES
 from kubedrill.checkup.templates import Charts
@@ -35,7 +35,7 @@ def build_log(findings: Sequence[Finding]) -> Object:
     }
 
 
-def _describe_rule(rule: Rule) -> Object:
+def _describe_rule(rule: CheckupRule) -> Object:
     """GitHub requires all three texts."""
     summary = (rule.check.__doc__ or rule.about).splitlines()[0]
     fix = f"The fix is {rule.fix}. " if rule.fix else ""

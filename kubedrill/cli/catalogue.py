@@ -8,24 +8,24 @@ from collections.abc import Collection, Iterable
 
 from invoke.parser.context import to_flag
 
-from kubedrill.cli.declaration import Cluster, InvalidDeclaration
-from kubedrill.cli.task import Command
+from kubedrill.cli.declaration import DefaultCluster, InvalidDeclaration
+from kubedrill.cli.task import CommandTask
 from kubedrill.terminal import program_name
 
 _LISTS = "kubedrill/terminal/program_name.py"
 
 
-def collect(package: str, path: Iterable[str]) -> dict[str, Command]:
+def collect(package: str, path: Iterable[str]) -> dict[str, CommandTask]:
     """Import all modules of a package, and return their commands by the names of the functions.
 
     Raises:
         InvalidDeclaration: two commands have the same name.
     """
-    commands: dict[str, Command] = {}
+    commands: dict[str, CommandTask] = {}
     for entry in pkgutil.iter_modules(path):
         module = importlib.import_module(f"{package}.{entry.name}")
         for attribute, command in vars(module).items():
-            if not isinstance(command, Command) or command.__module__ != module.__name__:
+            if not isinstance(command, CommandTask) or command.__module__ != module.__name__:
                 continue
             if any(command.typed_name == other.typed_name for other in commands.values()):
                 raise InvalidDeclaration(command.typed_name, "is declared twice")
@@ -33,7 +33,7 @@ def collect(package: str, path: Iterable[str]) -> dict[str, Command]:
     return commands
 
 
-def require_known_to_hints(commands: Collection[Command]) -> None:
+def require_known_to_hints(commands: Collection[CommandTask]) -> None:
     """Raise unless the lists of `program_name` agree with the commands.
 
     Hints are also printed where no command is imported, as in pytest. So they need their own lists.
@@ -52,12 +52,12 @@ def require_known_to_hints(commands: Collection[Command]) -> None:
     _require_listed(others, program_name.OTHER_TASKS, "OTHER_TASKS")
 
 
-def _list_forms_on_one_cluster(command: Command) -> list[str]:
+def _list_forms_on_one_cluster(command: CommandTask) -> list[str]:
     """Return the beginnings of the command lines to which hints must add a cluster's name."""
     cluster = command.declaration.cluster
     if command.declaration.needs_cluster:
         return [command.typed_name]
-    if cluster.otherwise is Cluster.OPTIONAL:
+    if cluster.otherwise is DefaultCluster.OPTIONAL:
         return [f"{command.typed_name} {to_flag(flag)}" for flag in cluster.by_flag]
     return []
 

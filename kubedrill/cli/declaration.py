@@ -13,7 +13,7 @@ _Choice = TypeVar("_Choice")
 READS_ONLY = "only read"
 
 
-class Group(enum.Enum):
+class HelpGroup(enum.Enum):
     """A part of `kubedrill --help`. Daily commands come first, each with its summary."""
 
     DAILY = "Daily"
@@ -25,7 +25,7 @@ class Group(enum.Enum):
     CONTRIBUTORS = "Contributors"
 
 
-class Cluster(enum.Enum):
+class DefaultCluster(enum.Enum):
     """The cluster that a command takes without --name."""
 
     # The command works on none of kubedrill's clusters.
@@ -64,9 +64,9 @@ class ByFlag(Generic[_Choice]):
 class Declaration(NamedTuple):
     """The facts about one command. `task` in task.py explains each."""
 
-    group: Group | None
+    group: HelpGroup | None
     rank: int
-    cluster: ByFlag[Cluster]
+    cluster: ByFlag[DefaultCluster]
     effect: ByFlag[str]
     values: Mapping[str, str]
     command_may_follow: bool
@@ -74,9 +74,9 @@ class Declaration(NamedTuple):
     @property
     def needs_cluster(self) -> bool:
         """Whether the command works on an existing cluster of kubedrill's, and on no other."""
-        if Cluster.NONE in self.cluster.choices():
+        if DefaultCluster.NONE in self.cluster.choices():
             return False
-        return self.cluster.otherwise in (Cluster.NAMED, Cluster.ONLY_ONE)
+        return self.cluster.otherwise in (DefaultCluster.NAMED, DefaultCluster.ONLY_ONE)
 
     def flags_in_effects(self) -> list[str]:
         """Return the flags that choose an effect, or whose values an effect shows."""

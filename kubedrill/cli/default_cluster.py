@@ -5,20 +5,20 @@ from __future__ import annotations
 import contextlib
 import os
 
-from kubedrill.cli.declaration import Cluster
+from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
-def choose(rule: Cluster) -> str | None:
+def choose(rule: DefaultCluster) -> str | None:
     """Return the name of the cluster that a rule gives, or None to leave it to the command."""
-    if rule in (Cluster.NONE, Cluster.OWN_CHOICE):
+    if rule in (DefaultCluster.NONE, DefaultCluster.OWN_CHOICE):
         return None
     named = os.environ.get(CLUSTER_VARIABLE)
     if named:
         return named
-    if rule is Cluster.VARIABLE:
+    if rule is DefaultCluster.VARIABLE:
         return None
-    if rule is Cluster.ONLY_ONE:
+    if rule is DefaultCluster.ONLY_ONE:
         names = existing()
         if len(names) == 1:
             return names[0]

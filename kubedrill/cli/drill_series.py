@@ -19,7 +19,7 @@ from kubedrill.cli import drill_summary
 from kubedrill.cli.drill_summary import Line, Summary
 from kubedrill.comparison import attempts, page, ranking, series, wording
 from kubedrill.comparison.attempts import Attempt
-from kubedrill.comparison.series import Series
+from kubedrill.comparison.series import RunSeries
 from kubedrill.matrix import config as matrix
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario.lab import Lab
@@ -32,7 +32,7 @@ from kubedrill.terminal.terminal_text import printable
 class SeriesSummary(Summary):
     """Plugin that multiplies the only drill of a session, and saves the result after each run."""
 
-    def __init__(self, console: Console, planned: Series) -> None:
+    def __init__(self, console: Console, planned: RunSeries) -> None:
         super().__init__(console)
         self._series, self._turns = planned, planned.list_turns()
         self._seeds = [secrets.randbelow(10**6) for _ in self._turns]

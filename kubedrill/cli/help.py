@@ -12,15 +12,15 @@ from invoke.parser.argument import Argument
 from invoke.parser.context import to_flag
 from invoke.tasks import Task
 
-from kubedrill.cli.declaration import Group
-from kubedrill.cli.task import Command, TakesCommand
+from kubedrill.cli.declaration import HelpGroup
+from kubedrill.cli.task import CommandTask, TakesCommand
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, hinted, program
 
 
-def overview(tasks: Mapping[str, Command]) -> str:
+def overview(tasks: Mapping[str, CommandTask]) -> str:
     """Return what kubedrill is, and all its commands, on one screen of 80 by 24."""
     groups = group_commands(tasks)
-    daily = groups.pop(Group.DAILY)
+    daily = groups.pop(HelpGroup.DAILY)
     lines = [
         "kubedrill creates real Kubernetes clusters, breaks them, and measures downtime.",
         "",
@@ -36,11 +36,11 @@ def overview(tasks: Mapping[str, Command]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def group_commands(tasks: Mapping[str, Command]) -> dict[Group, list[str]]:
+def group_commands(tasks: Mapping[str, CommandTask]) -> dict[HelpGroup, list[str]]:
     """Return the names of the commands in each group, in the order of `kubedrill --help`."""
     ranked = sorted(tasks, key=lambda name: (tasks[name].declaration.rank, name))
     groups = {}
-    for group in Group:
+    for group in HelpGroup:
         groups[group] = [name for name in ranked if tasks[name].declaration.group is group]
     return groups
 
@@ -55,7 +55,7 @@ def example(task: Task[Any]) -> str:
     return (task.__doc__ or "").partition("Examples:")[2].strip().partition("\n")[0].partition("  #")[0].strip()
 
 
-def usage(name: str, task: Command, arguments: Sequence[Argument]) -> str:
+def usage(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
     """Return how a command is called: 'kubedrill shell NODE [FLAGS]'."""
     words = [value(task, argument) for argument in arguments if _is_required_word(argument)]
     for argument in arguments:
@@ -67,13 +67,13 @@ def usage(name: str, task: Command, arguments: Sequence[Argument]) -> str:
     return " ".join([program(), name, *words, "[FLAGS]"])
 
 
-def value(task: Command, argument: Argument) -> str:
+def value(task: CommandTask, argument: Argument) -> str:
     """Return the word for what a flag takes: N, FILE."""
     own_name = _flag(argument).removeprefix("--").upper()
     return task.declaration.values.get(str(argument.name), own_name)
 
 
-def of_command(name: str, task: Command, arguments: Sequence[Argument]) -> str:
+def of_command(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
     """Return the help of a command: usage, description, words, flags and examples."""
     width = min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
     text, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
@@ -115,7 +115,7 @@ def _explain(argument: Argument) -> str:
     return text
 
 
-def _show_as_word(task: Command, argument: Argument) -> str:
+def _show_as_word(task: CommandTask, argument: Argument) -> str:
     """Return NODE for an argument that the help lists as a word, and '' for a flag."""
     if _is_required_word(argument):
         return value(task, argument)
@@ -124,7 +124,7 @@ def _show_as_word(task: Command, argument: Argument) -> str:
     return ""
 
 
-def _show_as_flag(task: Command, argument: Argument) -> str:
+def _show_as_flag(task: CommandTask, argument: Argument) -> str:
     """Return a flag with its short form and its value: '-w, --workers N'."""
     flag = _flag(argument)
     if argument.default is True:

@@ -25,7 +25,7 @@ from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
 from kubedrill.cli.exit_status import friendly as friendly
 from kubedrill.cli.invoke_flags import refusal
-from kubedrill.cli.task import Command, Gating, MayName, MayNameCluster, TakesCommand
+from kubedrill.cli.task import CommandTask, Gating, MayName, MayNameCluster, TakesCommand
 from kubedrill.system import endings
 
 if not TYPE_CHECKING:  # else type checkers would accept any name in this module
@@ -58,7 +58,7 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
     while left:
         name = left.popleft()
         if not name or name not in tasks:
-            if _all_ours(tasks) or (before and isinstance(tasks[before], Command)):
+            if _all_ours(tasks) or (before and isinstance(tasks[before], CommandTask)):
                 raise habits.unknown_command(name, list(tasks.task_names), before)
             return [*done, name, *left]  # invoke says what is wrong
         before = name
@@ -78,7 +78,7 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
 
 def _all_ours(tasks: Collection) -> bool:
     """Return false for the tasks of a user who has imported kubedrill's among them."""
-    return not tasks.collections and all(isinstance(task, Command) for task in tasks.tasks.values())
+    return not tasks.collections and all(isinstance(task, CommandTask) for task in tasks.tasks.values())
 
 
 def _context(task: Task[Any]) -> ParserContext:
@@ -105,7 +105,7 @@ def _flagged(
     while left:
         command = isinstance(task, TakesCommand) and missing[:1] == own.positional_args[-1:]
         if left[0] == "--" and not command:
-            if isinstance(task, Command) and len(left) > 1 and "--help" not in of_invoke:
+            if isinstance(task, CommandTask) and len(left) > 1 and "--help" not in of_invoke:
                 raise ParseError(f"kubedrill: nothing may follow '--' here, but '{left[1]}' does; nothing was changed")
             done += left
             left.clear()
@@ -132,7 +132,7 @@ def _flagged(
     if "--help" not in of_invoke and (
         lacking := [argument for argument in missing if argument.positional and argument.kind is not list]
     ):
-        if not isinstance(task, Command):
+        if not isinstance(task, CommandTask):
             return done, []  # invoke reports the missing word
         name = task.typed_name
         needed = " and ".join(help_texts.value(task, argument) for argument in lacking)
@@ -152,7 +152,7 @@ def _known_flag(
     Raises:
         ParseError: the command has no such flag, or its value is missing or no number.
     """
-    if not isinstance(task, Command):
+    if not isinstance(task, CommandTask):
         return _flag(left, flags)
     for size in (1, 2):
         asks = re.fullmatch(r"(-o ?=?|--output[ =])json", " ".join(itertools.islice(left, size)))
@@ -220,7 +220,7 @@ def _parse_tasks(self: Program) -> None:
         if typed and typed[0] in self.collection.task_names and isinstance(self.collection[typed[0]], Gating):
             raise Exit(str(error), code=ERROR) from None
         raise
-    if any(isinstance(self.collection[task.name], Command) for task in self.tasks) and not self.args.help.value:
+    if any(isinstance(self.collection[task.name], CommandTask) for task in self.tasks) and not self.args.help.value:
         invoke_flags.check(self)
 
 
@@ -242,7 +242,7 @@ def _parse_cleanup(self: Program) -> None:
     if (topic is True or nothing) and _all_ours(self.collection):
         _print(help_texts.overview(self.collection.tasks))
         raise Exit
-    if isinstance(topic, str) and topic in self.collection and isinstance(found := self.collection[topic], Command):
+    if isinstance(topic, str) and topic in self.collection and isinstance(found := self.collection[topic], CommandTask):
         _print(help_texts.of_command(topic, found, found.get_arguments()))
         raise Exit
     try:

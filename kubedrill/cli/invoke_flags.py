@@ -13,8 +13,8 @@ from invoke.tasks import Task
 from invoke.util import enable_logging
 
 from kubedrill.cli import default_cluster
-from kubedrill.cli.declaration import Cluster
-from kubedrill.cli.task import Command, MayNameCluster
+from kubedrill.cli.declaration import DefaultCluster
+from kubedrill.cli.task import CommandTask, MayNameCluster
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through Invoke.
 _NO_EFFECT = {
@@ -102,11 +102,11 @@ def _require_no_cluster_as_command(program: Program) -> None:
 
 def _may_be_followed_by_cluster(task: Task[Any]) -> bool:
     """Return whether users may mean the word after a command as the name of its cluster."""
-    if not isinstance(task, Command) or task.declaration.command_may_follow:
+    if not isinstance(task, CommandTask) or task.declaration.command_may_follow:
         return False
-    return isinstance(task, MayNameCluster) or task.declaration.cluster.otherwise is Cluster.NAMED
+    return isinstance(task, MayNameCluster) or task.declaration.cluster.otherwise is DefaultCluster.NAMED
 
 
 def _needs_cluster(task: Task[Any]) -> bool:
     """Return whether a task with --name fails without that cluster. A user's task may."""
-    return not isinstance(task, Command) or task.declaration.needs_cluster
+    return not isinstance(task, CommandTask) or task.declaration.needs_cluster

@@ -11,14 +11,14 @@ from invoke.parser.argument import Argument
 from invoke.tasks import Task
 
 from kubedrill.cli import default_cluster, dry
-from kubedrill.cli.declaration import ByFlag, Cluster, Declaration, Group, InvalidDeclaration
+from kubedrill.cli.declaration import ByFlag, Declaration, DefaultCluster, HelpGroup, InvalidDeclaration
 from kubedrill.cli.exit_status import ERROR, friendly
 from kubedrill.terminal import program_name
 
 if TYPE_CHECKING:
     from kubedrill.terminal.console import Console
 
-# The default of --name, which `Command` replaces. No cluster can have this name.
+# The default of --name, which `CommandTask` replaces. No cluster can have this name.
 UNNAMED = "(default)"
 NAME = "which cluster (default: $KUBEDRILL_NAME, else 'lab' if it exists, else the only one)"
 NO_GUESS = "which cluster (default: $KUBEDRILL_NAME, else lab)"
@@ -34,7 +34,7 @@ ANY_CLUSTER = {
 ANY_CLUSTER_VALUES = {"kubeconfig": "FILE", "pull_secret": "NAME"}
 
 
-class Command(Task):  # type: ignore[type-arg]
+class CommandTask(Task):  # type: ignore[type-arg]
     """Task of kubedrill's: it obeys Invoke's `--dry` and `--echo`, and leaves `-h` to `--help`."""
 
     # The flag whose value may stand alone, as an optional word.
@@ -54,7 +54,7 @@ class Command(Task):  # type: ignore[type-arg]
         return Declaration(
             group=None,
             rank=0,
-            cluster=ByFlag(Cluster.ONLY_ONE if has_name else Cluster.NONE),
+            cluster=ByFlag(DefaultCluster.ONLY_ONE if has_name else DefaultCluster.NONE),
             effect=ByFlag(f"run {self.typed_name}"),
             values={},
             command_may_follow=True,
@@ -104,17 +104,17 @@ class Command(Task):  # type: ignore[type-arg]
             program_name.about("")
 
 
-class Gating(Command):
+class Gating(CommandTask):
     """Task whose exit status 1 means findings. Errors and mistaken command lines give another."""
 
     error_status = ERROR
 
 
-class MustName(Command):
+class MustName(CommandTask):
     """Task with required words, such as the name of a node."""
 
 
-class MayName(Command):
+class MayName(CommandTask):
     """Task with an optional word for the flag `word`. Invoke supports only required words."""
 
 
@@ -154,19 +154,19 @@ class TakesCommand(MustName):
 
 def task(
     *,
-    group: Group,
+    group: HelpGroup,
     rank: int,
-    cluster: Cluster | ByFlag[Cluster],
+    cluster: DefaultCluster | ByFlag[DefaultCluster],
     effect: str | ByFlag[str],
     help: Mapping[str, str | Callable[[], str]],
     values: Mapping[str, str] | None = None,
-    klass: type[Command] = Command,
+    klass: type[CommandTask] = CommandTask,
     command_may_follow: bool = False,
     iterable: Sequence[str] = (),
     optional: Sequence[str] = (),
     name: str | None = None,
     plan: Callable[[Mapping[str, Any]], None] | None = None,
-) -> Callable[[Callable[..., int | None]], Command]:
+) -> Callable[[Callable[..., int | None]], CommandTask]:
     """Declare a command. The parameters of its function are its flags, and it returns its status.
 
     Args:
@@ -194,7 +194,7 @@ def task(
         command_may_follow=command_may_follow,
     )
 
-    def declare(body: Callable[..., int | None]) -> Command:
+    def declare(body: Callable[..., int | None]) -> CommandTask:
         command = klass(
             friendly(body, klass.error_status),
             declaration=declaration,
@@ -212,7 +212,7 @@ def task(
     return declare
 
 
-def _find_problems(command: Command) -> Iterator[str]:
+def _find_problems(command: CommandTask) -> Iterator[str]:
     """Yield what a declaration omits, and where it contradicts the command's function."""
     declaration = command.declaration
     flags = command.argspec(command.body).parameters
@@ -242,14 +242,14 @@ def _find_problems(command: Command) -> Iterator[str]:
         yield "needs a docstring with 'Examples:'"
 
 
-def _find_problems_of_cluster(cluster: ByFlag[Cluster], name: inspect.Parameter | None) -> Iterator[str]:
+def _find_problems_of_cluster(cluster: ByFlag[DefaultCluster], name: inspect.Parameter | None) -> Iterator[str]:
     if name is None:
-        if set(cluster.choices()) != {Cluster.NONE}:
+        if set(cluster.choices()) != {DefaultCluster.NONE}:
             yield "works on a cluster, but has no parameter 'name'"
         return
-    if cluster.otherwise is Cluster.NONE:
+    if cluster.otherwise is DefaultCluster.NONE:
         yield "has the parameter 'name', but declares Cluster.NONE"
-    always_chosen = set(cluster.choices()) <= {Cluster.NAMED, Cluster.OPTIONAL, Cluster.ONLY_ONE}
+    always_chosen = set(cluster.choices()) <= {DefaultCluster.NAMED, DefaultCluster.OPTIONAL, DefaultCluster.ONLY_ONE}
     if name.default == UNNAMED and not always_chosen:
         yield "may get no cluster, so the default of 'name' must not be UNNAMED"
 

@@ -10,7 +10,7 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.bootstrap import bare_nodes, losses, node_specs
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.existing import find_existing, find_reset
@@ -49,7 +49,7 @@ def up(
     merge: bool = True,
     bare: bool = False,
     delete_data: bool = False,
-    manifests: Sequence[Manifest] = (),
+    manifests: Sequence[ManifestFile] = (),
     once_serving: Callable[[Node], None] | None = None,
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
 ) -> Cluster:
@@ -117,7 +117,7 @@ def finish(
     merge: bool,
     bare: bool = False,
     delete_data: bool = False,
-    manifests: Sequence[Manifest] = (),
+    manifests: Sequence[ManifestFile] = (),
     once_serving: Callable[[Node], None] | None = None,
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
     left: Hopeless | None = None,

@@ -7,7 +7,7 @@ import functools
 import re
 from collections.abc import Sequence
 
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.application.objects import objects
 from kubedrill.bootstrap import init_phases
 from kubedrill.clusters.cluster import Cluster
@@ -33,7 +33,7 @@ _EARLY, _LATE, _STARTING = 10, 10, 180
 class UserManifests:
     """The manifests of one `up`. Their order does not matter: kubectl runs again while an object lacks another."""
 
-    def __init__(self, manifests: Sequence[Manifest], console: Reporter) -> None:
+    def __init__(self, manifests: Sequence[ManifestFile], console: Reporter) -> None:
         self._console, self._done, self._said = console, not manifests, ""
         self._files = {f"{_FOLDER}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)}
         self._flags: list[str] = []

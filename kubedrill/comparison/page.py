@@ -12,7 +12,7 @@ from markupsafe import Markup
 from kubedrill.comparison import wording
 from kubedrill.comparison.attempts import Quantity
 from kubedrill.comparison.ranking import Ranking
-from kubedrill.comparison.series import Series
+from kubedrill.comparison.series import RunSeries
 from kubedrill.report.page import asset, policy, template
 from kubedrill.system import paths
 
@@ -22,7 +22,7 @@ PAGE, JSON = "index.html", "comparison.json"
 _ZERO, _LARGEST, _NEVER = 3, 85, 97
 
 
-def write(drill: str, series: Series, ranking: Ranking, directory: Path) -> None:
+def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> None:
     """Write both files into a directory beside those of the runs."""
 
     def place(quantity: Quantity, value: float) -> float:

@@ -23,7 +23,7 @@ class Variant:
 
 
 @dataclass(frozen=True)
-class Series:
+class RunSeries:
     """All runs of one command.
 
     Args:
@@ -58,13 +58,13 @@ class Series:
         return drill
 
 
-def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpoint: str) -> Series:
+def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpoint: str) -> RunSeries:
     """Return the series of these flags, or raise InvalidSpec."""
     runs = str(DEFAULT_RUNS) if repeat is None else repeat
     if runs not in map(str, range(1, MOST_RUNS + 1)):
         raise InvalidSpec(f"--repeat takes a number from 1 to {MOST_RUNS}, not '{runs}'")
     if compare is None:
-        return Series("", (Variant("all runs", tuple(settings), endpoint),), int(runs))
+        return RunSeries("", (Variant("all runs", tuple(settings), endpoint),), int(runs))
     key, _, listed = (part.strip() for part in compare.partition("="))
     values = [value.strip() for value in listed.split(",")]
     if not all(values) or not 2 <= len(values) <= MOST_VARIANTS:
@@ -83,4 +83,4 @@ def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpo
         else:
             cluster_settings.parse([*settings, f"{key}={value}"])
             variants.append(Variant(name, (*settings, f"{key}={value}"), endpoint))
-    return Series(key, tuple(variants), int(runs))
+    return RunSeries(key, tuple(variants), int(runs))

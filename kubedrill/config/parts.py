@@ -21,7 +21,7 @@ OWN, VOLUMES, POLICIES = "kubedrill", "local-path-provisioner", "network-policie
 
 
 @dataclass(frozen=True)
-class Part:
+class NodePart:
     """One part of a node.
 
     Args:
@@ -46,21 +46,21 @@ class Part:
         return f"{self.origin} with changes" if self.changed else self.origin
 
 
-Parts = tuple[Part, ...]
+Parts = tuple[NodePart, ...]
 
 
-def find(parts: Iterable[Part], name: str) -> Part | None:
+def find(parts: Iterable[NodePart], name: str) -> NodePart | None:
     """Return the part of a name; None if the list lacks it."""
     return next((part for part in parts if part.name == name), None)
 
 
-def origin(parts: Iterable[Part], name: str) -> str:
+def origin(parts: Iterable[NodePart], name: str) -> str:
     """Return the origin of a part; '' if the list lacks it."""
     part = find(parts, name)
     return part.origin if part else ""
 
 
-def fingerprint(parts: Iterable[Part]) -> str:
+def fingerprint(parts: Iterable[NodePart]) -> str:
     """Return eight hexadecimal digits that tell lists apart by versions and origins; '' for an empty list.
 
     Digests do not count, so that an edit of kubedrill's own Go code does not start a new trend.
@@ -69,7 +69,7 @@ def fingerprint(parts: Iterable[Part]) -> str:
     return hashlib.sha256("\n".join(words).encode()).hexdigest()[:8] if words else ""
 
 
-def to_json(parts: Iterable[Part]) -> str:
+def to_json(parts: Iterable[NodePart]) -> str:
     """Return a list as one line that `from_json` can read."""
     return json.dumps([asdict(part) for part in parts], separators=(",", ":"))
 
@@ -82,6 +82,8 @@ def from_json(text: str) -> Parts:
 def from_plain(listed: Sequence[Mapping[str, Any]]) -> Parts:
     """Return the parts in parsed JSON. Keys that a later release may add are ignored."""
     return tuple(
-        Part(entry["name"], entry["version"], entry["origin"], entry.get("digest", ""), tuple(entry.get("changed", ())))
+        NodePart(
+            entry["name"], entry["version"], entry["origin"], entry.get("digest", ""), tuple(entry.get("changed", ()))
+        )
         for entry in listed
     )

@@ -153,7 +153,7 @@ def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> 
 
 
 @dataclass
-class Setting:
+class LabSetup:
     """A cluster with an open shop, in which a lab or an exam is being prepared.
 
     Args:
@@ -212,7 +212,7 @@ def preparing(
     console: Reporter,
     *,
     stays_open: bool = False,
-) -> Iterator[Setting]:
+) -> Iterator[LabSetup]:
     """Open the shop, and yield what breaks the cluster. The lab begins when the block ends; an error undoes it.
 
     Args:
@@ -222,7 +222,7 @@ def preparing(
     for tool in _uncompiled(cluster, labs):
         console.say(f"first time only: {tool} must be compiled, which takes about 3 minutes")
     customer, saved = labs[0].customer, any(lab.checkpoint for lab in labs)
-    name, setting = cluster.spec.name, Setting(cluster, console, Practice(lab, 0.0), saved)
+    name, setting = cluster.spec.name, LabSetup(cluster, console, Practice(lab, 0.0), saved)
     note(name, setting.practice)
     try:
         if saved:

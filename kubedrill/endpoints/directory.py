@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from kubedrill.config.spec import nearest
-from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, Files, Source, is_included
+from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, ConfigSource, Files, is_included
 from kubedrill.errors import InvalidSpec
 
 DEFAULT = "default"
@@ -107,7 +107,7 @@ def _list_paths(directory: Path) -> list[str]:
 
 def _read_used(directory: Path, paths: dict[str, str]) -> Files:
     """Read the main files, and each file that a read one names. A stray key stays on the host."""
-    files: dict[str, Source] = {}
+    files: dict[str, ConfigSource] = {}
     waiting = [name for name in MAIN_FILES.values() if name in paths]
     for name in waiting:
         source = files[name] = _read_file(directory, paths[name])
@@ -124,17 +124,17 @@ def _read_used(directory: Path, paths: dict[str, str]) -> Files:
     return files
 
 
-def _read_file(directory: Path, path: str) -> Source:
+def _read_file(directory: Path, path: str) -> ConfigSource:
     file = directory / path
     if file.stat().st_size > _MOST_KIB * 1024:
         raise InvalidSpec(f"{file} is larger than {_MOST_KIB} KiB")
     text = file.read_text(encoding="utf-8-sig", errors="replace")
     if "\0" in text:
         raise InvalidSpec(f"{file} is no text in UTF-8", todo=["binaries cannot be used"])
-    return Source(path, text.removesuffix("\n") + "\n")
+    return ConfigSource(path, text.removesuffix("\n") + "\n")
 
 
-def _refuse_template(source: Source) -> None:
+def _refuse_template(source: ConfigSource) -> None:
     for number, line in enumerate(source.text.split("\n"), 1):
         if _PLACEHOLDER.match(line) and "log" not in line:
             raise InvalidSpec(

@@ -17,7 +17,7 @@ from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES
 from kubedrill.errors import OF_CONTAINERS
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Command, Map, Plan, StateIs, Together
-from kubedrill.faults.steps import Step
+from kubedrill.faults.steps import FaultStep
 from kubedrill.kube.network import API_PORT
 from kubedrill.kube.static_manifest import FRESH
 from kubedrill.providers.text_files import Runs
@@ -50,7 +50,7 @@ def quote(output: str, program: str, host: Host) -> list[str]:
 
 
 @dataclass(frozen=True)
-class _Call(Step):
+class _Call(FaultStep):
     """A step of the injection. The user's files stand in no command, so no log has them."""
 
     function: Callable[[Host], None]

@@ -14,7 +14,7 @@ from kubedrill.endpoints import install, node_files, proxies
 from kubedrill.endpoints.directory import DEFAULT
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.layout import BALANCER, PLANE, Host, Layout
-from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, Source
+from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, ConfigSource
 from kubedrill.faults.network import Partition
 from kubedrill.kube import loadbalancer
 from kubedrill.kube.network import Addresses
@@ -59,7 +59,7 @@ class ApiEndpoint:
     @cached_property
     def _own(self) -> Layout:
         path = loadbalancer.CONFIG_PATH
-        files = {MAIN_FILES[HAPROXY]: Source(path, self._run(BALANCER, "cat", path))}
+        files = {MAIN_FILES[HAPROXY]: ConfigSource(path, self._run(BALANCER, "cat", path))}
         planes = tuple(key for key in self._cluster.spec.node_keys() if key.startswith(PLANE))
         hosts = (Host(BALANCER, files, None),)
         return Layout(DEFAULT, self.addresses, hosts, proxies.find(files), planes=planes)

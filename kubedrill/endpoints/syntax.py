@@ -19,7 +19,7 @@ _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 @dataclass(frozen=True)
-class Source:
+class ConfigSource:
     """A file of the user's, with its path in the user's directory."""
 
     path: str
@@ -27,7 +27,7 @@ class Source:
 
 
 # The files of one node, by the paths that they have there.
-Files = Mapping[str, Source]
+Files = Mapping[str, ConfigSource]
 
 
 @dataclass
@@ -91,7 +91,7 @@ def number(text: str, default: float, unit: str = "s") -> float:
     return float(found[1]) * _UNITS[found[2] or unit] if found else default
 
 
-def _parse_sections(source: Source) -> Directive:
+def _parse_sections(source: ConfigSource) -> Directive:
     root = section = Directive("")
     for line_number, line in enumerate(source.text.split("\n"), 1):
         words = line.partition("#")[0].split()
@@ -106,7 +106,7 @@ def _parse_sections(source: Source) -> Directive:
     return root
 
 
-def _parse_blocks(program: str, name: str, unread: dict[str, Source]) -> Directive:
+def _parse_blocks(program: str, name: str, unread: dict[str, ConfigSource]) -> Directive:
     source = unread.pop(name)
     comment, end = ("#!", "\n") if program == KEEPALIVED else ("#", ";")
     stack = [Directive("")]

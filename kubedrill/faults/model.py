@@ -10,7 +10,7 @@ from typing import Any, ClassVar, Literal, Protocol
 
 from pydantic import TypeAdapter
 
-from kubedrill.faults.steps import STEPS, RunsAsWritten, Step
+from kubedrill.faults.steps import STEPS, FaultStep, RunsAsWritten
 from kubedrill.providers.base import State
 from kubedrill.providers.text_files import Runs
 
@@ -87,7 +87,7 @@ class StateIs:
         return f"{self.node} is {self.state}"
 
 
-Action = Power | Command | Step
+Action = Power | Command | FaultStep
 Check = StateIs | Command | RunsAsWritten
 
 

@@ -19,7 +19,7 @@ from kubedrill.faults.model import (
     StateIs,
     Together,
 )
-from kubedrill.faults.steps import NotYet, RunsAsWritten, Step
+from kubedrill.faults.steps import FaultStep, NotYet, RunsAsWritten
 from kubedrill.kube import etcd
 from kubedrill.providers import speed
 from kubedrill.providers.base import Computers, Node
@@ -53,7 +53,7 @@ def perform(cluster: Computers, action: Action | Together) -> str:
         NotFound: the node is missing or not running.
         KubedrillError: the provider refused the action.
     """
-    if isinstance(action, Step):
+    if isinstance(action, FaultStep):
         return _perform_step(cluster, action)
     if isinstance(action, Command):
         _run(cluster, action)
@@ -66,7 +66,7 @@ def perform(cluster: Computers, action: Action | Together) -> str:
     return ""
 
 
-def _perform_step(cluster: Computers, step: Step) -> str:
+def _perform_step(cluster: Computers, step: FaultStep) -> str:
     if step.node != ANY_CONTROL_PLANE:
         return step.perform(cluster.node(step.node))
     *others, last = running_control_planes(cluster)

@@ -32,7 +32,7 @@ class NotYet(KubedrillError):
 
 
 @dataclass(frozen=True)
-class Step:
+class FaultStep:
     """Base of steps.
 
     Args:
@@ -51,7 +51,7 @@ class Step:
 
 
 @dataclass(frozen=True)
-class RunsAsWritten(Step):
+class RunsAsWritten(FaultStep):
     """Check that a component is healthy, and runs with exactly the flags of its manifest."""
 
     component: str
@@ -69,7 +69,7 @@ class RunsAsWritten(Step):
 
 
 @dataclass(frozen=True)
-class KeepEdits(Step):
+class KeepEdits(FaultStep):
     """Carry edits that were made since the fault over into the saved copy of a file.
 
     The undo then restores the saved copy, and so takes back only the fault's change. If that is
@@ -143,7 +143,7 @@ class KeepEdits(Step):
 
 
 @dataclass(frozen=True)
-class TakeBackKey(Step):
+class TakeBackKey(FaultStep):
     """Take a fault's change out of one key of a ConfigMap."""
 
     namespace: str
@@ -172,7 +172,7 @@ class TakeBackKey(Step):
 
 
 @dataclass(frozen=True)
-class KeepObjects(Step):
+class KeepObjects(FaultStep):
     """Keep a copy of each object that differs from the version that an undo is going to restore.
 
     Args:
@@ -199,7 +199,7 @@ class KeepObjects(Step):
 
 
 @dataclass(frozen=True)
-class StartMember(Step):
+class StartMember(FaultStep):
     """Put back the manifest of an etcd member without data, with the members that its peers know.
 
     Args:
@@ -250,7 +250,7 @@ class StartMember(Step):
         raise NotYet(f"no other member knows of a new one on {node.name}")
 
 
-STEPS: tuple[type[Step], ...] = (RunsAsWritten, KeepEdits, TakeBackKey, KeepObjects, StartMember)
+STEPS: tuple[type[FaultStep], ...] = (RunsAsWritten, KeepEdits, TakeBackKey, KeepObjects, StartMember)
 
 
 def _content_of(item: dict[str, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.host import facts
 from kubedrill.images import bases, failures, rootfs, sources
 from kubedrill.images.builder import Builder
-from kubedrill.images.choices import AUTO, BUILT, Choice, Sources, choose
+from kubedrill.images.choices import AUTO, BUILT, AvailableSources, SourceChoice, choose
 
 # Minutes of one core that it takes to compile Kubernetes.
 _COMPILING = 18
@@ -29,9 +29,9 @@ def compiling_minutes() -> int:
 class Attempts:
     """The attempts of one build, and what has failed in them."""
 
-    def __init__(self, found: Sources) -> None:
+    def __init__(self, found: AvailableSources) -> None:
         self._sources, self._say = found, found.say
-        self._failed: set[parts.Part] = set()
+        self._failed: set[parts.NodePart] = set()
         self._tried: set[parts.Parts] = set()
         self._last: tuple[Builder, Exception] | None = None
 
@@ -61,7 +61,7 @@ class Attempts:
             todo=["see what is available: invoke build --list"],
         )
 
-    def _builders(self, choice: Choice) -> Iterator[Builder]:
+    def _builders(self, choice: SourceChoice) -> Iterator[Builder]:
         """Yield the builders of a choice that may still succeed: a finished one, then base by base."""
         finished = self._sources.finished(choice)
         if finished and self._may_succeed(finished):
@@ -87,13 +87,13 @@ class Attempts:
     def _lacks_binaries(self, builder: Builder) -> bool:
         return any(part in self._failed for part in builder.parts if part.name != parts.BASE)
 
-    def _note(self, choice: Choice, builder: Builder, error: Exception) -> None:
+    def _note(self, choice: SourceChoice, builder: Builder, error: Exception) -> None:
         self._last = builder, error
         self._failed.update(builder.failed)
         if not builder.failed:  # the parts do not work together, and any of them may be the cause
             self._tried.update(other.parts for other in self._sources.builders(choice, builder.suite))
 
-    def _announce(self, choice: Choice, builder: Builder) -> None:
+    def _announce(self, choice: SourceChoice, builder: Builder) -> None:
         """Say what nodes are made from and why, and how they differ from the usual ones of that source."""
         usual = sources.usual(choice.name, choice.kubernetes, builder.suite)
         what = _described(choice, builder, usual)
@@ -110,7 +110,7 @@ class Attempts:
             minutes = compiling_minutes()
             self._say(f"the first time, compiling Kubernetes {choice.kubernetes} takes about {minutes} min")
 
-    def _reason(self, choice: Choice) -> str:
+    def _reason(self, choice: SourceChoice) -> str:
         """Return why a source is the first choice. If a suspect was passed over, say how to take it."""
         if choice.why in (BUILT, "as requested") or self._sources.is_suspect(choice):
             return choice.why
@@ -120,7 +120,7 @@ class Attempts:
         return choice.why
 
 
-def _described(choice: Choice, builder: Builder, usual: parts.Parts) -> str:
+def _described(choice: SourceChoice, builder: Builder, usual: parts.Parts) -> str:
     if not sources.is_complete(builder.parts):
         return f"{choice.name} without the compiled parts"
     others = ", ".join(part.words() for part in builder.parts if part not in usual)

@@ -28,8 +28,8 @@ from kubedrill.images.attempts import compiling_minutes as compiling_minutes
 from kubedrill.images.bundle import Bundle
 from kubedrill.images.choices import AUTO as AUTO
 from kubedrill.images.choices import SOURCES as SOURCES
-from kubedrill.images.choices import Choice as Choice
-from kubedrill.images.choices import Sources
+from kubedrill.images.choices import AvailableSources
+from kubedrill.images.choices import SourceChoice as Choice
 from kubedrill.images.choices import choose as choose
 from kubedrill.images.store import Built as Built
 from kubedrill.providers.docker.engine import Engine
@@ -72,7 +72,7 @@ def is_built(engine: Engine, kubernetes: str, source: str = AUTO) -> bool:
     """Return whether `ensure` would find everything already built."""
     if loaded.find(engine, kubernetes, source):
         return True
-    return Sources(engine).built(kubernetes, source) is not None
+    return AvailableSources(engine).built(kubernetes, source) is not None
 
 
 def ensure(
@@ -106,7 +106,7 @@ def ensure(
     suspects = first_clusters.Suspects() if prefer else first_clusters.suspects(settings)
     if source != AUTO:  # the user may want to try the same build again
         suspects = first_clusters.Suspects(bases=suspects.bases)
-    here = Sources(engine, missing, say, reachable, suspects)
+    here = AvailableSources(engine, missing, say, reachable, suspects)
     built = loaded.find(engine, kubernetes, source)
     if built and (prefer in ("", built.source) or not here.built(kubernetes, prefer)):
         say(f"the nodes' software comes from a loaded build: Kubernetes {built.store.kubernetes}, from {built.source}")
@@ -173,7 +173,7 @@ def upgrade_bundle(
         InvalidSpec: no source has the version.
         BuildFailed: a build failed. The evidence is the end of its output.
     """
-    attempts = Attempts(Sources(engine, missing, say, reachable))
+    attempts = Attempts(AvailableSources(engine, missing, say, reachable))
     return attempts.make(kubernetes, source, prefer, lambda name, made: (_built(name, made), made.upgrade_bundle()))
 
 
@@ -181,7 +181,7 @@ def binaries(
     engine: Engine, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
 ) -> Bundle:
     """Build or fetch the binaries of a Kubernetes version, without filling an image store. Errors as for `ensure`."""
-    attempts = Attempts(Sources(engine, missing, say))
+    attempts = Attempts(AvailableSources(engine, missing, say))
     return attempts.make(kubernetes, AUTO, prefer, lambda _, made: made.upgrade_bundle())
 
 
@@ -197,7 +197,7 @@ def wanted(engine: Engine, compiler: str | None) -> list[str]:
     Raises:
         MissingPrerequisite: nodes cannot be made here, because no distribution is available for them.
     """
-    found, suites = Sources(engine), bases.at_hand()
+    found, suites = AvailableSources(engine), bases.at_hand()
     names = [workshop.name(), *go_release.names()]
     for kubernetes in {*versions.kubernetes_minors(), *map(versions.parse, found.at_hand())}:
         for source, suite in itertools.product(sources.NAMES, suites):

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.config import parts, versions
-from kubedrill.config.parts import COMPILED, DEBIAN, OFFICIAL, Part, Parts
+from kubedrill.config.parts import COMPILED, DEBIAN, OFFICIAL, NodePart, Parts
 from kubedrill.errors import BuildFailed
 from kubedrill.host import go_toolchain
 from kubedrill.images import (
@@ -57,7 +57,7 @@ class Builder:
         self.engine, self.kubernetes, self.suite, self.parts = engine, kubernetes, suite, listed
         self.missing, self.say, self.compiler = missing, say, compiler
         # The parts that were not available, after a method has raised one of FAILURES.
-        self.failed: dict[Part, Exception] = {}
+        self.failed: dict[NodePart, Exception] = {}
         self._folders: dict[str, Path] = {}
         self._base_layers: Mapping[str, bytes] = {}
 
@@ -210,7 +210,7 @@ class Builder:
             plugins = self._folders[parts.CNI]
             node.assemble(self.engine, self.node_name, base.result(), programs, plugins, self.say)
 
-    def _compile(self, compiled: Sequence[Part]) -> None:
+    def _compile(self, compiled: Sequence[NodePart]) -> None:
         for part in compiled:
             if self.failed:  # the next list may not need what is still to be compiled
                 return
@@ -220,7 +220,7 @@ class Builder:
             except FAILURES as error:
                 self.failed[part] = error
 
-    def _fetch(self, part: Part, base: Future[str]) -> None:
+    def _fetch(self, part: NodePart, base: Future[str]) -> None:
         """Get the binaries of a part, unless it is an image or is in the base."""
         is_official = part.origin == OFFICIAL and part.name in official_downloads.BINARIES
         try:
@@ -246,7 +246,7 @@ class Builder:
         return self.compiler
 
 
-def _cached_as(part: Part) -> str:
+def _cached_as(part: NodePart) -> str:
     """Return the content address under which the cache keeps a downloaded part, or the base."""
     if part.origin == parts.CONDA_FORGE:
         return conda_forge.key(part.version, part.name)

@@ -22,7 +22,7 @@ BUILT = "built already"
 
 
 @dataclass(frozen=True)
-class Choice:
+class SourceChoice:
     """Name of the chosen source, and the reason for the choice.
 
     Args:
@@ -38,7 +38,7 @@ class Choice:
         return versions.kubernetes_version(self.kubernetes)
 
 
-def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: bool = False) -> Choice:
+def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: bool = False) -> SourceChoice:
     """Choose the source that nodes are made from.
 
     Args:
@@ -53,18 +53,18 @@ def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: 
             f"there is no source '{source}' to make nodes from", todo=[f"choose one of: {', '.join(SOURCES)}"]
         )
     if source != AUTO:
-        return Choice(source, "as requested")
+        return SourceChoice(source, "as requested")
     for name in sources.NAMES:
         if name in built:
-            return Choice(name, BUILT)
+            return SourceChoice(name, BUILT)
     sites = "the mirror" if official_packages.mirror() else "the official sites"
     if reachable:
-        return Choice(PACKAGES, f"reached {sites}")
-    return Choice(CONDA_FORGE if ready_made else MODULES, f"no response from {sites}")
+        return SourceChoice(PACKAGES, f"reached {sites}")
+    return SourceChoice(CONDA_FORGE if ready_made else MODULES, f"no response from {sites}")
 
 
 @dataclass(frozen=True)
-class Sources:
+class AvailableSources:
     """The sources as this machine finds them.
 
     Args:
@@ -77,7 +77,7 @@ class Sources:
     reachable: Callable[[], bool] = official_packages.reachable
     suspects: Suspects = field(default_factory=Suspects)
 
-    def choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[Choice]:
+    def choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
         """Yield the sources that have a version, the quickest first. Each is asked when its turn comes."""
         postponed = []
         for choice in self._choices(wanted, source, prefer):
@@ -87,24 +87,24 @@ class Sources:
                 yield choice
         yield from postponed
 
-    def is_suspect(self, choice: Choice) -> bool:
+    def is_suspect(self, choice: SourceChoice) -> bool:
         """Return whether a first cluster from this source and version did not come up."""
         return (choice.name, choice.version()) in self.suspects.sources
 
-    def built(self, wanted: str, source: str = AUTO) -> Choice | None:
+    def built(self, wanted: str, source: str = AUTO) -> SourceChoice | None:
         """Return the source and the version that are built already. No other machine is asked."""
         at_hand = self.at_hand()
         fitting = [version for version in at_hand if versions.fits(wanted, version)]
         names = [name for name in sources.NAMES if source in (AUTO, name)]
         candidates = []
         for name in names:
-            candidates += [Choice(name, BUILT, versions.parse(version)) for version in fitting]
+            candidates += [SourceChoice(name, BUILT, versions.parse(version)) for version in fitting]
         # These two follow the source, so that compiling another version does not change them.
         if wanted not in (DEFAULT, PREVIOUS):
             candidates.sort(key=lambda choice: versions.number(choice.version()), reverse=True)
         return next(filter(self.finished, candidates), None)
 
-    def finished(self, choice: Choice) -> Builder | None:
+    def finished(self, choice: SourceChoice) -> Builder | None:
         """Return the builder of a finished build of a choice, on any base."""
         volumes = {volume["Name"] for volume in self.engine.volumes(store.LABEL)}
         usable = volumes - self.suspects.stores
@@ -114,7 +114,7 @@ class Sources:
                     return builder
         return None
 
-    def builders(self, choice: Choice, suite: rootfs.Suite) -> list[Builder]:
+    def builders(self, choice: SourceChoice, suite: rootfs.Suite) -> list[Builder]:
         """Return a builder for each list of parts of a source, the best first."""
         version = choice.kubernetes
         return [
@@ -130,7 +130,7 @@ class Sources:
                 found.add(match[1])
         return sorted(found, key=versions.number, reverse=True)
 
-    def _choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[Choice]:
+    def _choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
         if wanted.startswith(versions.ABOUT):
             exact = wanted.removeprefix(versions.ABOUT)
             yield from self._choices(exact, source)
@@ -152,7 +152,7 @@ class Sources:
                 go_toolchain.go_command(self.say)
             yield from _with_versions(choose(source, False, ()), [releases.of_modules(wanted)])
 
-    def _of_cluster(self, wanted: str, source: str) -> Iterator[Choice]:
+    def _of_cluster(self, wanted: str, source: str) -> Iterator[SourceChoice]:
         """Yield what the source of an existing cluster has."""
         if found := self.built(wanted, source):
             yield found
@@ -160,7 +160,7 @@ class Sources:
             for choice in self._choices(wanted, source):
                 yield replace(choice, why="as the cluster's nodes")
 
-    def _is_outdated(self, wanted: str, found: Choice) -> bool:
+    def _is_outdated(self, wanted: str, found: SourceChoice) -> bool:
         """Return whether an official build is out of support, and the sites have a better one for that word."""
         if wanted not in (DEFAULT, PREVIOUS) or found.name != PACKAGES:
             return False
@@ -171,7 +171,7 @@ class Sources:
         return offered is not None and not versions.support_ended(offered)
 
 
-def _with_versions(choice: Choice, found: Collection[str | None]) -> Iterator[Choice]:
+def _with_versions(choice: SourceChoice, found: Collection[str | None]) -> Iterator[SourceChoice]:
     for version in found:
         if version:
             yield replace(choice, kubernetes=versions.parse(version))

@@ -25,7 +25,7 @@ from kubedrill.host import cache
 from kubedrill.images import digest, loaded, saved_build, saving, store
 from kubedrill.images.build import Built
 from kubedrill.images.saved_build import NODE, PROGRAMS, STORE, Description
-from kubedrill.images.saved_location import File, InRegistry
+from kubedrill.images.saved_location import BuildFile, InRegistry
 from kubedrill.providers import files
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.system import paths
@@ -41,7 +41,7 @@ printf %s "$1" >/store/{store.FINISHED}
 """
 
 
-def load(engine: Engine, origin: File | InRegistry, wanted: str, say: Callable[[str], None]) -> Description:
+def load(engine: Engine, origin: BuildFile | InRegistry, wanted: str, say: Callable[[str], None]) -> Description:
     """Check a saved build, and install it for this user.
 
     Args:
@@ -52,7 +52,9 @@ def load(engine: Engine, origin: File | InRegistry, wanted: str, say: Callable[[
         BuildFailed: the store could not be unpacked.
     """
     with cache.workplace(paths.cache()) as directory:
-        file = origin if isinstance(origin, File) else File(_pull(engine, origin, directory / "pulled.tar", say))
+        file = (
+            origin if isinstance(origin, BuildFile) else BuildFile(_pull(engine, origin, directory / "pulled.tar", say))
+        )
         description, sums = _read(file, directory, str(origin))
         if wanted != versions.DEFAULT and not loaded.is_wanted(wanted, description.kubernetes):
             raise InvalidSpec(
@@ -115,7 +117,7 @@ def _pull(engine: Engine, origin: InRegistry, file: Path, say: Callable[[str], N
     return file
 
 
-def _read(file: File, directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
+def _read(file: BuildFile, directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
     with file.path.open("rb") as opened:
         if file.digest and (found := f"sha256:{saved_build.sha256(opened)}") != file.digest:
             raise KubedrillError(

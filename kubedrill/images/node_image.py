@@ -47,7 +47,7 @@ def name(suite: rootfs.Suite, compiler: str) -> str:
     return name_of(suite, sources.usual(sources.MODULES, versions.newest_minor(), suite))
 
 
-def name_of(suite: rootfs.Suite, listed: Sequence[parts.Part]) -> str:
+def name_of(suite: rootfs.Suite, listed: Sequence[parts.NodePart]) -> str:
     """Return the name of the node image for a list of parts. One image serves all Kubernetes versions."""
     return name_with(suite, [parts.to_json(part for part in listed if part.name in (*BINARIES, CNI))])
 

@@ -17,7 +17,7 @@ from pathlib import Path
 import requests
 
 from kubedrill.config import parts
-from kubedrill.config.parts import Part
+from kubedrill.config.parts import NodePart
 from kubedrill.config.versions import OFFICIAL
 from kubedrill.errors import BuildFailed, InvalidSpec
 from kubedrill.host import cache, processor, tls
@@ -58,7 +58,7 @@ def key(name: str, version: str) -> str:
     return digest.content_address(name, version, _script(), *processor.mark())
 
 
-def binaries(engine: Engine, base: str, part: Part, say: Callable[[str], None]) -> Path:
+def binaries(engine: Engine, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
     """Return the directory with the binaries of a part. Fetch them in a container of `base` if the cache lacks them.
 
     Beside the directory of Kubernetes lies the file `images`, with the names of the images that its kubeadm uses.

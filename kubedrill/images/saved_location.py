@@ -18,7 +18,7 @@ _REGISTRY = f"for a registry, write {SCHEME}REGISTRY/PATH or {SCHEME}REGISTRY/PA
 
 
 @dataclass(frozen=True)
-class File:
+class BuildFile:
     """Saved build in a file. `digest` is 'sha256:...' of the file, or '' if the user gave none."""
 
     path: Path
@@ -44,7 +44,7 @@ class InRegistry:
         return f"{SCHEME}{self.image()}"
 
 
-def to_save(text: str, kubernetes: str) -> File | InRegistry:
+def to_save(text: str, kubernetes: str) -> BuildFile | InRegistry:
     """Return where `--save` writes to.
 
     Raises:
@@ -53,19 +53,19 @@ def to_save(text: str, kubernetes: str) -> File | InRegistry:
     found = _parse(text, kubernetes)
     if found.digest:
         raise InvalidSpec("--save takes no digest: it prints one", todo=["leave out @sha256:..."])
-    if isinstance(found, File) and not text.endswith(".tar"):
+    if isinstance(found, BuildFile) and not text.endswith(".tar"):
         raise InvalidSpec(f"'{text}' does not end with .tar", todo=["for a file, write FILE.tar", _REGISTRY])
     return found
 
 
-def to_load(text: str, kubernetes: str) -> File | InRegistry:
+def to_load(text: str, kubernetes: str) -> BuildFile | InRegistry:
     """Return where `--load` reads from.
 
     Raises:
         InvalidSpec: the file is missing, or the address is invalid.
     """
     found = _parse(text, kubernetes)
-    if isinstance(found, File) and not found.path.is_file():
+    if isinstance(found, BuildFile) and not found.path.is_file():
         name, _, digits = text.rpartition("@")
         if name and re.fullmatch(_DIGITS, digits):
             raise InvalidSpec("the digest lacks its 'sha256:'", todo=[f"write: {name}@sha256:{digits}"])
@@ -81,7 +81,7 @@ def usual_tag(kubernetes: str) -> str:
     return "-".join([*version, saved_build.recipes(), processor.of_nodes()])
 
 
-def _parse(text: str, kubernetes: str) -> File | InRegistry:
+def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
     name, marker, digits = text.partition("@sha256:")
     if marker and not re.fullmatch(_DIGITS, digits):
         raise InvalidSpec(
@@ -94,7 +94,7 @@ def _parse(text: str, kubernetes: str) -> File | InRegistry:
                 f"kubedrill neither reads nor writes {name.partition('://')[0]}:// addresses",
                 todo=["download the file first, and give its name", _REGISTRY],
             )
-        return File(Path(name).expanduser() if name.startswith("~/") else Path(name), digest)
+        return BuildFile(Path(name).expanduser() if name.startswith("~/") else Path(name), digest)
     address = name.removeprefix(SCHEME)
     if "@" in address:  # do not repeat what may be a password
         raise InvalidSpec("an address has no @ other than that of @sha256:", todo=["to log in: docker login REGISTRY"])

@@ -15,7 +15,7 @@ from pydantic import TypeAdapter
 from kubedrill.errors import BuildFailed, KubedrillError, NotFound
 from kubedrill.host import cache, processor
 from kubedrill.images import build, components, loaded, metallb, new_file, saved_build, store
-from kubedrill.images.saved_location import File, InRegistry
+from kubedrill.images.saved_location import BuildFile, InRegistry
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.system import paths
 
@@ -56,9 +56,9 @@ mkdir /packed
 """
 
 
-def require_free(engine: Engine, target: File | InRegistry, *, overwrite: bool) -> None:
+def require_free(engine: Engine, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
     """Raise if `save` would refuse a target. This check is quick, so it comes before the build."""
-    if isinstance(target, File):
+    if isinstance(target, BuildFile):
         new_file.require_free(target.path, overwrite=overwrite)
         return
     if engine.has_image(target.image()) and LABEL not in engine.image_labels(target.image()):
@@ -74,7 +74,7 @@ def require_free(engine: Engine, target: File | InRegistry, *, overwrite: bool) 
 
 
 def save(
-    engine: Engine, built: build.Built, target: File | InRegistry, say: Callable[[str], None], *, overwrite: bool
+    engine: Engine, built: build.Built, target: BuildFile | InRegistry, say: Callable[[str], None], *, overwrite: bool
 ) -> tuple[str, saved_build.Description]:
     """Save a build with the programs that are compiled already.
 
@@ -86,7 +86,7 @@ def save(
     """
     with cache.workplace(paths.cache()) as directory:
         description = _pack(engine, built, directory)
-        if isinstance(target, File):
+        if isinstance(target, BuildFile):
             with new_file.written(target.path, overwrite=overwrite) as file, file.open("w+b") as sink:
                 saved_build.write(description, directory, sink)
                 sink.seek(0)

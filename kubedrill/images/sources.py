@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from kubedrill.config import parts, versions
-from kubedrill.config.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, Part, Parts
+from kubedrill.config.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, NodePart, Parts
 from kubedrill.host import processor
 from kubedrill.images import (
     components,
@@ -102,18 +102,18 @@ def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
     )
 
 
-def component(part: Part) -> str:
+def component(part: NodePart) -> str:
     """Return the name by which `components` compiles a part."""
     if part.name == parts.ETCD and part.version.startswith("3.5."):
         return _OLD_ETCD
     return f"{versions.PREFIX}{versions.parse(part.version)}" if part.name == parts.KUBERNETES else part.name
 
 
-def _part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -> Part:
+def _part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -> NodePart:
     if name == parts.BASE:
-        return Part(name, f"{suite.distribution}-{suite.codename}", origin, rootfs.key(suite))
+        return NodePart(name, f"{suite.distribution}-{suite.codename}", origin, rootfs.key(suite))
     if origin == DISTRIBUTION:
-        return Part(name, "", origin)
+        return NodePart(name, "", origin)
     if origin == _OLD_ETCD:
         return replace(_compiled(origin, kubernetes), name=name)
     if origin == COMPILED:
@@ -121,27 +121,27 @@ def _part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -> Part:
     if origin == OFFICIAL:
         return _official(name, kubernetes)
     if name == parts.KUBERNETES:
-        return Part(name, kubernetes, origin, conda_forge.pin(name, kubernetes).digest())
+        return NodePart(name, kubernetes, origin, conda_forge.pin(name, kubernetes).digest())
     pin = pinned.of(origin)[name]
-    return Part(name, pin.version, origin, pin.digest())
+    return NodePart(name, pin.version, origin, pin.digest())
 
 
-def _compiled(name: str, kubernetes: str) -> Part:
+def _compiled(name: str, kubernetes: str) -> NodePart:
     """Return a compiled part. Its digest covers the sources and not Go's release, so a build is found without Go."""
     if name == parts.KUBERNETES:
         inputs = kubernetes_modules.key(versions.parse(kubernetes))
-        return Part(name, kubernetes, COMPILED, digest.content_address(inputs, *processor.mark()))
+        return NodePart(name, kubernetes, COMPILED, digest.content_address(inputs, *processor.mark()))
     found = components.load(name)
     address = digest.content_address(digest.of_tree(found.folder), *processor.mark())
-    return Part(name, found.version.removeprefix("v"), COMPILED, address, tuple(sorted(found.changed)))
+    return NodePart(name, found.version.removeprefix("v"), COMPILED, address, tuple(sorted(found.changed)))
 
 
-def _official(name: str, kubernetes: str) -> Part:
+def _official(name: str, kubernetes: str) -> NodePart:
     """Return an official part, in the version that images/components has."""
     if name in (parts.ETCD, parts.COREDNS):  # kubeadm chooses them: the builder adds their versions
-        return Part(name, "", OFFICIAL)
+        return NodePart(name, "", OFFICIAL)
     version = kubernetes
     if name != parts.KUBERNETES:
         version = components.load(name).version.removeprefix("v")
     inputs = f"{version} {essentials.HELPER}" if name == parts.VOLUMES else version
-    return Part(name, version, OFFICIAL, official_downloads.key(name, inputs))
+    return NodePart(name, version, OFFICIAL, official_downloads.key(name, inputs))

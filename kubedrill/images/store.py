@@ -18,7 +18,7 @@ from filelock import FileLock
 from kubedrill._moved import kept_in
 from kubedrill.config import parts as node_parts
 from kubedrill.config import versions
-from kubedrill.config.parts import Part
+from kubedrill.config.parts import NodePart
 from kubedrill.errors import BuildFailed
 from kubedrill.host import cache, processor
 from kubedrill.images import bootstrap_objects, components, digest, essentials, oci, rootfs, sources, workshop
@@ -79,7 +79,7 @@ class Store:
     flannel_image: str
     sandbox_image: str
     images: tuple[str, ...]
-    parts: tuple[Part, ...] = ()
+    parts: tuple[NodePart, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -111,7 +111,7 @@ def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
     return name_of(kubernetes, sources.usual(sources.MODULES, kubernetes, suite))
 
 
-def name_of(kubernetes: str, listed: Sequence[Part]) -> str:
+def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
     """Return the name of the volume for a list of parts. The name ends with their content address."""
     scripts = [(paths.repository() / "images" / script).read_text() for script in ("store.sh", "pull.sh", "collect.sh")]
     lists = json.dumps([FIREWALL, DIAGNOSIS, _MOUNT_POINTS, HELLO, FLANNEL, ADDON_MANAGER, bootstrap_objects.REQUEST])

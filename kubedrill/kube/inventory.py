@@ -69,7 +69,7 @@ class Fingerprint(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Inventory:
+class ClusterObjects:
     """The objects of a cluster at one moment, without those that are being deleted.
 
     Args:
@@ -82,7 +82,7 @@ class Inventory:
     unread: frozenset[str] = frozenset()
 
 
-def take(api: Kube) -> Inventory:
+def take(api: Kube) -> ClusterObjects:
     """Return what a cluster has now, outside the namespaces of drills.
 
     Raises:
@@ -108,7 +108,7 @@ def take(api: Kube) -> Inventory:
                 volumes[item["spec"]["claimRef"].get("uid", "")] = Volume(item)
             if not _is_own(identity) and not metadata.get("deletionTimestamp"):
                 objects[identity] = _take_fingerprint(identity, item)
-    return Inventory(objects, volumes, frozenset(unread))
+    return ClusterObjects(objects, volumes, frozenset(unread))
 
 
 def _is_own(identity: Identity) -> bool:
@@ -145,7 +145,7 @@ def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
 
 
-def list_lost(saved: Inventory, last: Inventory, now: Inventory | None) -> dict[Identity, Change]:
+def list_lost(saved: ClusterObjects, last: ClusterObjects, now: ClusterObjects | None) -> dict[Identity, Change]:
     """Return the user's changes that a restore has undone. Pure.
 
     Args:

@@ -16,11 +16,11 @@ from kubedrill.errors import InvalidSpec
 Cell = Mapping[str, Any]
 
 
-class _Strict(BaseModel):
+class _StrictTable(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True, populate_by_name=True)
 
 
-class Exception_(_Strict):
+class Exception_(_StrictTable):
     """Rule for drills that do not run on some clusters, with the reason.
 
     Args:
@@ -44,14 +44,14 @@ class Exception_(_Strict):
         return matches(self.where, cell)
 
 
-class Slower(_Strict):
+class Slower(_StrictTable):
     """Clusters on which everything takes longer, and how many times as long."""
 
     where: dict[str, Any]
     times: float = Field(gt=0, strict=False)
 
 
-class Minutes(_Strict):
+class Minutes(_StrictTable):
     """Estimated times in minutes; `margin` is the factor by which they are multiplied."""
 
     job: float = Field(gt=0, strict=False)
@@ -63,14 +63,14 @@ class Minutes(_Strict):
     drills: dict[str, Annotated[float, Field(gt=0, strict=False)]] = Field(default_factory=dict)
 
 
-class Always(_Strict):
+class Always(_StrictTable):
     """Drills that run each night, on all clusters with the settings in `where`."""
 
     where: dict[str, Any]
     drills: tuple[str, ...] = Field(strict=False)
 
 
-class WorkflowMinutes(_Strict):
+class WorkflowMinutes(_StrictTable):
     """Estimated minutes of what the nightly workflow runs besides drills."""
 
     build: float = Field(default=0, ge=0, strict=False)
@@ -79,7 +79,7 @@ class WorkflowMinutes(_Strict):
     page: float = Field(default=0, ge=0, strict=False)
 
 
-class NightRules(_Strict):
+class NightRules(_StrictTable):
     """The runner hours of a night, what runs each night, and the number of slices of slow tests."""
 
     hours: float = Field(default=8, gt=0, strict=False)
@@ -92,7 +92,7 @@ class NightRules(_Strict):
         return any(drill in rule.drills and matches(rule.where, cell) for rule in self.always)
 
 
-class Table(_Strict):
+class Table(_StrictTable):
     """Content of matrix.toml."""
 
     axes: dict[str, Annotated[tuple[Any, ...], Field(min_length=1, strict=False)]]

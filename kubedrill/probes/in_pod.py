@@ -75,7 +75,7 @@ class PodLane:
 
 
 @dataclass(frozen=True)
-class Comfort:
+class ProbePodTuning:
     """What keeps the probe pod's requests on time while other pods take the host's CPU.
 
     Args:
@@ -140,7 +140,7 @@ def pod_manifest(
     image: str = HELLO,
     host_network: bool = False,
     namespace: str = NAMESPACE,
-    comfort: Comfort | None = None,
+    comfort: ProbePodTuning | None = None,
 ) -> str:
     """Return the manifest of a pod that samples lanes.
 
@@ -150,7 +150,7 @@ def pod_manifest(
         timeout: seconds for each request.
         image: must contain the program `probe`.
     """
-    comfort = comfort or Comfort()
+    comfort = comfort or ProbePodTuning()
     aliases = [{"ip": address, "hostnames": [host]} for host, address in comfort.addresses.items()]
     uses_api = any(lane.uses_api or lane.reads_endpoints for lane in lanes)
     return to_yaml(

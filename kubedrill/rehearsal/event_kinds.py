@@ -8,7 +8,7 @@ from enum import StrEnum
 from kubedrill.checkup.findings import Disruption
 
 
-class Nature(StrEnum):
+class EventCategory(StrEnum):
     """How an event is judged."""
 
     # Pods get time to end, so a single failed request counts.
@@ -34,15 +34,18 @@ class EventKind:
     """
 
     name: str
-    nature: Nature
+    nature: EventCategory
     default_limit: float | None
     disruption: Disruption
 
     def __post_init__(self) -> None:
-        if self.default_limit is None and self.nature in (Nature.PLANNED, Nature.CRASH):
+        if self.default_limit is None and self.nature in (
+            EventCategory.PLANNED,
+            EventCategory.CRASH,
+        ):
             raise ValueError(f"the event {self.name} needs a default_limit")
 
     @classmethod
     def of_drill(cls, name: str) -> EventKind:
         """Return the event that a whole drill counts as."""
-        return cls(name, Nature.DRILL, None, Disruption.OTHER)
+        return cls(name, EventCategory.DRILL, None, Disruption.OTHER)

@@ -161,7 +161,7 @@ class EventPart:
         return self.start, self.end
 
 
-class Setback(StrEnum):
+class EventFailure(StrEnum):
     """Why an event did not complete."""
 
     # A drain could not evict a pod.
@@ -197,7 +197,7 @@ class PlayedEvent:
     parts: tuple[EventPart, ...] | None
     problem: str = ""
     verify_problem: str | None = None
-    setback: Setback = Setback.NOT_READY
+    setback: EventFailure = EventFailure.NOT_READY
     failing_rows: tuple[str, ...] = ()
     verify_failure: str = ""
     harms: tuple[str, ...] = ()

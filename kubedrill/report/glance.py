@@ -22,7 +22,7 @@ _JUDGED = {"ok": "passed", "failed": "failed", "undecided": "undecided", "known"
 
 
 @dataclass(frozen=True)
-class Figure:
+class KeyFigure:
     """One large number with its meaning.
 
     Args:
@@ -54,7 +54,7 @@ class Intended:
     faults: tuple[int, ...]
 
 
-def first_figures(run: Run) -> list[Figure]:
+def first_figures(run: Run) -> list[KeyFigure]:
     """Return up to four figures that explain the verdict; none if nothing was measured."""
     if run.cells:
         return _of_rehearsal(run)
@@ -109,7 +109,7 @@ def _faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
     return tuple(numbers)
 
 
-def _limits(run: Run) -> list[Figure]:
+def _limits(run: Run) -> list[KeyFigure]:
     """Return a figure for each probe with a limit: missed limits first, then the user's own, then longer outages."""
     deciding = []
     for probe in run.figures:
@@ -137,28 +137,28 @@ def _rank(limit: Requirement) -> int:
     return figures.STATES.index(limit.state)
 
 
-def _limit(run: Run, probe: LaneFigures, limit: Requirement) -> Figure:
+def _limit(run: Run, probe: LaneFigures, limit: Requirement) -> KeyFigure:
     title = subject(run, probe.lane)
     tone = _TONES[limit.state]
     if limit.kind == "no-failure":
         value = f"{probe.failed + probe.unknown:,} of {probe.samples:,}"
-        return Figure(value, "requests failed", title, "allowed: none", tone)
+        return KeyFigure(value, "requests failed", title, "allowed: none", tone)
     note = f"allowed: {allowed(limit)}{when(limit)}"
     if limit.kind == "gap":
         value = _length(outage(run, limit), limit.rule["at_most"])
-        return Figure(value, "outage", title, note, tone)
+        return KeyFigure(value, "outage", title, note, tone)
     found = read_found(limit)
     measured = found.get("measured")
     if limit.kind == RECOVERY_TIME:
         note = f"allowed: {limit.rule['at_most']:g} s{when(limit)}"
-        return Figure("none" if measured is None else _length(measured), "recovery", title, note, tone)
+        return KeyFigure("none" if measured is None else _length(measured), "recovery", title, note, tone)
     if limit.kind == "failures":
         value = f"{found['failed']:.0f} of {found['sent']:.0f}" if found else "unknown"
-        return Figure(value, "requests failed", title, note, tone)
-    return Figure("unknown" if measured is None else milliseconds(measured), "p99 latency", title, note, tone)
+        return KeyFigure(value, "requests failed", title, note, tone)
+    return KeyFigure("unknown" if measured is None else milliseconds(measured), "p99 latency", title, note, tone)
 
 
-def _outages_without_limit(run: Run) -> list[Figure]:
+def _outages_without_limit(run: Run) -> list[KeyFigure]:
     """Return the outages of the user's Services that have no limit.
 
     If no probe has a limit and none is the user's, return that of the probe that was down longest.
@@ -171,14 +171,14 @@ def _outages_without_limit(run: Run) -> list[Figure]:
     return [_longest_outage(run, probe) for probe in chosen]
 
 
-def _longest_outage(run: Run, probe: LaneFigures) -> Figure:
+def _longest_outage(run: Run, probe: LaneFigures) -> KeyFigure:
     longest = max(probe.gaps, key=lambda gap: gap.measured, default=None)
     faults = _faults_at_start(run, longest) if longest and longest.bad else ()
     title = subject(run, probe.lane)
-    return Figure(_length(probe.longest), "longest outage", title, _no_limit(faults))
+    return KeyFigure(_length(probe.longest), "longest outage", title, _no_limit(faults))
 
 
-def _own_failures(run: Run) -> list[Figure]:
+def _own_failures(run: Run) -> list[KeyFigure]:
     """Return the failed requests of the user's Services, unless a limit has that figure already."""
     found = []
     for probe in run.figures:
@@ -187,17 +187,17 @@ def _own_failures(run: Run) -> list[Figure]:
         if probe.lane.startswith(OWN) and failed and not kinds & {"no-failure", "failures"}:
             value = f"{failed:,} of {probe.samples:,}"
             title = subject(run, probe.lane)
-            found.append(Figure(value, "requests failed", title, "in the whole run"))
+            found.append(KeyFigure(value, "requests failed", title, "in the whole run"))
     return found
 
 
-def _on_purpose(run: Run) -> list[Figure]:
+def _on_purpose(run: Run) -> list[KeyFigure]:
     outages = intended_outages(run)
     if not outages:
         return []
     longest = outages[0]
     value = _length(longest.end - longest.start)
-    return [Figure(value, "outage on purpose", longest.title, _no_limit(longest.faults))]
+    return [KeyFigure(value, "outage on purpose", longest.title, _no_limit(longest.faults))]
 
 
 def _no_limit(faults: Sequence[int]) -> str:
@@ -207,7 +207,7 @@ def _no_limit(faults: Sequence[int]) -> str:
     return f"began with {names}; no limit"
 
 
-def _lost_writes(run: Run) -> list[Figure]:
+def _lost_writes(run: Run) -> list[KeyFigure]:
     for requirement in run.requirements:
         # A restore loses newer writes on purpose, which one number cannot say.
         if requirement.kind != "writes" or "restored" in requirement.rule:
@@ -217,31 +217,31 @@ def _lost_writes(run: Run) -> list[Figure]:
             tone = "passed" if requirement.ok else ""
             if found["lost"]:
                 tone = "failed"
-            return [Figure(f"{found['lost']:.0f}", "writes lost", among, "allowed: none", tone)]
+            return [KeyFigure(f"{found['lost']:.0f}", "writes lost", among, "allowed: none", tone)]
     return []
 
 
-def _requirements(run: Run) -> list[Figure]:
+def _requirements(run: Run) -> list[KeyFigure]:
     if not run.requirements:
         return []
     states = [requirement.state for requirement in run.requirements]
     return [_tally(states, "requirements", bad="not met", good="met")]
 
 
-def _tally(states: Sequence[str], noun: str, *, bad: str, good: str) -> Figure:
+def _tally(states: Sequence[str], noun: str, *, bad: str, good: str) -> KeyFigure:
     """Return how many of the states are the worst one among them."""
     for state, tone in ((bad, "failed"), ("undecided", "inconclusive")):
         if state in states:
-            return Figure(f"{states.count(state)} of {len(states)}", f"{noun} {state}", tone=tone)
-    return Figure(f"{states.count(good)} of {len(states)}", f"{noun} {good}")
+            return KeyFigure(f"{states.count(state)} of {len(states)}", f"{noun} {state}", tone=tone)
+    return KeyFigure(f"{states.count(good)} of {len(states)}", f"{noun} {good}")
 
 
-def _duration(run: Run) -> Figure:
+def _duration(run: Run) -> KeyFigure:
     extent = f"{count(len(run.faults), 'fault')}, {count(len(run.lanes), 'probe')}"
-    return Figure(f"{run.duration:,.0f} s", "run time", extent)
+    return KeyFigure(f"{run.duration:,.0f} s", "run time", extent)
 
 
-def _of_rehearsal(run: Run) -> list[Figure]:
+def _of_rehearsal(run: Run) -> list[KeyFigure]:
     # A deaf operator's pod is ready, so its figures would read like a pass.
     drills = controllers.group_by_drill(run)
     others = [cell for cell in run.cells if not (cell.event in drills and _tells_nothing(cell))]
@@ -252,7 +252,7 @@ def _of_rehearsal(run: Run) -> list[Figure]:
         found.append(_outage_of(worst))
         sent = sum(cell.requests for cell in measured)
         failed = sum(cell.failed for cell in measured)
-        found.append(Figure(f"{failed:,} of {sent:,}", "requests failed", "in all events"))
+        found.append(KeyFigure(f"{failed:,} of {sent:,}", "requests failed", "in all events"))
     return [*found, *_checks(run.with_fixes, "with the fixes")][:MOST]
 
 
@@ -260,7 +260,7 @@ def _tells_nothing(cell: Cell) -> bool:
     return cell.kind in SHALLOW and not cell.failed
 
 
-def _of_controllers(run: Run) -> list[Figure]:
+def _of_controllers(run: Run) -> list[KeyFigure]:
     states = []
     for requirements in controllers.group_by_drill(run).values():
         verdicts = controllers.list_verdicts(requirements)
@@ -270,7 +270,7 @@ def _of_controllers(run: Run) -> list[Figure]:
     return [replace(_tally(states, "checks", bad="failed", good="passed"), subject="of controllers")]
 
 
-def _checks(table: Sequence[Cell], about: str) -> list[Figure]:
+def _checks(table: Sequence[Cell], about: str) -> list[KeyFigure]:
     states = [_JUDGED[cell.state] for cell in table if cell.state in _JUDGED]
     if not states:
         return []
@@ -279,9 +279,9 @@ def _checks(table: Sequence[Cell], about: str) -> list[Figure]:
     return [replace(figure, subject=about or events)]
 
 
-def _outage_of(cell: Cell) -> Figure:
+def _outage_of(cell: Cell) -> KeyFigure:
     if not cell.failed:
-        return Figure("0 s", "longest outage", "of any Service")
+        return KeyFigure("0 s", "longest outage", "of any Service")
     note = "no limit applies"
     if cell.state == "known":
         note = "not much worse than in the baseline"
@@ -289,7 +289,7 @@ def _outage_of(cell: Cell) -> Figure:
         note = f"allowed: {cell.allowed}"
     tone = "failed" if cell.state == "failed" else ""
     where = f"{cell.service} during {cell.event}"
-    return Figure(_length(cell.downtime), "longest outage", where, note, tone)
+    return KeyFigure(_length(cell.downtime), "longest outage", where, note, tone)
 
 
 def _length(value: float, limit: float | None = None) -> str:

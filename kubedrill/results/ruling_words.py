@@ -14,8 +14,8 @@ from kubedrill.results.rulings import (
     RECOVERY,
     RECOVERY_TIME,
     Doubt,
+    LimitVerdict,
     RequestLimit,
-    Ruling,
 )
 from kubedrill.results.run import Requirement
 
@@ -35,7 +35,7 @@ _DOUBTS = {
 }
 
 
-def as_requirement(ruling: Ruling, lane: str, title: str, when: str, more: Mapping[str, Any]) -> Requirement:
+def as_requirement(ruling: LimitVerdict, lane: str, title: str, when: str, more: Mapping[str, Any]) -> Requirement:
     """Return a ruling as a report lists it.
 
     Args:
@@ -100,7 +100,7 @@ def _describe_limit(limit: RequestLimit) -> str:
     return f"no outage longer than {limit.at_most:g} s" if limit.at_most else "never down"
 
 
-def _describe_figure(ruling: Ruling) -> str:
+def _describe_figure(ruling: LimitVerdict) -> str:
     kind, measured = ruling.limit.kind, ruling.measured
     if kind == FAILURES:
         return f"{ruling.failed} of {ruling.sent} ({measured:.1f} %)"
@@ -120,7 +120,7 @@ def _describe_figure(ruling: Ruling) -> str:
     return f"recovery after {measured:.2f} s{_describe_bound(ruling)}; {failed}"
 
 
-def _describe_bound(ruling: Ruling) -> str:
+def _describe_bound(ruling: LimitVerdict) -> str:
     """Return the bound that decides, if it differs from the figure."""
     least, most = ruling.bounds
     if ruling.limit.kind == DOWNTIME and not ruling.limit.at_most:
@@ -130,7 +130,7 @@ def _describe_bound(ruling: Ruling) -> str:
     return f", at most {most:.2f} s" if ruling.measured < most <= ruling.limit.at_most else ""
 
 
-def _describe_ruling_doubt(ruling: Ruling) -> str:
+def _describe_ruling_doubt(ruling: LimitVerdict) -> str:
     if ruling.doubt is Doubt.LATE:
         return f"no request was sent for {ruling.unseen:.1f} s: an outage may have gone unseen"
     if ruling.doubt is Doubt.EARLIER:

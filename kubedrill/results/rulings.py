@@ -119,7 +119,7 @@ class Sampling:
 
 
 @dataclass(frozen=True)
-class Ruling:
+class LimitVerdict:
     """Whether the requests of a probe kept a limit.
 
     Args:
@@ -160,7 +160,7 @@ class _Seen:
     has_died: bool
 
 
-def rule(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> Ruling:
+def rule(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> LimitVerdict:
     """Return whether the requests of a probe kept a limit."""
     seen = _observe(limit, samples, sampling)
     ruling = _decide(limit, seen, sampling)
@@ -175,7 +175,7 @@ def rule(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> 
     return ruling
 
 
-def rule_on_figures(limit: RequestLimit, figures: LaneFigures, sampling: Sampling) -> Ruling:
+def rule_on_figures(limit: RequestLimit, figures: LaneFigures, sampling: Sampling) -> LimitVerdict:
     """Do what `rule` does for an outage, if only the figures of the samples are at hand."""
     window = limit.window or (0, sampling.until)
     gaps = availability.counted(figures, limit.window) if window[0] < sampling.until else ()
@@ -254,7 +254,7 @@ def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling)
     return _Seen(window, sent, len(ordered), gaps, pauses, has_died)
 
 
-def _decide(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling:
+def _decide(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> LimitVerdict:
     ruling = _BOUNDERS[limit.kind](limit, seen, sampling)
     ceiling = 0 if limit.kind == RECOVERY else limit.at_most
     if ruling.bounds.least > ceiling and limit.at_most != NEVER:
@@ -271,13 +271,13 @@ def _decide(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling:
     return replace(ruling, state="undecided", cause="busy" if is_busy else "other")
 
 
-def _open(limit: RequestLimit, sent: Sequence[Sample]) -> Ruling:
+def _open(limit: RequestLimit, sent: Sequence[Sample]) -> LimitVerdict:
     """Return the ruling on a figure of which nothing is known."""
     failed = sum(sample.outcome != "ok" for sample in sent)
-    return Ruling(limit, 0, Bounds(0, math.inf), len(sent), failed, doubt=Doubt.FEW)
+    return LimitVerdict(limit, 0, Bounds(0, math.inf), len(sent), failed, doubt=Doubt.FEW)
 
 
-def _bound_outage(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling:
+def _bound_outage(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> LimitVerdict:
     gaps = seen.gaps
     failed = sum(gap.bad for gap in gaps)
     measured = max((gap.measured for gap in gaps), default=0.0)
@@ -304,7 +304,7 @@ def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
     return is_inside and gap.bad < sampling.in_a_row
 
 
-def _doubt_outage(ruling: Ruling, gaps: Sequence[Gap]) -> Ruling:
+def _doubt_outage(ruling: LimitVerdict, gaps: Sequence[Gap]) -> LimitVerdict:
     """Add why an outage would be undecided, and the delay if punctual requests had decided it."""
     limit = ruling.limit.at_most
     if any(gap.shortest > limit for gap in gaps):
@@ -317,7 +317,7 @@ def _doubt_outage(ruling: Ruling, gaps: Sequence[Gap]) -> Ruling:
     return replace(ruling, doubt=Doubt.CLOSE, unseen=delay)
 
 
-def _bound_share(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling:
+def _bound_share(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> LimitVerdict:
     ruling = _open(limit, seen.sent)
     ruling = replace(ruling, measured=100 * ruling.failed / max(ruling.sent, 1))
     if _are_too_few(seen.sent, sampling):
@@ -328,7 +328,7 @@ def _bound_share(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling
     return replace(ruling, bounds=bounds)
 
 
-def _bound_latency(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling:
+def _bound_latency(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> LimitVerdict:
     """A failed request is beyond any limit. Otherwise an outage would look fast."""
     counted = []
     for sample in seen.sent:
@@ -349,7 +349,7 @@ def _are_too_few(sent: Sequence[Sample], sampling: Sampling) -> bool:
     return len(sent) < (1 if sampling.is_slow else FEWEST_FOR_SHARE)
 
 
-def _bound_recovery_time(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling:
+def _bound_recovery_time(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> LimitVerdict:
     ruling = _open(limit, seen.sent)
     if not seen.sent:
         return ruling
@@ -383,7 +383,7 @@ def _or_infinite(seconds: float | None) -> float:
     return math.inf if seconds is None else seconds
 
 
-def _bound_series(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> Ruling:
+def _bound_series(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> LimitVerdict:
     """Return bounds of 1 if a series of good requests is missing, and of 0 if there is one."""
     ruling = _open(limit, seen.sent)
     start, end = seen.window

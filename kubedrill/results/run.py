@@ -378,7 +378,7 @@ class Failover:
 
 
 @dataclass(frozen=True)
-class Reading:
+class DrillFigure:
     """A figure that a drill has measured itself during a fault. Less is better; a count has no unit."""
 
     fault: str
@@ -443,7 +443,7 @@ class Run:
     endpoint: str = ""
     holders: tuple[Holder, ...] = ()
     failovers: tuple[Failover, ...] = ()
-    readings: tuple[Reading, ...] = ()
+    readings: tuple[DrillFigure, ...] = ()
     later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
 
 
@@ -479,7 +479,7 @@ def load(folder: Path) -> Run:
         content[key] = tuple(kind(**item) for item in content[key])
     for key in _TABLES:
         content[key] = cells(content.get(key, ()))
-    content["readings"] = tuple(Reading(**item) for item in content.get("readings", ()))
+    content["readings"] = tuple(DrillFigure(**item) for item in content.get("readings", ()))
     content["holders"] = tuple(Holder(**item) for item in content.get("holders", ()))
     content["failovers"] = tuple(
         Failover(**item | {key: tuple(item[key]) for key in ("recoveries", "causes")})

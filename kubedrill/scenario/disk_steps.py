@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from kubedrill.kube.etcd_metrics import SYNCS, EtcdMetrics
-from kubedrill.results.run import Reading
+from kubedrill.results.run import DrillFigure
 
 # Seconds: Kubernetes' objective for a write (API call latency, in the SLOs of SIG Scalability).
 SLOW_WRITE = 1.0
@@ -45,13 +45,13 @@ class DiskStep:
         seen = (self.write > SLOW_WRITE, self.leader_changes, self.unready, self.lost_lease)
         return [harm for harm, is_seen in zip(_HARMS, seen, strict=True) if is_seen]
 
-    def list_readings(self) -> list[Reading]:
+    def list_readings(self) -> list[DrillFigure]:
         """Return the step's row in the table of the result."""
         return [
-            Reading(str(self), "a write takes", round(self.write, 2), "s"),
-            Reading(str(self), "new leaders", self.leader_changes),
-            Reading(str(self), "unready API servers", self.unready),
-            Reading(str(self), "lost Leases", int(self.lost_lease)),
+            DrillFigure(str(self), "a write takes", round(self.write, 2), "s"),
+            DrillFigure(str(self), "new leaders", self.leader_changes),
+            DrillFigure(str(self), "unready API servers", self.unready),
+            DrillFigure(str(self), "lost Leases", int(self.lost_lease)),
         ]
 
 

@@ -28,7 +28,7 @@ from kubedrill.providers.base import names as names
 from kubedrill.results import recoveries
 from kubedrill.results.availability import Restored
 from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, Doubt, RequestLimit
-from kubedrill.results.run import FaultSpan, LaneFigures, Reading, Requirement
+from kubedrill.results.run import DrillFigure, FaultSpan, LaneFigures, Requirement
 from kubedrill.scenario import baseline, excuses, fault_effects, workload
 from kubedrill.scenario import dns as resolving
 from kubedrill.scenario import requirement_rules as rules
@@ -91,7 +91,7 @@ class Lab:
         self.endpoint = ApiEndpoint(cluster, now)
         self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""
-        self.readings: list[Reading] = []
+        self.readings: list[DrillFigure] = []
         self.rollbacks = Rollbacks(self)
         self.controllers = ControllerDemands()
         self.requirements: list[Requirement] = []

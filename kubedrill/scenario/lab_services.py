@@ -34,7 +34,7 @@ _FIRST, _SILENT = 30, 4
 _BACK = 120
 
 
-class Reporter(Observer, Protocol):
+class RunRecorder(Observer, Protocol):
     """The part of `Lab` that has the samples, and takes notes and requirements."""
 
     monitor: Monitor
@@ -58,7 +58,7 @@ class Services:
         has_table: whether a table will show which Services were not hit, so that no note has to.
     """
 
-    def __init__(self, lab: Reporter) -> None:
+    def __init__(self, lab: RunRecorder) -> None:
         self._lab = lab
         self._diagnoses: dict[str, Diagnosis] = {}
         self.watched = Watched()

@@ -91,7 +91,7 @@ class Monitor:
         self.own: list[OwnService] = []
         self.api_servers: list[str] = []
         self.dense, self._wanted = False, self._interval
-        self.comfort = in_pod.Comfort()
+        self.comfort = in_pod.ProbePodTuning()
         self._samplers: dict[str, Sampler] = {}
         self._recordings: dict[str, Recording] = {}
         # Lanes that ended before the others: when, and what they recorded.

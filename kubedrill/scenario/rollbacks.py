@@ -12,7 +12,7 @@ from kubedrill.faults.etcd import EtcdSnapshot, LoseQuorum
 from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, PutBack
 from kubedrill.kube import inventory, storage
 from kubedrill.kube.client import Kube
-from kubedrill.kube.inventory import CLAIM, Change, Identity, Inventory
+from kubedrill.kube.inventory import CLAIM, Change, ClusterObjects, Identity
 from kubedrill.kube.volumes import is_below
 from kubedrill.providers.base import Node
 from kubedrill.system import live_line
@@ -52,8 +52,8 @@ class _Rollback(NamedTuple):
     """The cluster when it was saved, and just before its restore; None if that is unknown."""
 
     source: str
-    saved: Inventory | None
-    last: Inventory | None
+    saved: ClusterObjects | None
+    last: ClusterObjects | None
 
 
 class Rollbacks:
@@ -63,7 +63,7 @@ class Rollbacks:
         self._lab = lab
         # Raises if the user has not allowed such a change of this cluster: see consent.py.
         self.require_consent: Callable[[Fault | ClusterUndo], None] = lambda _: None
-        self._at_snapshot: Inventory | None = None
+        self._at_snapshot: ClusterObjects | None = None
         self._rollbacks: list[_Rollback] = []
 
     def prepare(self, fault: Fault) -> None:
@@ -108,7 +108,7 @@ class Rollbacks:
             self._lab.say(f"{found}; writes while the {source} was restored are lost unlisted")
         return notes
 
-    def _take(self) -> Inventory | None:
+    def _take(self) -> ClusterObjects | None:
         lab = self._lab
         with contextlib.suppress(KubedrillError), live_line.running("a list of your objects"):
             return lab.read(lambda: inventory.take(lab.api), within=_SECONDS)
@@ -126,7 +126,9 @@ class Rollbacks:
                 names[_NAMED_AT_MOST:] = [f"and {len(names) - _NAMED_AT_MOST} more in the report"]
             yield f"{title}: {', '.join(names)}"
 
-    def _describe_claims(self, lost: Mapping[Identity, Change], saved: Inventory, last: Inventory) -> list[str]:
+    def _describe_claims(
+        self, lost: Mapping[Identity, Change], saved: ClusterObjects, last: ClusterObjects
+    ) -> list[str]:
         claims = [identity for identity in lost if identity.kind == CLAIM]
         if not claims:
             return []
@@ -148,7 +150,9 @@ class Rollbacks:
         return directories
 
 
-def _describe_claim(claim: Identity, saved: Inventory, last: Inventory, directories: Sequence[str]) -> Iterator[str]:
+def _describe_claim(
+    claim: Identity, saved: ClusterObjects, last: ClusterObjects, directories: Sequence[str]
+) -> Iterator[str]:
     """Yield how a claim and its data have parted. A directory's name has the uid of its claim."""
     old, new = saved.objects.get(claim), last.objects.get(claim)
     if old and new and old.uid == new.uid:

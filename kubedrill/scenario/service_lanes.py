@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import api_from_pod, in_pod
 from kubedrill.probes.base import Probe
-from kubedrill.probes.in_pod import Comfort, PodLane
+from kubedrill.probes.in_pod import PodLane, ProbePodTuning
 from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
 from kubedrill.results.run import OWN, Lane, Sample
 
@@ -35,7 +35,7 @@ def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, o
     ]
 
 
-def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float, comfort: Comfort | None = None) -> str:
+def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float, comfort: ProbePodTuning | None = None) -> str:
     """Return the manifest of the pod that samples lanes, after those of the objects that it needs."""
     secret = in_pod.secret(lanes)
     needed = [secret] if secret else []

@@ -19,7 +19,7 @@ from kubedrill.system.wait import CheckResult
 
 
 @dataclass
-class _Seen:
+class _ServicePods:
     """What is known of a Service's pods.
 
     Args:
@@ -58,14 +58,14 @@ class Watched:
     """
 
     def __init__(self) -> None:
-        self._seen: dict[str, _Seen] = {}
+        self._seen: dict[str, _ServicePods] = {}
         # (start, end) of each time in which a node was down, in seconds of the run.
         self._down: dict[str, list[tuple[float, float]]] = {}
         self.aimed = False
 
     def add(self, service: OwnService, found: Object | None) -> None:
         """Add a Service with its object; None if the user may not read it."""
-        self._seen[service.lane] = _Seen(service, found)
+        self._seen[service.lane] = _ServicePods(service, found)
 
     def found(self, lane: str) -> Object | None:
         """Return the Service object of a lane; None if the user may not read it."""
@@ -81,7 +81,7 @@ class Watched:
         self.aimed = True
         self.begin(api)
 
-        def there(node: str) -> list[_Seen]:
+        def there(node: str) -> list[_ServicePods]:
             return [seen for seen in self._seen.values() if node in seen.nodes]
 
         def left(node: str) -> int:

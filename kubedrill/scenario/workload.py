@@ -29,7 +29,7 @@ class _AddressSampler(Protocol):
     address: str
 
 
-class Deployer(Observer, Protocol):
+class WorkloadRunner(Observer, Protocol):
     """The part of `Lab` that runs `hello`."""
 
     @property
@@ -38,7 +38,7 @@ class Deployer(Observer, Protocol):
     def apply(self, *objects: dict[str, Any]) -> None: ...
 
 
-def run_hello(lab: Deployer, replicas: int, **how: Any) -> tuple[PodSnapshot, ...]:
+def run_hello(lab: WorkloadRunner, replicas: int, **how: Any) -> tuple[PodSnapshot, ...]:
     """Run pods of `hello` behind a Service, whose users the drill measures. Return the pods once they are ready.
 
     Args:
@@ -59,7 +59,7 @@ def await_hello(lab: Observer, replicas: int, what: str = "hello is ready", **li
     )
 
 
-def announce_hello(lab: Deployer) -> Target | None:
+def announce_hello(lab: WorkloadRunner) -> Target | None:
     """Let MetalLB give `hello` an address, which the drill samples if this is called before `Lab.baseline`.
 
     Returns:

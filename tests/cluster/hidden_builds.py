@@ -88,13 +88,13 @@ def _link_cache(cache: Path) -> None:
 
 def _hide_other_sources(patch: pytest.MonkeyPatch) -> None:
     """Let only official builds count as built: after `rename_official_parts`, the test's own."""
-    original = choices.Sources.built
+    original = choices.AvailableSources.built
 
-    def built(found: choices.Sources, *arguments: str) -> choices.Choice | None:
+    def built(found: choices.AvailableSources, *arguments: str) -> choices.SourceChoice | None:
         choice = original(found, *arguments)
         return choice if choice and choice.name == sources.PACKAGES else None
 
-    patch.setattr(choices.Sources, "built", built)
+    patch.setattr(choices.AvailableSources, "built", built)
 
 
 def _watch(patch: pytest.MonkeyPatch, method: str, index: int, note: Callable[[str], None]) -> None:

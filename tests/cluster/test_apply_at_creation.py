@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config import spec
@@ -38,7 +38,7 @@ spec:
 def test_no_pod_is_on_the_control_plane(place: Platform, console: Console, user_config: object) -> None:
     asked = spec.load(None, {"name": f"test-{os.getpid()}", "workers": 3, "zones": 3})
     try:
-        api = Kube(up.up(place, asked, console, manifests=[Manifest("web.yaml", SPREAD)]).admin_conf())
+        api = Kube(up.up(place, asked, console, manifests=[ManifestFile("web.yaml", SPREAD)]).admin_conf())
         pods = until(
             lambda: api.pods("default"),
             lambda found: (sum(pod.ready for pod in found) == 6, "not all are ready"),

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.status import cluster_status
 from kubedrill.clusters.user_manifests import UserManifests
@@ -69,7 +69,7 @@ def test_pods_services_names_and_policies_in_both_families(lab: Cluster, console
         [workload.deployment("hello", 1), workload.daemon_set("client", lab.node("worker-1").name), service]
     )
     # The namespace comes last, so that kubectl has to run twice.
-    manifests = [Manifest("a.yaml", objects), Manifest("b.yaml", json.dumps(workload.namespace()))]
+    manifests = [ManifestFile("a.yaml", objects), ManifestFile("b.yaml", json.dumps(workload.namespace()))]
     UserManifests(manifests, console).finish(lab)
     try:
         kubectl(lab, "-n", "drill", "wait", "--for=condition=Ready", "pods", "--all", "--timeout=120s")

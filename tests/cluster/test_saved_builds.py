@@ -21,7 +21,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import facts
 from kubedrill.images import build, loaded, loading, oci, push, saved_build, saved_location, saving, store
 from kubedrill.images.build import Built
-from kubedrill.images.saved_location import File, InRegistry
+from kubedrill.images.saved_location import BuildFile, InRegistry
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths, shell
@@ -280,7 +280,7 @@ def test_a_registry_that_is_down_is_named_before_the_build(engine: Engine) -> No
 
 
 def test_what_the_workflow_publishes_loads(engine: Engine, tiny: Built, registry: str, tmp_path: Path) -> None:
-    saving.save(engine, tiny, File(tmp_path / "build.tar"), print, overwrite=False)
+    saving.save(engine, tiny, BuildFile(tmp_path / "build.tar"), print, overwrite=False)
     workflow = yaml.safe_load((paths.repository() / ".github/workflows/publish.yml").read_text())
     variables = {
         "REGISTRY": registry,

@@ -10,7 +10,7 @@ import kubeadm_manifests
 
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.model import Command, Together
-from kubedrill.faults.steps import NotYet, Step
+from kubedrill.faults.steps import FaultStep, NotYet
 from kubedrill.providers import text_files
 from kubedrill.system import shell
 
@@ -104,14 +104,14 @@ class Node:
         for action in actions:
             if isinstance(action, Together):
                 statuses += self.do(*action.actions)
-            elif isinstance(action, Step):
+            elif isinstance(action, FaultStep):
                 statuses.append(self._do_step(action))
             else:
                 assert isinstance(action, Command)
                 statuses.append(self.run(action.argv, stdin=action.stdin, check=False).status)
         return statuses
 
-    def _do_step(self, step: Step) -> int:
+    def _do_step(self, step: FaultStep) -> int:
         try:
             self.notes += filter(None, [step.perform(self)])
         except (NotYet, CommandFailed):

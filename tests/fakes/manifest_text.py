@@ -7,10 +7,10 @@ from typing import Any
 import yaml
 
 from kubedrill.application import defaults, objects
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.application.workloads import Inventory
 
 
 def read_as_file(*items: dict[str, Any], namespace: str = "") -> Inventory:
     text = yaml.dump_all(items, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper))
-    return defaults.inventory(objects.objects([Manifest("a.yaml", text)]), namespace)
+    return defaults.inventory(objects.objects([ManifestFile("a.yaml", text)]), namespace)

@@ -8,7 +8,7 @@ from typing import Any
 import yaml
 from shop_objects import BARE, SERVICE, deployment
 
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.application.objects import objects
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.event_kinds import EventKind
@@ -42,7 +42,7 @@ Samples = Sequence[Sample]
 
 def manifests(*items: Mapping[str, Any], namespace: str = "") -> Manifests:
     """Return objects as if they stood in a.yaml."""
-    return Manifests(objects([Manifest("a.yaml", yaml.safe_dump_all(items))]), namespace)
+    return Manifests(objects([ManifestFile("a.yaml", yaml.safe_dump_all(items))]), namespace)
 
 
 # One pod without a readiness probe, a preStop hook or a budget.

@@ -7,11 +7,11 @@ import json
 from typing import Any
 
 from kubedrill.application import defaults, objects
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import rules
 from kubedrill.checkup.findings import Finding
-from kubedrill.checkup.gate import Gate
+from kubedrill.checkup.gate import CheckupGate
 
 Item = dict[str, Any]
 POD = "spec.template.spec"
@@ -59,13 +59,13 @@ BUDGET = make("policy/v1", "PodDisruptionBudget", maxUnavailable=1, selector=SEL
 
 
 def read(*items: Item, namespace: str = "") -> Inventory:
-    manifest = Manifest("a.json", "\n".join(map(json.dumps, items)))
+    manifest = ManifestFile("a.json", "\n".join(map(json.dumps, items)))
     return defaults.inventory(objects.objects([manifest]), namespace)
 
 
 def check(*items: Item, allow: str = "") -> list[Finding]:
     inventory = read(*items)
-    Gate(allowed=allow.split()).annotate(inventory)
+    CheckupGate(allowed=allow.split()).annotate(inventory)
     findings = rules.findings_of(inventory)
     for finding in findings:
         assert all((finding.what, finding.hurts, finding.patch or finding.no_patch))

@@ -12,7 +12,7 @@ from pathlib import Path
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import formats, live, patch_file, placement, proof, rules, scope, state
 from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
-from kubedrill.checkup.gate import Gate
+from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import STATUS
 from kubedrill.config.spec import nearest
@@ -54,7 +54,7 @@ def checkup(
     pull_secret: str,
     delete_data: bool = False,
     form: str = "text",
-    gate: Gate | None = None,
+    gate: CheckupGate | None = None,
 ) -> int:
     """Examine workloads, or run a drill on one. Return the exit status: that of the drill, or 1 if anything was found.
 
@@ -74,7 +74,7 @@ def checkup(
     if prove and form != "text":
         raise InvalidSpec("--prove is a drill, which has a report of its own", todo=["leave out --format"])
     formats.writer(form)
-    login, gate = _login(name, context, kubeconfig), gate or Gate()
+    login, gate = _login(name, context, kubeconfig), gate or CheckupGate()
     there = _take(login, prove.partition("/")[0] or namespace)
     unknown = gate.annotate(there)
     everything = rules.findings_of(there)
@@ -162,7 +162,9 @@ def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Comm
     return [commands.ours("checkup", "--prove", str(workload))]
 
 
-def _advice(findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str, gate: Gate) -> Iterator[str]:
+def _advice(
+    findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str, gate: CheckupGate
+) -> Iterator[str]:
     counted = [finding for finding in findings if not finding.note]
     patched = any(finding.patch for finding in counted)
     if patched and patch:

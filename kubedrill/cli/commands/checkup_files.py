@@ -14,7 +14,7 @@ from kubedrill.checkup import chart_values, component, formats, rules, scope
 from kubedrill.checkup.chart_values import ValueFixes
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.formats import Checked
-from kubedrill.checkup.gate import NEVER, Gate
+from kubedrill.checkup.gate import NEVER, CheckupGate
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console, raw
 
@@ -29,7 +29,7 @@ def checkup(
     namespace: str,
     patch: str,
     form: str,
-    gate: Gate,
+    gate: CheckupGate,
     chart: str = "",
     values: Sequence[str] = (),
     old: Sequence[str] = (),
@@ -96,7 +96,7 @@ def _list_inventory(version: Installation, namespace: str) -> Inventory:
     return defaults.inventory(version.objects, namespace, version.omissions, version.later_hooks)
 
 
-def _find_values(read: Versions, gate: Gate, findings: Sequence[Finding]) -> ValueFixes:
+def _find_values(read: Versions, gate: CheckupGate, findings: Sequence[Finding]) -> ValueFixes:
     """Each try takes a run of Helm, so a release gets values only for what is new."""
     chart = read.chart
     wanted = [finding for finding in findings if chart_values.can_fix(finding) and not finding.known]

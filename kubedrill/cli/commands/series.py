@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from kubedrill.cli.commands import endpoint
-from kubedrill.comparison.series import Series
+from kubedrill.comparison.series import RunSeries
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario
 from kubedrill.scenario import settings as cluster_settings
 
 
-def check(series: Series, drills: Sequence[Scenario], known: Sequence[Scenario], flags: Mapping[str, object]) -> None:
+def check(
+    series: RunSeries, drills: Sequence[Scenario], known: Sequence[Scenario], flags: Mapping[str, object]
+) -> None:
     """Raise InvalidSpec unless every variant can run.
 
     Args:

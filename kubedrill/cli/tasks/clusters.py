@@ -7,7 +7,7 @@ from typing import Any
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
     NAME,
     NO_GUESS,
@@ -24,9 +24,9 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=1,
-    cluster=Cluster.OWN_CHOICE,
+    cluster=DefaultCluster.OWN_CHOICE,
     effect="create or repair {cluster}, and make it the current context of your kubeconfig",
     klass=MayNameCluster,
     command_may_follow=True,
@@ -129,9 +129,9 @@ def up(
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=2,
-    cluster=Cluster.OWN_CHOICE,
+    cluster=DefaultCluster.OWN_CHOICE,
     effect=READS_ONLY,
     klass=MayNameCluster,
     help={"name": "which cluster (default: all)", "json": "print JSON; also: -o json"},
@@ -152,9 +152,9 @@ def status(_: Context, name: str | None = None, json: bool = False) -> int:
 
 @task(
     name="exec",
-    group=Group.NODES,
+    group=HelpGroup.NODES,
     rank=1,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="run in node {node} of {cluster}: {command}",
     klass=TakesCommand,
     help={
@@ -178,9 +178,9 @@ def exec_(_: Context, node: str, command: str, name: str = UNNAMED) -> int:
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=4,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="open a shell in node {node} of {cluster}",
     klass=MustName,
     help={"node": "lab-worker-1, or worker-1", "name": NAME},
@@ -197,9 +197,9 @@ def shell(_: Context, node: str, name: str = UNNAMED) -> int:
 
 
 @task(
-    group=Group.APPLICATIONS,
+    group=HelpGroup.APPLICATIONS,
     rank=1,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect=ByFlag(READS_ONLY, merge="add {cluster} to your kubeconfig, as the current context"),
     klass=MayNameCluster,
     command_may_follow=True,
@@ -218,9 +218,9 @@ def kubeconfig(_: Context, name: str = UNNAMED, merge: bool = False) -> None:
 
 
 @task(
-    group=Group.NODES,
+    group=HelpGroup.NODES,
     rank=4,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="write the logs of {cluster} to a directory",
     klass=MayNameCluster,
     help={"name": NAME, "out": "where to write (default: ~/.local/state/kubedrill/logs/NAME-TIME)"},
@@ -240,9 +240,9 @@ def logs(_: Context, name: str = UNNAMED, out: str | None = None) -> None:
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=8,
-    cluster=ByFlag(Cluster.NAMED, all=Cluster.OWN_CHOICE),
+    cluster=ByFlag(DefaultCluster.NAMED, all=DefaultCluster.OWN_CHOICE),
     effect=ByFlag(
         f"remove {{cluster}} with its {_REMOVED}",
         all=f"remove all clusters with their {_REMOVED}",

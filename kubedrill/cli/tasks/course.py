@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import NAME, UNNAMED, MayNameLesson, console, task
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=7,
     # Lessons begin with `invoke up`, and end with `invoke down`: they must not be about the user's
     # only cluster.
     cluster=ByFlag(
-        Cluster.OPTIONAL,
-        break_=Cluster.ONLY_ONE,
-        hint=Cluster.ONLY_ONE,
-        check=Cluster.ONLY_ONE,
-        solution=Cluster.ONLY_ONE,
-        undo=Cluster.ONLY_ONE,
-        exam=Cluster.ONLY_ONE,
+        DefaultCluster.OPTIONAL,
+        break_=DefaultCluster.ONLY_ONE,
+        hint=DefaultCluster.ONLY_ONE,
+        check=DefaultCluster.ONLY_ONE,
+        solution=DefaultCluster.ONLY_ONE,
+        undo=DefaultCluster.ONLY_ONE,
+        exam=DefaultCluster.ONLY_ONE,
     ),
     effect=ByFlag(
         READS_ONLY,

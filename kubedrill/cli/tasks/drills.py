@@ -7,7 +7,7 @@ from typing import Any
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
     ANY_CLUSTER,
     ANY_CLUSTER_VALUES,
@@ -49,13 +49,13 @@ def _print_endpoint(flags: Mapping[str, Any]) -> None:
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=5,
     cluster=ByFlag(
-        Cluster.VARIABLE,
-        context=Cluster.NONE,
-        kubeconfig=Cluster.NONE,
-        fresh=Cluster.OWN_CHOICE,
+        DefaultCluster.VARIABLE,
+        context=DefaultCluster.NONE,
+        kubeconfig=DefaultCluster.NONE,
+        fresh=DefaultCluster.OWN_CHOICE,
     ),
     effect=ByFlag(
         "run drills that break a running cluster that fits, or a new one",
@@ -178,9 +178,9 @@ def scenario(
 
 
 @task(
-    group=Group.DRILLS,
+    group=HelpGroup.DRILLS,
     rank=1,
-    cluster=ByFlag(Cluster.ONLY_ONE, context=Cluster.NONE, kubeconfig=Cluster.NONE),
+    cluster=ByFlag(DefaultCluster.ONLY_ONE, context=DefaultCluster.NONE, kubeconfig=DefaultCluster.NONE),
     effect="start probe pods in {cluster}, measure, and write a report",
     iterable=_REPEATED,
     help={
@@ -237,9 +237,9 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
 
 
 @task(
-    group=Group.APPLICATIONS,
+    group=HelpGroup.APPLICATIONS,
     rank=5,
-    cluster=Cluster.OWN_CHOICE,
+    cluster=DefaultCluster.OWN_CHOICE,
     effect=ByFlag(
         "create a cluster, break the application in it, and remove the cluster",
         name="apply the application to {cluster}, drain and kill its workers, and remove the application",
@@ -359,9 +359,9 @@ def rehearse(
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=6,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     effect="write or open the pages of earlier runs",
     help={
         "drill": "newest report of this drill (default: of all drills)",
@@ -397,9 +397,9 @@ def report(
 
 
 @task(
-    group=Group.DRILLS,
+    group=HelpGroup.DRILLS,
     rank=3,
-    cluster=Cluster.OWN_CHOICE,
+    cluster=DefaultCluster.OWN_CHOICE,
     effect=ByFlag(
         "undo the faults that are left in any cluster",
         drop="remove an entry from a journal of faults, without undoing its fault",
@@ -430,9 +430,9 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
 
 
 @task(
-    group=Group.CONTRIBUTORS,
+    group=HelpGroup.CONTRIBUTORS,
     rank=3,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     effect=ByFlag(READS_ONLY, run="create clusters, run drills on them, and remove them"),
     help={
         "json": "print jobs, builds and skipped drills as JSON, for CI",

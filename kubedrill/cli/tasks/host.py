@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import console, task
 
 
 @task(
-    group=Group.MACHINE,
+    group=HelpGroup.MACHINE,
     rank=2,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     effect="install missing packages, raise kernel limits, and start Docker",
     help={"provider": "vagrant: also install what VMs need (Vagrant, libvirt, QEMU)"},
 )
@@ -29,9 +29,9 @@ def setup(_: Context, provider: str = "docker") -> None:
 
 
 @task(
-    group=Group.MACHINE,
+    group=HelpGroup.MACHINE,
     rank=1,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     effect=ByFlag(
         "check this machine, which may start a container",
         context=READS_ONLY,
@@ -98,9 +98,9 @@ def doctor(
 
 
 @task(
-    group=Group.MACHINE,
+    group=HelpGroup.MACHINE,
     rank=3,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     effect=ByFlag(
         "download and build images",
         load="check the saved build {load}, and add its node image and image store to Docker",
@@ -175,9 +175,9 @@ def build(
 
 
 @task(
-    group=Group.MACHINE,
+    group=HelpGroup.MACHINE,
     rank=4,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     # `--dry` sets this command's own flag --dry-run.
     effect=ByFlag("remove unused builds", dry_run=READS_ONLY),
     help={
@@ -199,9 +199,9 @@ def prune(_: Context, dry_run: bool = False, all: bool = False) -> int:
 
 
 @task(
-    group=Group.CONTRIBUTORS,
+    group=HelpGroup.CONTRIBUTORS,
     rank=1,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     effect="run the tests, and install and build what they need",
     optional=["host"],
     help={
@@ -242,9 +242,9 @@ def test(
 
 
 @task(
-    group=Group.CONTRIBUTORS,
+    group=HelpGroup.CONTRIBUTORS,
     rank=2,
-    cluster=Cluster.NONE,
+    cluster=DefaultCluster.NONE,
     effect="create, measure and remove clusters, or compare earlier measurements",
     iterable=["compare"],
     help={

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
     ANY_CLUSTER,
     ANY_CLUSTER_VALUES,
@@ -22,9 +22,9 @@ from kubedrill.cli.tasks.course import course as course  # released under this m
 
 
 @task(
-    group=Group.DRILLS,
+    group=HelpGroup.DRILLS,
     rank=2,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="serve a page about {cluster} on 127.0.0.1",
     klass=MayNameCluster,
     command_may_follow=True,
@@ -48,9 +48,9 @@ def dashboard(_: Context, name: str = UNNAMED, port: str = "0", open: bool = Tru
 
 
 @task(
-    group=Group.NODES,
+    group=HelpGroup.NODES,
     rank=5,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect=READS_ONLY,
     klass=MayNameNode,
     help={
@@ -84,20 +84,20 @@ def components(
 
 
 @task(
-    group=Group.APPLICATIONS,
+    group=HelpGroup.APPLICATIONS,
     rank=4,
     cluster=ByFlag(
-        Cluster.ONLY_ONE,
-        context=Cluster.NONE,
-        kubeconfig=Cluster.NONE,
-        filename=Cluster.NONE,
-        chart=Cluster.NONE,
-        values=Cluster.NONE,
-        from_=Cluster.NONE,
-        set=Cluster.NONE,
-        api_versions=Cluster.NONE,
-        kubernetes=Cluster.NONE,
-        release_name=Cluster.NONE,
+        DefaultCluster.ONLY_ONE,
+        context=DefaultCluster.NONE,
+        kubeconfig=DefaultCluster.NONE,
+        filename=DefaultCluster.NONE,
+        chart=DefaultCluster.NONE,
+        values=DefaultCluster.NONE,
+        from_=DefaultCluster.NONE,
+        set=DefaultCluster.NONE,
+        api_versions=DefaultCluster.NONE,
+        kubernetes=DefaultCluster.NONE,
+        release_name=DefaultCluster.NONE,
     ),
     effect=ByFlag(
         READS_ONLY,
@@ -182,10 +182,10 @@ def checkup(
         invoke checkup --namespace shop --patch fixes.yaml
         invoke checkup --context prod
     """
-    from kubedrill.checkup.gate import Gate
+    from kubedrill.checkup.gate import CheckupGate
     from kubedrill.errors import InvalidSpec
 
-    gate = Gate(accept or (), fail_on, allow or (), only_new)
+    gate = CheckupGate(accept or (), fail_on, allow or (), only_new)
     if only_new and not from_:
         raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])
     if from_ and not filename and not chart:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
     NAME,
     NO_GUESS,
@@ -18,9 +18,9 @@ from kubedrill.cli.task import (
 
 
 @task(
-    group=Group.DAILY,
+    group=HelpGroup.DAILY,
     rank=3,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="load the image {image} into {cluster}",
     klass=MustName,
     help={
@@ -44,9 +44,9 @@ def load(_: Context, image: str, name: str = UNNAMED, registry: bool = False, as
 
 
 @task(
-    group=Group.APPLICATIONS,
+    group=HelpGroup.APPLICATIONS,
     rank=2,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="run a registry in {cluster}",
     help={
         "name": NAME,
@@ -70,9 +70,9 @@ def registry(_: Context, name: str = UNNAMED, of: str = "", upstream: str = "") 
 
 
 @task(
-    group=Group.CLUSTERS,
+    group=HelpGroup.CLUSTERS,
     rank=1,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="stop {cluster}",
     klass=MayNameCluster,
     help={"name": NAME},
@@ -89,9 +89,9 @@ def stop(_: Context, name: str = UNNAMED) -> None:
 
 
 @task(
-    group=Group.CLUSTERS,
+    group=HelpGroup.CLUSTERS,
     rank=2,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="start {cluster}",
     klass=MayNameCluster,
     help={"name": NAME},
@@ -110,9 +110,9 @@ def start(_: Context, name: str = UNNAMED) -> None:
 
 
 @task(
-    group=Group.CLUSTERS,
+    group=HelpGroup.CLUSTERS,
     rank=3,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="pause {cluster}",
     klass=MayNameCluster,
     help={"name": NAME},
@@ -129,9 +129,9 @@ def pause(_: Context, name: str = UNNAMED) -> None:
 
 
 @task(
-    group=Group.CLUSTERS,
+    group=HelpGroup.CLUSTERS,
     rank=4,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="resume {cluster}",
     klass=MayNameCluster,
     help={"name": NAME},
@@ -148,9 +148,9 @@ def resume(_: Context, name: str = UNNAMED) -> None:
 
 
 @task(
-    group=Group.CLUSTERS,
+    group=HelpGroup.CLUSTERS,
     rank=5,
-    cluster=ByFlag(Cluster.ONLY_ONE, remove=Cluster.NAMED),
+    cluster=ByFlag(DefaultCluster.ONLY_ONE, remove=DefaultCluster.NAMED),
     effect=ByFlag(
         "stop {cluster}, save it as a checkpoint, and start it again",
         remove="remove the checkpoint '{remove}' of {cluster}",
@@ -182,9 +182,9 @@ def checkpoint(
 
 
 @task(
-    group=Group.CLUSTERS,
+    group=HelpGroup.CLUSTERS,
     rank=6,
-    cluster=Cluster.NAMED,
+    cluster=DefaultCluster.NAMED,
     effect="restore {cluster} to the checkpoint '{checkpoint}', and lose all later changes",
     klass=MustName,
     help={"checkpoint": "name of a checkpoint, as `invoke checkpoint --list` shows it", "name": NO_GUESS},
@@ -201,9 +201,9 @@ def restore(_: Context, checkpoint: str, name: str = UNNAMED) -> None:
 
 
 @task(
-    group=Group.NODES,
+    group=HelpGroup.NODES,
     rank=2,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="add a node to {cluster}",
     help={
         "control_plane": "add a control plane instead of a worker; the second one also adds a load balancer",
@@ -223,9 +223,9 @@ def add_node(_: Context, control_plane: bool = False, name: str = UNNAMED) -> No
 
 
 @task(
-    group=Group.NODES,
+    group=HelpGroup.NODES,
     rank=3,
-    cluster=Cluster.NAMED,
+    cluster=DefaultCluster.NAMED,
     effect="drain node {node} of {cluster}, and remove it with its disk",
     klass=MustName,
     help={
@@ -248,9 +248,9 @@ def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = 
 
 
 @task(
-    group=Group.CLUSTERS,
+    group=HelpGroup.CLUSTERS,
     rank=7,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect="upgrade {cluster} to Kubernetes {to}, draining each node",
     klass=MustName,
     help={
@@ -275,9 +275,9 @@ def upgrade(_: Context, to: str, name: str = UNNAMED, show_commands: bool = Fals
 
 
 @task(
-    group=Group.APPLICATIONS,
+    group=HelpGroup.APPLICATIONS,
     rank=3,
-    cluster=Cluster.ONLY_ONE,
+    cluster=DefaultCluster.ONLY_ONE,
     effect=ByFlag(
         "install the add-on manager in {cluster}",
         remove="remove the add-on manager of {cluster}",

@@ -51,7 +51,7 @@ class ImageCalls(Connection):
             KubedrillError: the registry does not respond, refuses, or lacks the image.
         """
         try:
-            self._transfer("pull", tag, engine_logins.Login())
+            self._transfer("pull", tag, engine_logins.RegistryLogin())
         except EngineUnavailable:
             raise
         except KubedrillError as error:
@@ -142,7 +142,7 @@ class ImageCalls(Connection):
                     todo = ["check that there is free disk space: docker system df"]
                     raise KubedrillError("Docker could not load an image", evidence=[error], todo=todo)
 
-    def _transfer(self, action: str, tag: str, login: engine_logins.Login) -> str:
+    def _transfer(self, action: str, tag: str, login: engine_logins.RegistryLogin) -> str:
         """Pull or push an image. Return the last digest that Docker reported; '' if it reported none."""
         repository, version = docker.utils.parse_repository_tag(tag)
         digest = ""

@@ -21,7 +21,7 @@ from kubedrill.errors import KubedrillError
 
 
 @dataclass(frozen=True)
-class Login:
+class RegistryLogin:
     """The login to one registry."""
 
     # As Docker's API takes them. Empty without a login.
@@ -35,17 +35,19 @@ class Login:
         return type(error)(error.what, evidence=evidence, todo=error.todo)
 
 
-def find(image: str) -> Login:
+def find(image: str) -> RegistryLogin:
     """Return the login to the registry in an image's name."""
     try:
         registry, _ = docker.auth.resolve_repository_name(image)
         logins = docker.auth.load_config()
         helper = logins.get_credential_store(registry)
         if helper and not shutil.which(f"docker-credential-{helper}"):
-            return Login(problem=f"no login was used: {_file()} names docker-credential-{helper}, which is missing")
-        return Login(logins.resolve_authconfig(registry) or {})
+            return RegistryLogin(
+                problem=f"no login was used: {_file()} names docker-credential-{helper}, which is missing"
+            )
+        return RegistryLogin(logins.resolve_authconfig(registry) or {})
     except (docker.errors.DockerException, ValueError, KeyError) as error:  # the last two: a helper printed nonsense
-        return Login(problem=f"no login was used: a credential helper in {_file()} failed: {error}")
+        return RegistryLogin(problem=f"no login was used: a credential helper in {_file()} failed: {error}")
 
 
 def advice(image: str) -> list[str]:

@@ -26,7 +26,7 @@ from kubedrill.kube.selectors import Labels
 from kubedrill.kube.storage import CLASSES
 from kubedrill.kube.volumes import HOSTNAME
 from kubedrill.probes import manifest
-from kubedrill.probes.in_pod import ACCOUNT, Comfort
+from kubedrill.probes.in_pod import ACCOUNT, ProbePodTuning
 from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Offer
 from kubedrill.rehearsal.install.guards import ObjectKey
@@ -135,7 +135,9 @@ def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
             metadata = service["metadata"]
             addresses[f"{metadata['name']}.{metadata['namespace']}"] = address
     free = find_free_millicores(lab, lab.control_planes()[0].name)
-    lab.monitor.comfort = Comfort(max(Comfort.millicores, min(free, _PROBE_MILLICORES)), addresses)
+    lab.monitor.comfort = ProbePodTuning(
+        max(ProbePodTuning.millicores, min(free, _PROBE_MILLICORES)), addresses
+    )
 
 
 def find_free_millicores(lab: Lab, name: str) -> int:

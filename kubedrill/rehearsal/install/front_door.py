@@ -16,7 +16,7 @@ from kubedrill.probes import manifest
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan import routing
-from kubedrill.rehearsal.plan.routing import TRAEFIK, Door
+from kubedrill.rehearsal.plan.routing import TRAEFIK, PlannedRoute
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.scenario.lab import Lab
@@ -54,7 +54,7 @@ class Statuses(NamedTuple):
 
 @contextlib.contextmanager
 def open_doors(
-    lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings, *, has_rules: bool
+    lab: Lab, site: Site, doors: Sequence[PlannedRoute], wanted: Settings, *, has_rules: bool
 ) -> Iterator[Rows]:
     """Yield the rows of the doors that work, with a note for each other one.
 
@@ -91,7 +91,7 @@ def open_doors(
         yield replace(rows, notes=(*notes, *rows.notes))
 
 
-def objects_for(doors: Sequence[Door], node: str) -> list[dict[str, Any]]:
+def objects_for(doors: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]]:
     """Return the pod that tries the routes. If there are doors, it is their Traefik, too."""
     if not doors:
         return [adjustments.outside_events(TRAEFIK, node, {"name": "idle", "image": HELLO})]
@@ -121,7 +121,7 @@ def objects_for(doors: Sequence[Door], node: str) -> list[dict[str, Any]]:
     return [*identity, *copies, service, pod]
 
 
-def copy_rule(door: Door, number: int) -> dict[str, Any]:
+def copy_rule(door: PlannedRoute, number: int) -> dict[str, Any]:
     """Return an Ingress with only this rule. The user's own is meant for another controller."""
     backend = door.rule.backend
     service = {"name": backend.name, "port": {"number": door.backend_port}}
@@ -138,7 +138,9 @@ def copy_rule(door: Door, number: int) -> dict[str, Any]:
     return {**about, "spec": {"rules": [rule]}}
 
 
-def _try_doors(lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings) -> list[Statuses]:
+def _try_doors(
+    lab: Lab, site: Site, doors: Sequence[PlannedRoute], wanted: Settings
+) -> list[Statuses]:
     """Return the statuses of the doors once all work, or else the last ones."""
     statuses = [Statuses(0, 0)] * len(doors)
     requests = []
@@ -173,7 +175,7 @@ def _try_doors(lab: Lab, site: Site, doors: Sequence[Door], wanted: Settings) ->
     return statuses
 
 
-def _request(door: Door, service: str, port: int, wanted: Settings) -> str:
+def _request(door: PlannedRoute, service: str, port: int, wanted: Settings) -> str:
     """Return the lines of curl's configuration for one request."""
     namespace, _, name = service.partition("/")
     scheme = "https" if port == 443 else "http"
@@ -192,24 +194,26 @@ def _request(door: Door, service: str, port: int, wanted: Settings) -> str:
     return "".join([*lines, "silent\ninsecure\ngloboff\n"])
 
 
-def _is_final(door: Door, statuses: Statuses, wanted: Settings) -> bool:
+def _is_final(door: PlannedRoute, statuses: Statuses, wanted: Settings) -> bool:
     return _works(door, statuses, wanted) or (statuses.is_redirected and bool(statuses.direct))
 
 
-def _works(door: Door, statuses: Statuses, wanted: Settings) -> bool:
+def _works(door: PlannedRoute, statuses: Statuses, wanted: Settings) -> bool:
     if statuses.is_redirected:
         return False
     return routing.probe_of(door, wanted).is_good(statuses.door) or _is_own_refusal(door, statuses)
 
 
-def _is_own_refusal(door: Door, statuses: Statuses) -> bool:
+def _is_own_refusal(door: PlannedRoute, statuses: Statuses) -> bool:
     """Return whether the application itself refuses the request, as it does without a login."""
     # Other controllers may give 404 for a Service without pods, too.
     is_ambiguous = statuses.door == _NOT_FOUND and not door.needs_traefik
     return statuses.door == statuses.direct and 400 <= statuses.door < 500 and not is_ambiguous
 
 
-def judge_doors(doors: Sequence[Door], statuses: Sequence[Statuses], wanted: Settings) -> Rows:
+def judge_doors(
+    doors: Sequence[PlannedRoute], statuses: Sequence[Statuses], wanted: Settings
+) -> Rows:
     """Return the rows of the doors that work, with a note for each other one.
 
     Raises:

@@ -19,7 +19,7 @@ from functools import cached_property
 from pathlib import Path
 
 from kubedrill.application import rendering
-from kubedrill.application.rendering import Chart
+from kubedrill.application.rendering import HelmChart
 from kubedrill.checkup import component
 from kubedrill.host import kubectl
 from kubedrill.kube.objects import Object
@@ -87,7 +87,7 @@ class Helm:
         named = stub(item["apiVersion"], item["kind"], item["metadata"]["name"])
         return {**named, "metadata": {**named["metadata"], **marks}}
 
-    def use_chart(self, chart: Chart, fixes: Mapping[str, str]) -> list[str]:
+    def use_chart(self, chart: HelmChart, fixes: Mapping[str, str]) -> list[str]:
         """Return the arguments of `install` and `upgrade` for a chart.
 
         Args:

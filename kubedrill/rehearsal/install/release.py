@@ -10,13 +10,13 @@ from kubedrill.application.metadata import key_of
 from kubedrill.application.objects import Located
 from kubedrill.errors import TimedOut
 from kubedrill.kube import unreachable
-from kubedrill.rehearsal.evidence import EventPart, Setback
+from kubedrill.rehearsal.evidence import EventFailure, EventPart
 from kubedrill.rehearsal.install import (
     adjustments,
-    aftermath,
     fitting,
     front_door,
     guards,
+    release_damage,
 )
 from kubedrill.rehearsal.install.applier import Applier
 from kubedrill.rehearsal.install.deployer import Deployer, FittedVersion
@@ -56,7 +56,7 @@ class Release:
         self._old = self._select(plan.manifests, is_old=True)
         self._new = self._select(plan.upgrade.manifests, is_old=False)
         self._deployer: Deployer | None = None
-        self._original: aftermath.Holdings | None = None
+        self._original: release_damage.StoredState | None = None
 
     def install_old(self) -> tuple[Application, Startup]:
         """Install the old version, and wait until it is ready. Raise Inconclusive if it is not."""
@@ -88,7 +88,7 @@ class Release:
             situation, lab.now(), tuple(row.name for row in self._application.rows.all)
         )
         witness = Witness(lab, self._application, part)
-        before = aftermath.read(lab)
+        before = release_damage.read(lab)
         self._original = self._original or before
         yield part
         wanted = (self._old if is_back else self._new).objects
@@ -104,11 +104,11 @@ class Release:
             witness.look()
             raise
         self._application.await_old_pods()
-        if harms := aftermath.list_harms(self._original, before, aftermath.read(lab)):
+        if harms := release_damage.list_harms(self._original, before, release_damage.read(lab)):
             texts = [harm.text for harm in harms]
             lab.say("; ".join(texts))
             keys = [key for harm in harms for key in harm.keys]
-            raise Unsettled("; ".join(texts[:3]), Setback.HARMED, harms=keys)
+            raise Unsettled("; ".join(texts[:3]), EventFailure.HARMED, harms=keys)
 
         def list_awaited() -> list[str]:
             return [row for row in witness.look() if row not in retired]
@@ -120,7 +120,7 @@ class Release:
         if failing:
             problem = f"all pods are ready, but requests still fail: {', '.join(failing)}"
             lab.say(problem)
-            raise Unsettled(problem, Setback.STILL_FAILING, failing)
+            raise Unsettled(problem, EventFailure.STILL_FAILING, failing)
 
     def _change(self, start: Startup, *, is_back: bool) -> None:
         """Change the objects as the user's tool would, and the copies of routes along with them."""

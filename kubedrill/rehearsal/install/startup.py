@@ -15,9 +15,9 @@ from kubedrill.errors import TimedOut
 from kubedrill.kube import objects
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
-from kubedrill.rehearsal.evidence import Setback
-from kubedrill.rehearsal.install import hindrances
-from kubedrill.rehearsal.install.hindrances import Prospects, StartupCrash
+from kubedrill.rehearsal.evidence import EventFailure
+from kubedrill.rehearsal.install import start_problems
+from kubedrill.rehearsal.install.start_problems import StartOutlook, StartupCrash
 from kubedrill.rehearsal.plan.manifests import stub
 from kubedrill.rehearsal.play import quotes, readiness
 from kubedrill.rehearsal.play.application import Application
@@ -75,7 +75,7 @@ class Startup:
         creators = ("Job", "Role", "ClusterRole")
         has_creator = any(item["kind"] in creators for item in applied)
         has_creator = has_creator or any("." in item["apiVersion"] for item in self._custom)
-        self._prospects = Prospects(set(map(key_of, applied)), has_creator=has_creator)
+        self._prospects = StartOutlook(set(map(key_of, applied)), has_creator=has_creator)
         self._hindered_since: dict[str, float] = {}
         # The pods and Jobs that have worked, and the count of each crash when the last one did.
         self._worked: set[str] = set()
@@ -123,9 +123,9 @@ class Startup:
             if isinstance(error, Unsettled):
                 raise
             if isinstance(error, Unmet):
-                raise Unsettled(str(error), Setback.REFUSED) from error
+                raise Unsettled(str(error), EventFailure.REFUSED) from error
             if error.is_own_fault:
-                raise Unsettled(str(error), Setback.NOT_STARTED) from error
+                raise Unsettled(str(error), EventFailure.NOT_STARTED) from error
             raise Inconclusive(str(error)) from error
 
     @contextlib.contextmanager
@@ -167,7 +167,7 @@ class Startup:
                 if isinstance(error, Inconclusive) and error.cause == "busy":
                     raise
                 items = self._lab.read(self._application.list_own)
-                crashes = list(hindrances.find_crashes(items))
+                crashes = list(start_problems.find_crashes(items))
                 pods = [crash.pod for crash in crashes] or self._list_suspects()
                 text = f"after {timeout:g} s, {seen[0]}" if self._witness else str(error)
                 text = "; ".join([text, *self._list_failed_probes(pods)])
@@ -188,19 +188,19 @@ class Startup:
         missing = self._find_missing(items)
         now = self._lab.now()
         lasting = {}
-        for hindrance in hindrances.find(items, refusals, missing, self._prospects):
-            since = self._hindered_since.get(hindrance.subject, now)
-            lasting[hindrance.subject] = since
-            if now - since >= self._lab.cluster.limit(hindrance.patience):
-                text = self._with_logs(hindrance.text, hindrance.pods)
-                raise _GivenUp(text, is_own_fault=hindrance.is_own_fault)
+        for start_problem in start_problems.find(items, refusals, missing, self._prospects):
+            since = self._hindered_since.get(start_problem.subject, now)
+            lasting[start_problem.subject] = since
+            if now - since >= self._lab.cluster.limit(start_problem.patience):
+                text = self._with_logs(start_problem.text, start_problem.pods)
+                raise _GivenUp(text, is_own_fault=start_problem.is_own_fault)
         self._hindered_since = lasting
 
     def _find_missing(self, items: _Items) -> set[Reference]:
         wanted: set[Reference] = set()
         for item in items:
             if item["kind"] == "Pod" and item.get("status", {}).get("phase") == "Pending":
-                wanted.update(hindrances.list_references(item))
+                wanted.update(start_problems.list_references(item))
         missing = set()
         for kind, namespace, name in wanted:
             path = f"/api/v1/namespaces/{namespace}/{kind.lower()}s"
@@ -210,7 +210,7 @@ class Startup:
 
     def _give_up_on_crashes(self, items: _Items) -> None:
         """Many programs crash until their database is up, so each success gives them more time."""
-        crashes = list(hindrances.find_crashes(items))
+        crashes = list(start_problems.find_crashes(items))
         for crash in crashes:
             if crash.subject not in self._crashed:
                 self._crashed.add(crash.subject)
@@ -264,7 +264,7 @@ class Startup:
         response = json.loads(self._lab.kubectl(*arguments, stdin=to_yaml(stubs)).stdout)
         unready = []
         for item in response.get("items", [response]):
-            condition = hindrances.find_condition(item, "Ready", "False")
+            condition = start_problems.find_condition(item, "Ready", "False")
             if condition:
                 why = condition.get("message") or condition.get("reason")
                 unready.append(
@@ -303,7 +303,7 @@ def _shows_broken_server(failure: str) -> bool:
 
 def _has_succeeded(item: Object) -> bool:
     is_finished_pod = item.get("status", {}).get("phase") == "Succeeded"
-    return is_finished_pod or bool(hindrances.find_condition(item, "Complete"))
+    return is_finished_pod or bool(start_problems.find_condition(item, "Complete"))
 
 
 def _have_jobs_ended(items: _Items) -> CheckResult:

@@ -8,15 +8,15 @@ from enum import Flag, auto
 from itertools import pairwise
 
 from kubedrill.checkup.findings import Disruption
-from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import (
     CLIENT_PATIENCE,
     Advice,
+    EventFailure,
     Evidence,
     PlayedEvent,
     PodLife,
     RowKind,
-    Setback,
     TableRow,
 )
 from kubedrill.rehearsal.judge import containers, dependencies
@@ -31,7 +31,7 @@ _APART = 1.5
 _WARM_UP = 15
 
 
-class Symptom(Flag):
+class RequestSymptom(Flag):
     """What a failed request shows."""
 
     ABSENT = auto()  # nothing took the request
@@ -52,24 +52,24 @@ class Moment(Flag):
 _ANY = ~Moment(0)
 # What each rule of a check-up can explain.
 EXPLAINS = {
-    "one-replica": (Symptom.ABSENT, Moment.NO_POD),
-    "no-budget": (Symptom.ABSENT, Moment.NO_POD),
-    "all-at-once": (Symptom.ABSENT, Moment.NO_POD),
-    "shared-volume": (Symptom.ABSENT | Symptom.ERROR, _ANY),
-    "one-node": (Symptom.ABSENT, Moment.NO_POD),
-    "one-zone": (Symptom.ABSENT, Moment.NO_POD),
-    "wrong-spread": (Symptom.ABSENT, Moment.NO_POD),
-    "no-readiness": (Symptom.ABSENT | Symptom.ERROR, Moment.NEW_POD),
-    "abrupt-end": (Symptom.ABSENT, Moment.STOPPING),
-    "early-switch": (Symptom.ABSENT, _ANY),
-    "immutable-field": (Symptom.ABSENT, _ANY),
-    "fewer-pods": (Symptom.ABSENT, _ANY),
-    "lost-data": (Symptom.ERROR | Symptom.REJECTED, _ANY),
-    "deleted-by-helm": (Symptom.ABSENT, _ANY),
-    "not-owned": (Symptom.ABSENT, Moment.NO_POD),
-    "early-hook": (Symptom.ABSENT, Moment.NO_POD),
-    "stale-crd": (Symptom.ABSENT, Moment.NO_POD),
-    "new-password": (Symptom.ERROR | Symptom.REJECTED, _ANY),
+    "one-replica": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "no-budget": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "all-at-once": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "shared-volume": (RequestSymptom.ABSENT | RequestSymptom.ERROR, _ANY),
+    "one-node": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "one-zone": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "wrong-spread": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "no-readiness": (RequestSymptom.ABSENT | RequestSymptom.ERROR, Moment.NEW_POD),
+    "abrupt-end": (RequestSymptom.ABSENT, Moment.STOPPING),
+    "early-switch": (RequestSymptom.ABSENT, _ANY),
+    "immutable-field": (RequestSymptom.ABSENT, _ANY),
+    "fewer-pods": (RequestSymptom.ABSENT, _ANY),
+    "lost-data": (RequestSymptom.ERROR | RequestSymptom.REJECTED, _ANY),
+    "deleted-by-helm": (RequestSymptom.ABSENT, _ANY),
+    "not-owned": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "early-hook": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "stale-crd": (RequestSymptom.ABSENT, Moment.NO_POD),
+    "new-password": (RequestSymptom.ERROR | RequestSymptom.REJECTED, _ANY),
 }
 _UNFINISHED = (
     "a stopping pod did not finish the work that it had taken; fix: after SIGTERM, let the "
@@ -99,7 +99,7 @@ class Burst:
 
     start: float
     end: float
-    symptoms: Symptom
+    symptoms: RequestSymptom
     moments: Moment
     signalled: tuple[str, ...] = ()
     is_outage: bool = False
@@ -108,7 +108,7 @@ class Burst:
         """Return whether a finding can have caused the burst."""
         return self.fits(*EXPLAINS[advice.rule]) and (self.is_outage or not advice.is_for_outages)
 
-    def fits(self, symptoms: Symptom, moments: Moment) -> bool:
+    def fits(self, symptoms: RequestSymptom, moments: Moment) -> bool:
         """Return whether the burst has one of some symptoms at one of some moments."""
         return bool(self.symptoms & symptoms and self.moments & moments)
 
@@ -156,14 +156,14 @@ def list_release_advice(advice: Sequence[Advice]) -> list[Advice]:
     return [item for item in advice if Disruption.RELEASE in item.explains]
 
 
-def explain_setback(event: PlayedEvent, advice: Sequence[Advice]) -> list[str]:
+def explain_event_failure(event: PlayedEvent, advice: Sequence[Advice]) -> list[str]:
     """Return what may explain why an event did not complete."""
-    if event.setback is Setback.BLOCKED:
+    if event.setback is EventFailure.BLOCKED:
         return [item.text for item in advice if Disruption.BLOCKED_DRAIN in item.explains]
     if event.kind.disruption is Disruption.RELEASE:
         return [item.text for item in list_release_advice(advice)]
     dependency = event.parts[-1].dependency if event.parts else None
-    if dependency and not dependency.delay and event.setback is not Setback.NO_ROOM:
+    if dependency and not dependency.delay and event.setback is not EventFailure.NO_ROOM:
         return [
             f"it did not recover after {dependency.service} had closed its connections; "
             "fix: connect again after a connection is lost"
@@ -198,7 +198,7 @@ def _find_bursts(
 
 
 def _read_burst(measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Sample]) -> Burst:
-    symptoms = Symptom(0)
+    symptoms = RequestSymptom(0)
     for sample in failed:
         symptoms |= _read_symptom(measured.row, sample.failure)
     start, end = failed[0].start, max(sample.end for sample in failed)
@@ -212,7 +212,7 @@ def _read_burst(measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Samp
     is_long = quick >= LAG or end - start > 3 * CLIENT_PATIENCE
     is_outage = is_long and all(item.outcome != "ok" for item in measured.sent_in((start, end)))
     if is_outage and measured.row.kind is RowKind.CLIENT:
-        symptoms &= ~Symptom.CUT
+        symptoms &= ~RequestSymptom.CUT
     signalled = _list_signalled(measured, failed[0])
     return Burst(start, end, symptoms, moments, signalled, is_outage or Moment.NO_POD in moments)
 
@@ -246,24 +246,26 @@ def _list_signalled(measured: MeasuredRow, failed: Sample) -> tuple[str, ...]:
     return tuple(sorted(names))
 
 
-def _read_symptom(row: TableRow, failure: str) -> Symptom:
+def _read_symptom(row: TableRow, failure: str) -> RequestSymptom:
     if row.kind is RowKind.CLIENT:
-        return Symptom.ABSENT | Symptom.CUT | Symptom.ERROR
+        return RequestSymptom.ABSENT | RequestSymptom.CUT | RequestSymptom.ERROR
     if failure == failures.CUT_OFF:
-        return Symptom.CUT
+        return RequestSymptom.CUT
     if failure in (failures.REFUSED, failures.UNREACHABLE, failures.TIMEOUT, failures.NO_POD):
-        return Symptom.ABSENT
+        return RequestSymptom.ABSENT
     # A controller gives these in place of its backend.
     if row.kind is RowKind.ROUTE and failure in ("502", "503", "504"):
-        return Symptom.ABSENT | (Symptom.CUT if failure == "502" else Symptom.ERROR)
-    return Symptom.ERROR if failures.is_server_error(failure) else Symptom.REJECTED
+        return RequestSymptom.ABSENT | (
+            RequestSymptom.CUT if failure == "502" else RequestSymptom.ERROR
+        )
+    return RequestSymptom.ERROR if failures.is_server_error(failure) else RequestSymptom.REJECTED
 
 
 def _read_moments(measured: MeasuredRow, event: PlayedEvent, burst: Sequence[Sample]) -> Moment:
     if not measured.pods:  # older runs do not tell
         return _ANY
     first = burst[0]
-    if event.kind.nature is Nature.CRASH:  # nobody tells the API of the pods on a lost node
+    if event.kind.nature is EventCategory.CRASH:  # nobody tells the API of the pods on a lost node
         parts = [part for part in event.parts or () if part.start <= burst[-1].start]
         if any(measured.row.name in part.wiped and first.start < part.end for part in parts):
             return Moment.NO_POD
@@ -295,7 +297,7 @@ def _list_fatal_ends(
     for failed in containers.list_failed(measured.pods, event):
         for burst in bursts:
             is_then = burst.start - late <= failed.end.time <= burst.end + 2 * LAG
-            if is_then and burst.symptoms & (Symptom.ABSENT | Symptom.CUT):
+            if is_then and burst.symptoms & (RequestSymptom.ABSENT | RequestSymptom.CUT):
                 fatal.append(failed)
                 break
     return fatal
@@ -320,12 +322,12 @@ def _describe_release(
         return
     if bursts[0].start <= event.window[0] + LAG / 4 and event.kind.name == "rollback":
         yield "it was already failing when this event began; fix the release first"
-    elif bursts[-1].symptoms & Symptom.REJECTED and bursts[-1].end >= event.window[1] - LAG:
+    elif bursts[-1].symptoms & RequestSymptom.REJECTED and bursts[-1].end >= event.window[1] - LAG:
         yield (
             "the new pods reject a request that the old ones served; fix: keep serving it for as "
             "long as clients send it"
         )
-    if any(burst.symptoms & (Symptom.ERROR | Symptom.CUT) for burst in bursts):
+    if any(burst.symptoms & (RequestSymptom.ERROR | RequestSymptom.CUT) for burst in bursts):
         for part in event.parts or ():
             yield from filter(None, [part.evidence.get(measured.row.name)])
 
@@ -348,14 +350,14 @@ def _describe_moments(
 
 
 def _choose_sentence(row: TableRow, event: PlayedEvent, burst: Burst) -> str:
-    if burst.fits(Symptom.ABSENT, Moment.NO_POD):
+    if burst.fits(RequestSymptom.ABSENT, Moment.NO_POD):
         return "none of its pods was ready"
-    if event.kind.nature is Nature.CRASH:
+    if event.kind.nature is EventCategory.CRASH:
         return ""
-    if burst.fits(Symptom.CUT, Moment.STOPPING):
+    if burst.fits(RequestSymptom.CUT, Moment.STOPPING):
         is_unclear = row.kind is RowKind.CLIENT and Moment.NEW_POD in burst.moments
         return _EITHER if is_unclear else _UNFINISHED
-    if not burst.symptoms & (Symptom.ABSENT | Symptom.ERROR):
+    if not burst.symptoms & (RequestSymptom.ABSENT | RequestSymptom.ERROR):
         return ""
     if Moment.NEW_POD in burst.moments and Moment.STOPPING not in burst.moments:
         return _READY_EARLY

@@ -12,7 +12,7 @@ from kubedrill.results.availability import percentile
 
 
 @dataclass(frozen=True)
-class Suffering:
+class DependencyImpact:
     """The effect on a row of a Service that was down or slow.
 
     Args:
@@ -29,7 +29,7 @@ def list_parts_for(row: str, event: PlayedEvent) -> list[EventPart]:
     return [part for part in event.parts or () if part.dependency is None or row in part.hit]
 
 
-def find_sufferings(measured: MeasuredRow, event: PlayedEvent) -> list[Suffering]:
+def find_sufferings(measured: MeasuredRow, event: PlayedEvent) -> list[DependencyImpact]:
     """Return the faults of other Services that the clients of a row noticed."""
     sufferings = []
     for part in list_parts_for(measured.row.name, event):
@@ -41,11 +41,11 @@ def find_sufferings(measured: MeasuredRow, event: PlayedEvent) -> list[Suffering
         # A busy host loses some requests too.
         if 3 * failed > len(requests):
             note = f"while {part.situation}, {failed} of {len(requests)} requests fail"
-            sufferings.append(Suffering(part.dependency, True, note))
+            sufferings.append(DependencyImpact(part.dependency, True, note))
         elif _are_delayed(latencies, measured.usual_latency, part.dependency.delay):
             median = milliseconds(percentile(latencies, 50))
             note = f"while {part.situation}, most requests take {median} or more"
-            sufferings.append(Suffering(part.dependency, False, note))
+            sufferings.append(DependencyImpact(part.dependency, False, note))
     return sufferings
 
 

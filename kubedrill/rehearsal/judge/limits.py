@@ -4,8 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from kubedrill.rehearsal.event_kinds import EventKind, Nature
-from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, RowKind, Setback, TableRow, UserLimits
+from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
+from kubedrill.rehearsal.evidence import (
+    RECOVERY_SECONDS,
+    EventFailure,
+    RowKind,
+    TableRow,
+    UserLimits,
+)
 from kubedrill.results import failures
 from kubedrill.results.cell_sentences import CHECK
 from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME
@@ -31,7 +37,7 @@ def list_given(limits: UserLimits, row: str, event: str) -> dict[str, float]:
 def list_users(limits: UserLimits, row: str, event: EventKind) -> dict[str, float]:
     """Return the user's limits of a cell, by their kinds."""
     # The application does not decide how long a dependency is down.
-    general = {} if event.nature is Nature.DEPENDENCY else list_given(limits, row, "")
+    general = {} if event.nature is EventCategory.DEPENDENCY else list_given(limits, row, "")
     return general | list_given(limits, row, event.name)
 
 
@@ -42,7 +48,7 @@ def list_wanted(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str
     if event.default_limit is None or row.kind is RowKind.PODS or judges_failures(wanted):
         return wanted
     wanted[DOWNTIME] = event.default_limit
-    if event.nature is Nature.CRASH:
+    if event.nature is EventCategory.CRASH:
         wanted[RECOVERY] = RECOVERY_SECONDS
     return wanted
 
@@ -68,10 +74,10 @@ def excuses_check(
     before = find_baseline(limits, row, event)
     if before is None or CHECK not in before.missed or before.problem != problem:
         return False
-    if problem == Setback.HARMED and not harms:
+    if problem == EventFailure.HARMED and not harms:
         return False
     # Older reports name objects only if a release has harmed them.
-    is_unknown = not before.harms and problem != Setback.HARMED
+    is_unknown = not before.harms and problem != EventFailure.HARMED
     return is_unknown or set(harms) <= set(before.harms)
 
 
@@ -98,7 +104,7 @@ def widen(before: Cell, event: EventKind, kind: str, wanted: float) -> float:
         return round(_FACTOR * figure + _MARGINS[kind], 2)
     if kind == RECOVERY_TIME and not before.has_recovered:
         return NEVER
-    margin = _CRASH_MARGIN if event.nature is Nature.CRASH else _MARGINS[kind]
+    margin = _CRASH_MARGIN if event.nature is EventCategory.CRASH else _MARGINS[kind]
     return round(_FACTOR * (before.at_most if kind == DOWNTIME else figure) + margin, 2)
 
 

@@ -18,7 +18,7 @@ _NOT_READY = ("503", failures.NOT_SERVING)
 
 
 @dataclass(frozen=True)
-class Series:
+class RequestSeries:
     """The requests of a row over one kind of connection, in the order of their starts.
 
     Each failed one has its kind of failure.
@@ -39,7 +39,7 @@ class MeasuredRow:
     """
 
     row: TableRow
-    series: Sequence[Series]
+    series: Sequence[RequestSeries]
     pods: Sequence[PodLife]
     usual_latency: float
     faults: Sequence[Period] = ()
@@ -52,7 +52,7 @@ class MeasuredRow:
                 samples += self.select(series, window)
         return sorted(samples, key=lambda sample: sample.start)
 
-    def select(self, series: Series, window: Window) -> list[Sample]:
+    def select(self, series: RequestSeries, window: Window) -> list[Sample]:
         """Return the requests of a series that were sent in a time; of slow ones, all open ones."""
         start, end = window
         if self.row.kind is RowKind.SLOW:
@@ -85,7 +85,7 @@ def measure_rows(
         series = []
         for name in names:
             lane = by_name.get(name) or Lane(name, row.name, 0.1, "service", "new")
-            series.append(Series(lane, _prepare(row, samples.get(name, ()), pods)))
+            series.append(RequestSeries(lane, _prepare(row, samples.get(name, ()), pods)))
         usual = _find_usual_latency(series[0].samples, min(starts, default=0))
         rows.append(MeasuredRow(row, series, pods, usual, faults))
     return rows

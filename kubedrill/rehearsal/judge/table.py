@@ -11,11 +11,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.checkup.findings import Disruption
-from kubedrill.rehearsal.event_kinds import Nature
-from kubedrill.rehearsal.evidence import Evidence, PlayedEvent, RowKind, Setback
+from kubedrill.rehearsal.event_kinds import EventCategory
+from kubedrill.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits, wording
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
-from kubedrill.rehearsal.judge.referee import Referee
+from kubedrill.rehearsal.judge.row_judge import RowJudge
 from kubedrill.results import cell_sentences, failures, recoveries, ruling_words
 from kubedrill.results.availability import percentile
 from kubedrill.results.cell_sentences import CHECK, COMPLETES, CONTAINERS, FAILURES, VERIFY
@@ -109,23 +109,23 @@ class _EventJudge:
         if self._event.parts is None:
             why = tuple(filter(None, [self._event.problem]))
             return JudgedCell(replace(cell, state="not played", notes=why, causes=why))
-        if row.kind is RowKind.SLOW and self._kind.nature is not Nature.PLANNED:
+        if row.kind is RowKind.SLOW and self._kind.nature is not EventCategory.PLANNED:
             return self._leave_unmeasured(cell, wording.ONLY_PLANNED)
 
-        referee = self._get_referee(measured)
+        row_judge = self._get_row_judge(measured)
         parts = dependencies.list_parts_for(row.name, self._event)
-        windows = [stretch.window for stretch in referee.list_stretches(FAILURES)]
+        windows = [span.window for span in row_judge.list_windows(FAILURES)]
         requests = measured.sent_in(*windows)
-        cell = _add_figures(cell, measured, referee, windows)
+        cell = _add_figures(cell, measured, row_judge, windows)
         failed = containers.list_failed(measured.pods, self._event)
         is_hit = any(row.name in part.hit for part in parts)
         if self._shows_no_dependency(measured, cell, is_hit=is_hit):
             return self._leave_unmeasured(_add_warnings(cell, failed), wording.SHALLOW)
         if not (is_hit or cell.failed or failed):
-            return self._judge_spared(cell, measured, referee)
+            return self._judge_spared(cell, measured, row_judge)
 
         wanted = self._list_limits(measured)
-        claims = list(self._claim_requests(measured, referee, wanted))
+        claims = list(self._claim_requests(measured, row_judge, wanted))
         if not requests and row.kind is not RowKind.PODS and not claims:
             claims.append(self._claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
         if self._judges_containers(measured):
@@ -134,19 +134,19 @@ class _EventJudge:
         allowed = cell_sentences.describe_limits(wanted)
         cell = replace(cell, limits=wanted, allowed=allowed)
         judged = _decide(replace(cell, state=self._name_harm(measured, cell)), claims)
-        cell = self._explain(judged.cell, measured, referee, requests)
-        is_blind = row.is_shallow and self._kind.nature is Nature.DEPENDENCY
+        cell = self._explain(judged.cell, measured, row_judge, requests)
+        is_blind = row.is_shallow and self._kind.nature is EventCategory.DEPENDENCY
         return JudgedCell(cell, claims, is_tested=is_hit and not is_blind)
 
-    def _get_referee(self, measured: MeasuredRow) -> Referee:
+    def _get_row_judge(self, measured: MeasuredRow) -> RowJudge:
         name = measured.row.name
         parts = dependencies.list_parts_for(name, self._event)
         before = limits.find_baseline(self._limits, name, self._kind)
-        return Referee(measured, self._event, parts, self._conditions, self._waits, before)
+        return RowJudge(measured, self._event, parts, self._conditions, self._waits, before)
 
     def _judges_containers(self, measured: MeasuredRow) -> bool:
         """A drill may kill containers on purpose."""
-        return measured.row.kind is RowKind.PODS and self._kind.nature is not Nature.DRILL
+        return measured.row.kind is RowKind.PODS and self._kind.nature is not EventCategory.DRILL
 
     def _list_limits(self, measured: MeasuredRow) -> dict[str, float]:
         if measured.row.kind is RowKind.SLOW:
@@ -154,7 +154,11 @@ class _EventJudge:
         return limits.list_wanted(self._limits, measured.row, self._kind)
 
     def _shows_no_dependency(self, measured: MeasuredRow, cell: Cell, *, is_hit: bool) -> bool:
-        if self._kind.nature is not Nature.DEPENDENCY or not measured.row.is_shallow or cell.failed:
+        if (
+            self._kind.nature is not EventCategory.DEPENDENCY
+            or not measured.row.is_shallow
+            or cell.failed
+        ):
             return False
         services = {item.row.service for item in self._rows if item.row.kind is not RowKind.PODS}
         suffers = dependencies.find_sufferings(measured, self._event)
@@ -166,9 +170,9 @@ class _EventJudge:
             claims.append(self._claim_measured(cell.service))
         return _decide(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
 
-    def _judge_spared(self, cell: Cell, measured: MeasuredRow, referee: Referee) -> JudgedCell:
+    def _judge_spared(self, cell: Cell, measured: MeasuredRow, row_judge: RowJudge) -> JudgedCell:
         """A fault may harm a row that it does not hit, so the row must have been watched."""
-        claims = list(self._claim_requests(measured, referee, self._list_limits(measured)))
+        claims = list(self._claim_requests(measured, row_judge, self._list_limits(measured)))
         if self._judges_containers(measured):
             claims += self._claim_containers(measured, ())
         open_claims = [claim for claim in claims if not claim.requirement.ok]
@@ -179,16 +183,18 @@ class _EventJudge:
         if dependencies.find_sufferings(measured, self._event):
             return "suffers"
         # A few failed requests beside a failing dependency are judged: they blame nobody.
-        is_judged = limits.judges_failures(cell.limits) or self._kind.nature is Nature.DEPENDENCY
+        is_judged = (
+            limits.judges_failures(cell.limits) or self._kind.nature is EventCategory.DEPENDENCY
+        )
         return "no limit" if cell.failed and not is_judged else "ok"
 
     def _claim_requests(
-        self, measured: MeasuredRow, referee: Referee, wanted: dict[str, float]
+        self, measured: MeasuredRow, row_judge: RowJudge, wanted: dict[str, float]
     ) -> Iterator[Claim]:
         row = measured.row
         users = limits.list_users(self._limits, row.name, self._kind)
         for kind, limit in wanted.items():
-            for ruling in referee.rule(kind, limit, is_default=kind not in users):
+            for ruling in row_judge.rule(kind, limit, is_default=kind not in users):
                 requirement = wording.as_requirement(ruling, row, self._kind.name, self._conditions)
                 yield Claim(kind, requirement, ruling.is_known)
 
@@ -239,7 +245,7 @@ class _EventJudge:
         return Claim(kind, requirement, is_known and bool(problem))
 
     def _explain(
-        self, cell: Cell, measured: MeasuredRow, referee: Referee, requests: Sequence[Sample]
+        self, cell: Cell, measured: MeasuredRow, row_judge: RowJudge, requests: Sequence[Sample]
     ) -> Cell:
         parts = dependencies.list_parts_for(cell.service, self._event)
         failed = [request for request in requests if request.outcome != "ok"]
@@ -247,7 +253,7 @@ class _EventJudge:
         remarks = [item.note for item in dependencies.find_sufferings(measured, self._event)]
         is_bad = cell.state in ("failed", "undecided", "known")
         found = causes.Explanation()
-        if is_bad and failed and self._kind.nature is Nature.DEPENDENCY:
+        if is_bad and failed and self._kind.nature is EventCategory.DEPENDENCY:
             found = causes.Explanation(tuple(remarks))
         elif is_bad and failed and cell.missed != (CONTAINERS,):
             found = causes.explain(measured, self._event, failed, self._rows, self._evidence)
@@ -261,7 +267,7 @@ class _EventJudge:
         share, seconds = crashes.measure_loss(measured, parts)
         notes = [failures.describe(cell.failures) if is_bad else "", cell.doubt]
         notes += [*all_causes, *remarks]
-        notes += crashes.describe_defaults(cell.service, referee.list_outages(), parts)
+        notes += crashes.describe_defaults(cell.service, row_judge.list_outages(), parts)
         if share and cell.state == "ok":
             notes.append(crashes.UNAVOIDABLE)
         cell = replace(cell, causes=all_causes, rules=found.rules)
@@ -281,11 +287,11 @@ class _EventJudge:
         event = self._event
         advice = self._evidence.advice
         if event.problem and event.parts is not None:
-            found = [*self._describe_last_failures(), *causes.explain_setback(event, advice)]
+            found = [*self._describe_last_failures(), *causes.explain_event_failure(event, advice)]
             harms = event.harms
-            if event.setback is Setback.STILL_FAILING:
+            if event.setback is EventFailure.STILL_FAILING:
                 harms = tuple(f"{row}: requests fail" for row in event.failing_rows)
-            doubt = self._doubt_setback()
+            doubt = self._doubt_event_failure()
             yield self._check(COMPLETES, event.problem, event.setback, found, doubt, harms)
         if event.verify_problem is not None:
             found = []
@@ -324,33 +330,33 @@ class _EventJudge:
                 how = failures.describe(count_failures(failed))
                 yield f"{measured.row.name} in the last {_LAST} s: {how}"
 
-    def _doubt_setback(self) -> Doubt | None:
+    def _doubt_event_failure(self) -> Doubt | None:
         """Return why the application may not be to blame if the time of an event ran out."""
         setback = self._event.setback
-        if setback is Setback.NO_ROOM:
+        if setback is EventFailure.NO_ROOM:
             return Doubt.NO_ROOM
-        if setback not in (Setback.NOT_READY, Setback.STILL_FAILING):
+        if setback not in (EventFailure.NOT_READY, EventFailure.STILL_FAILING):
             return None
         if self._conditions.slowdown > 1:
             return Doubt.SLOW_NODES
         if containers.list_failed(self._evidence.played.pods, self._event):
             return None
         for measured, failed in self._list_last_failures():
-            if not all(map(self._get_referee(measured).is_excused, failed)):
+            if not all(map(self._get_row_judge(measured).is_excused, failed)):
                 return None
         start, end = self._event.window
-        since = start if setback is Setback.NOT_READY else end - _LAST
+        since = start if setback is EventFailure.NOT_READY else end - _LAST
         return Doubt.BUSY if self._waits.explains((since, end)) else None
 
 
 def _add_figures(
-    cell: Cell, measured: MeasuredRow, referee: Referee, windows: Sequence[tuple[float, float]]
+    cell: Cell, measured: MeasuredRow, row_judge: RowJudge, windows: Sequence[tuple[float, float]]
 ) -> Cell:
     requests = measured.sent_in(*windows)
     kept = replace(measured, series=measured.series[1:]).sent_in(*windows)
     latencies = [sample.end - sample.start for sample in requests if sample.outcome == "ok"]
-    outages = [] if measured.row.kind is RowKind.SLOW else referee.list_outages()
-    found = [] if measured.row.kind is RowKind.SLOW else referee.list_recoveries()
+    outages = [] if measured.row.kind is RowKind.SLOW else row_judge.list_outages()
+    found = [] if measured.row.kind is RowKind.SLOW else row_judge.list_recoveries()
     recovery = recoveries.worst(found)
     return replace(
         cell,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kubedrill.rehearsal.evidence import Conditions, TableRow
-from kubedrill.rehearsal.judge.referee import RowRuling
+from kubedrill.rehearsal.judge.row_judge import RowRuling
 from kubedrill.results import ruling_words
 from kubedrill.results.rulings import Doubt
 from kubedrill.results.run import Requirement
@@ -23,7 +23,7 @@ def as_requirement(
     ruled: RowRuling, row: TableRow, event: str, conditions: Conditions
 ) -> Requirement:
     """Return a ruling as a report lists it."""
-    ruling, part, lane = ruled.ruling, ruled.stretch.part, ruled.series.lane
+    ruling, part, lane = ruled.ruling, ruled.span.part, ruled.series.lane
     when = f"while {part.situation}" if part else event
     requirement = ruling_words.as_requirement(ruling, lane.name, lane.title, when, {EVENT: event})
     if ruling.doubt is Doubt.LATE and row.name in conditions.unsampled:

@@ -11,11 +11,11 @@ from kubedrill.application import defaults, operators
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import Located, list_hooks
 from kubedrill.application.pods import find_containers
-from kubedrill.application.rendering import Chart
+from kubedrill.application.rendering import HelmChart
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import component, rules
 from kubedrill.checkup.findings import Disruption, Finding
-from kubedrill.checkup.gate import Gate
+from kubedrill.checkup.gate import CheckupGate
 from kubedrill.images import archives
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import Advice
@@ -39,7 +39,7 @@ class Manifests:
     allowed: Sequence[str] = ()
     later_hooks: Sequence[Located] = ()
     previous: Inventory | None = None
-    chart: Chart | None = None
+    chart: HelmChart | None = None
     fixes: Mapping[str, str] = field(default_factory=dict)
 
     @property
@@ -65,7 +65,7 @@ class Manifests:
         """The model that the rules of a check-up read."""
         hooks = replace(self, objects=self.later_hooks).placed
         inventory = replace(defaults.inventory(self.placed, "", (), hooks), previous=self.previous)
-        Gate(allowed=self.allowed).annotate(inventory)
+        CheckupGate(allowed=self.allowed).annotate(inventory)
         return inventory
 
     @cached_property

@@ -13,7 +13,7 @@ from kubedrill.probes import own_service
 from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.plan import service_probes
 from kubedrill.rehearsal.plan.manifests import Manifests
-from kubedrill.rehearsal.plan.routing import Doors
+from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
 
@@ -42,9 +42,9 @@ class Upgrade:
 
     manifests: Manifests
     rows: Rows
-    doors: Doors
+    doors: PlannedRoutes
 
-    def narrow_doors(self, doors: Doors) -> Doors:
+    def narrow_doors(self, doors: PlannedRoutes) -> PlannedRoutes:
         """Return the old version's doors that the new one has, too."""
         names = [door.name for door in self.doors.all]
         notes = [f"in the old version, {text}" for text in doors.broken]
@@ -52,7 +52,7 @@ class Upgrade:
             if door.name not in names:
                 notes.append(f"the route {door.name} is not measured: the new version lacks it")
         staying = tuple(door for door in doors.all if door.name in names)
-        return Doors(staying, (*doors.notes, *notes), self.doors.broken)
+        return PlannedRoutes(staying, (*doors.notes, *notes), self.doors.broken)
 
     def narrow_rows(self, rows: Rows, old: Inventory) -> Rows:
         """Return the old version's rows whose clients a release must not hurt."""

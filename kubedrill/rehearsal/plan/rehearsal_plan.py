@@ -18,7 +18,7 @@ from kubedrill.rehearsal.plan import given_limits, new_version, routing, rows
 from kubedrill.rehearsal.plan.controller_settings import ControllerLimits
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.new_version import Upgrade
-from kubedrill.rehearsal.plan.routing import Doors
+from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.plan.settings import Settings
@@ -58,7 +58,7 @@ class RehearsalPlan:
     drills: Sequence[Scenario]
     limits: UserLimits
     rows: Rows = Rows()  # noqa: RUF009
-    doors: Doors = Doors()  # noqa: RUF009
+    doors: PlannedRoutes = PlannedRoutes()  # noqa: RUF009
     release: RehearsalPlan | None = None
     upgrade: Upgrade | None = None
     old_services: Sequence[str] = ()

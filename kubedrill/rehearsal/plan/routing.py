@@ -9,7 +9,7 @@ from kubedrill.application import ports, routes, settings, shapes
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import Located
 from kubedrill.application.requests import GOOD
-from kubedrill.application.routes import Rule
+from kubedrill.application.routes import RouteRule
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.kube import namespaces
 from kubedrill.kube.objects import Object
@@ -29,7 +29,7 @@ _HTTPS = 443
 
 
 @dataclass(frozen=True)
-class Door:
+class PlannedRoute:
     """A rule of a route, with the Service of the controller that users call.
 
     Args:
@@ -38,13 +38,13 @@ class Door:
         has_tls_port: whether the controller has port 443, too.
     """
 
-    rule: Rule
+    rule: RouteRule
     backend_port: int
     controller: str = _TRAEFIK_SERVICE
     port: int = _HTTP
     has_tls_port: bool = False
 
-    def over_tls(self) -> Door:
+    def over_tls(self) -> PlannedRoute:
         """Return the same door at port 443, if its controller has one."""
         return replace(self, port=_HTTPS) if self.has_tls_port else self
 
@@ -65,7 +65,7 @@ class Door:
 
 
 @dataclass(frozen=True)
-class Doors:
+class PlannedRoutes:
     """The ways in which users reach an application.
 
     Args:
@@ -73,14 +73,14 @@ class Doors:
         broken: one for each rule that cannot work in any cluster.
     """
 
-    all: tuple[Door, ...] = ()
+    all: tuple[PlannedRoute, ...] = ()
     notes: tuple[str, ...] = ()
     broken: tuple[str, ...] = ()
 
 
 def find_doors(
     files: Inventory, services: Sequence[Object], installed: Sequence[Inventory]
-) -> Doors:
+) -> PlannedRoutes:
     """Return a door for each rule of the routes in an application's files.
 
     Args:
@@ -88,7 +88,7 @@ def find_doors(
         installed: the files that may have a controller.
     """
     by_name = {named(service): service for service in services}
-    doors: dict[str, Door] = {}
+    doors: dict[str, PlannedRoute] = {}
     notes = []
     broken = []
     custom = [item for inventory in (files, *installed) for item in inventory.unexamined]
@@ -99,7 +99,7 @@ def find_doors(
             whose = f"{count(others, 'rule')} of the {route['kind']} {named(route)}"
             notes.append(f"not measured, since no Service responds there: {whose}")
         for rule in _read_rules(route):
-            door = Door(rule, 0)
+            door = PlannedRoute(rule, 0)
             title = f"the route {door.name} of the {route['kind']} {named(route)}"
             service = by_name.get(door.backend)
             port = _resolve_port(rule, service) if service else None
@@ -118,11 +118,11 @@ def find_doors(
             elif len(doors) == MAX_ROUTES and door.name not in doors:
                 notes.append(f"{title} is not measured: a rehearsal takes {MAX_ROUTES} routes")
             else:
-                doors.setdefault(door.name, _through(Door(rule, port), controller))
-    return Doors(tuple(doors.values()), tuple(dict.fromkeys(notes)), tuple(broken))
+                doors.setdefault(door.name, _through(PlannedRoute(rule, port), controller))
+    return PlannedRoutes(tuple(doors.values()), tuple(dict.fromkeys(notes)), tuple(broken))
 
 
-def _read_rules(route: Object) -> list[Rule]:
+def _read_rules(route: Object) -> list[RouteRule]:
     try:
         return list(routes.find_rules(route))
     except shapes.Misshapen as error:
@@ -130,14 +130,14 @@ def _read_rules(route: Object) -> list[Rule]:
         raise route.invalid(f"the {route['kind']} {route.name}: {error}") from None
 
 
-def _resolve_port(rule: Rule, service: Object) -> int | None:
+def _resolve_port(rule: RouteRule, service: Object) -> int | None:
     for port in ports.tcp(service["spec"]):
         if rule.backend.port in (port["port"], port.get("name"), None):
             return int(port["port"])
     return None
 
 
-def _through(door: Door, controller: Object | None) -> Door:
+def _through(door: PlannedRoute, controller: Object | None) -> PlannedRoute:
     if controller is None:
         return door
     numbers = [port["port"] for port in ports.tcp(controller["spec"])]
@@ -170,7 +170,7 @@ def _may_watch(workload: Workload, inventory: Inventory, resource: str) -> bool:
     return f"{resource}/status" in permitted
 
 
-def probe_of(door: Door, wanted: Settings, expected: int = 0) -> OwnService:
+def probe_of(door: PlannedRoute, wanted: Settings, expected: int = 0) -> OwnService:
     """Return the probe of a door. `expected` is a further status that counts as good, if not 0."""
     good = wanted.good or GOOD
     if expected:
@@ -180,7 +180,7 @@ def probe_of(door: Door, wanted: Settings, expected: int = 0) -> OwnService:
     return replace(probe, secure=door.port == _HTTPS, label=door.name)
 
 
-def rows_of(doors: Sequence[Door], wanted: Settings, expected: Sequence[int] = ()) -> Rows:
+def rows_of(doors: Sequence[PlannedRoute], wanted: Settings, expected: Sequence[int] = ()) -> Rows:
     """Return the rows of doors. `expected` has for each the status of `probe_of`."""
     rows = []
     probes: dict[str, OwnService] = {}

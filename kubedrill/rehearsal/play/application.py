@@ -17,7 +17,7 @@ from kubedrill.errors import TimedOut
 from kubedrill.kube import namespaces, objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
-from kubedrill.rehearsal.evidence import EventPart, PodLife, RowKind, Setback, TableRow
+from kubedrill.rehearsal.evidence import EventFailure, EventPart, PodLife, RowKind, TableRow
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.play import probe_log, readiness
@@ -276,9 +276,9 @@ class Application:
         except (Inconclusive, Unmet) as error:
             inventory = self._lab.read(self.inventory)
             pods = [pod for pod in inventory.pods if not is_deleting(pod)]
-            setback = Setback.STILL_FAILING if failing else Setback.NOT_READY
+            setback = EventFailure.STILL_FAILING if failing else EventFailure.NOT_READY
             if any(objects.find_obstacle(pod).lacks in ("node", "image") for pod in pods):
-                setback = Setback.NO_ROOM
+                setback = EventFailure.NO_ROOM
             text = f"after {self.timeout:g} s, {seen[0]}" if seen[0] else str(error)
             harms = [f"{workload}: not ready" for workload in readiness.list_unready(inventory)]
             raise Unsettled(text, setback, failing or self.failing_rows(), harms) from error

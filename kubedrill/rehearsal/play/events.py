@@ -30,7 +30,7 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.drain import require_drainable
 from kubedrill.faults import needs
 from kubedrill.kube.objects import Object
-from kubedrill.rehearsal.event_kinds import EventKind, Nature
+from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.rehearsal.play import node_loss, readiness
 from kubedrill.rehearsal.play.application import Application
@@ -71,7 +71,7 @@ EVENTS: dict[str, Event] = {}
 def event(
     name: str,
     *,
-    nature: Nature,
+    nature: EventCategory,
     default_limit: float | None,
     disruption: Disruption,
     kernel: Sequence[str] = (),
@@ -83,7 +83,7 @@ def event(
     """
     if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", name):
         raise ValueError(f"the event '{name}' needs a name of lowercase words with hyphens")
-    if not isinstance(nature, Nature) or not isinstance(disruption, Disruption):
+    if not isinstance(nature, EventCategory) or not isinstance(disruption, Disruption):
         raise ValueError(f"the event {name} needs a member of Nature, and one of Disruption")
     if default_limit is not None and default_limit < 0:
         raise ValueError(f"the event {name} needs a default_limit of at least 0")
@@ -103,21 +103,21 @@ def event(
     return register
 
 
-@event("release", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+@event("release", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
 def release(_: Lab, app: Application) -> Iterator[EventPart]:
     """Go from the old version to the new one, as Helm or kubectl would."""
     assert app.release, "this event needs --from"
     yield from app.release.forward()
 
 
-@event("rollback", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
+@event("rollback", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
 def rollback(_: Lab, app: Application) -> Iterator[EventPart]:
     """Go back to the old version, with the data as the new one left it."""
     assert app.release, "this event needs --from"
     yield from app.release.back()
 
 
-@event("rollout", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.ROLLOUT)
+@event("rollout", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.ROLLOUT)
 def rollout(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Restart each workload, as a new release does."""
     rolling = []
@@ -166,7 +166,7 @@ def _list_blocking(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
     return tuple(blocking)
 
 
-@event("drain", nature=Nature.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
+@event("drain", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Drain each worker in turn, as an upgrade does."""
     budgets = _read_budgets(lab)
@@ -197,7 +197,7 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         app.await_normal("all pods are ready again")
 
 
-@event("node-failure", nature=Nature.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
+@event("node-failure", nature=EventCategory.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
 def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Kill workers, one at a time: for each workload, the one with most of its pods."""
     places = {name: [name] for name in names(lab.workers())}
@@ -207,7 +207,7 @@ def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
 
 @event(
     "zone-failure",
-    nature=Nature.CRASH,
+    nature=EventCategory.CRASH,
     default_limit=5,
     disruption=Disruption.ZONE_LOSS,
     kernel=["nft_rt"],
@@ -229,7 +229,7 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
 
 @event(
     "dependency",
-    nature=Nature.DEPENDENCY,
+    nature=EventCategory.DEPENDENCY,
     default_limit=None,
     disruption=Disruption.OTHER,
     kernel=["close_sockets", "delay"],

@@ -15,16 +15,16 @@ from kubedrill.probes.access import Access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.read import ApiRead
 from kubedrill.providers.base import names
-from kubedrill.rehearsal.event_kinds import EventKind, Nature
+from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import (
     CLIENT_PATIENCE,
     SLOW_PATIENCE,
     Conditions,
+    EventFailure,
     EventPart,
     Played,
     PlayedEvent,
     RowKind,
-    Setback,
     Window,
 )
 from kubedrill.rehearsal.install import adjustments
@@ -174,8 +174,8 @@ def _play_events(
     left_out: dict[str, str] = {}
     calm_since = lab.now() - _LEAD * lab.cluster.slow  # the baseline
     for number, event in enumerate(events, 1):
-        is_planned = event.kind.nature is Nature.PLANNED
-        if is_planned and played and played[-1].kind.nature is not Nature.PLANNED:
+        is_planned = event.kind.nature is EventCategory.PLANNED
+        if is_planned and played and played[-1].kind.nature is not EventCategory.PLANNED:
             application.await_slow_requests()  # the last event may have left some hanging
         lab.say(f"{event.kind.name}: {event.play.__doc__}")
         problem_before = _verify_before(lab, settings, event.kind, is_first=number == 1)
@@ -225,7 +225,7 @@ def _play_parts(
         raise Unplayable(needs.describe(error.lacks), may_be_left_out=is_harmless) from error
     except Unmet as error:
         failure = error
-    is_planned = event.kind.nature is Nature.PLANNED
+    is_planned = event.kind.nature is EventCategory.PLANNED
     if parts and is_planned and application.rows.of_kind(RowKind.CLIENT):
         lab.hold(CLIENT_PATIENCE)  # a client learns only later that the last pod dropped its work
     if application.history.list_stopping():
@@ -237,7 +237,7 @@ def _play_parts(
         played = replace(played, setback=failure.setback, failing_rows=failure.rows)
         played = replace(played, harms=failure.harms)
         # A rollback may cure a release whose pods are ready.
-        is_curable = event.needs_old_version and failure.setback is Setback.STILL_FAILING
+        is_curable = event.needs_old_version and failure.setback is EventFailure.STILL_FAILING
         return replace(played, problem=str(failure)), is_curable
     if failure:
         return replace(played, problem=str(failure)), False
@@ -245,7 +245,7 @@ def _play_parts(
     if not blocked:
         return played, True
     harms = tuple(f"{budget}: blocks the drain" for part in parts for budget in part.budgets)
-    return replace(played, problem=blocked[0], setback=Setback.BLOCKED, harms=harms), True
+    return replace(played, problem=blocked[0], setback=EventFailure.BLOCKED, harms=harms), True
 
 
 def _require_kernel(lab: Lab, event: Event) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.rehearsal.evidence import Setback
+from kubedrill.rehearsal.evidence import EventFailure
 from kubedrill.scenario.run_verdict import Unmet
 
 
@@ -17,7 +17,7 @@ class Unsettled(Unmet):
     """
 
     def __init__(
-        self, text: str, setback: Setback, rows: Sequence[str] = (), harms: Sequence[str] = ()
+        self, text: str, setback: EventFailure, rows: Sequence[str] = (), harms: Sequence[str] = ()
     ) -> None:
         super().__init__(text)
         self.setback = setback

@@ -26,7 +26,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def test_any_encoding_and_empty_documents(encoding: str) -> None:
     text = f"---\n# nothing\n---\n{POD}---\n".replace("\n", "\r\n")
     Path("a.yaml").write_bytes(text.encode(encoding))
-    assert files.read(["a.yaml"], pytest.fail) == [files.Manifest("a.yaml", text)]
+    assert files.read(["a.yaml"], pytest.fail) == [files.ManifestFile("a.yaml", text)]
 
 
 def test_directories_and_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:

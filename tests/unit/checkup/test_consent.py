@@ -7,7 +7,7 @@ from sound_files import APP, BUDGET, POD, SERVICE, SINGLE, WEB, Item, check, edi
 
 from kubedrill.checkup.declaration import Problem, rule
 from kubedrill.checkup.findings import describe_held_back
-from kubedrill.checkup.gate import Gate
+from kubedrill.checkup.gate import CheckupGate
 from kubedrill.errors import InvalidSpec
 
 UNPROBED = edit(WEB, {f"{APP}.readinessProbe": None})
@@ -71,7 +71,7 @@ def test_no_new_template_without_the_strategy_that_it_needs() -> None:
 )
 def test_consent_names_one_workload(text: str, words: str) -> None:
     with pytest.raises(InvalidSpec, match=f"(?s){words}"):
-        Gate(allowed=[text]).annotate(read(WEB, edit(WEB, {"metadata.namespace": "shop"})))
+        CheckupGate(allowed=[text]).annotate(read(WEB, edit(WEB, {"metadata.namespace": "shop"})))
 
 
 @pytest.mark.parametrize(

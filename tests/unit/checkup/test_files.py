@@ -73,7 +73,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
 
 
 def found(*objects: dict[str, Any]) -> dict[str, Any]:
-    located = manifest_objects.objects([manifest_files.Manifest("a.yaml", yaml.safe_dump_all(objects))])
+    located = manifest_objects.objects([manifest_files.ManifestFile("a.yaml", yaml.safe_dump_all(objects))])
     return {one.rule: one for one in rules.findings_of(of_files.inventory(located))}
 
 
@@ -179,7 +179,7 @@ def test_no_field_of_another_type_crashes_a_rule() -> None:
             holder[last] = wrong
             text = json.dumps({"kind": "List", "items": changed})
             try:
-                there = of_files.inventory(manifest_objects.objects([manifest_files.Manifest("a", text)]))
+                there = of_files.inventory(manifest_objects.objects([manifest_files.ManifestFile("a", text)]))
             except InvalidSpec:
                 refused += 1
                 continue

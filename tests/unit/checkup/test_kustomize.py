@@ -12,7 +12,7 @@ import yaml
 from sound_files import APP, POD, SERVICE, SINGLE, Item, edit, make
 
 from kubedrill.application import objects
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.checkup import component
 from kubedrill.errors import CommandFailed
 from kubedrill.kube.network import to_yaml
@@ -77,7 +77,7 @@ def write_fixes(directory: Path, items: list[Item]) -> Manifests:
 
 
 def kustomize(directory: Path) -> list[Item]:
-    return objects.objects([Manifest("built", shell.run(["kubectl", "kustomize", str(directory)]).stdout)])
+    return objects.objects([ManifestFile("built", shell.run(["kubectl", "kustomize", str(directory)]).stdout)])
 
 
 def flatten(value: object, path: tuple) -> Iterator[tuple]:

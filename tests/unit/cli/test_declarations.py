@@ -16,14 +16,14 @@ from invoke.context import Context
 
 from kubedrill.cli import catalogue, tasks
 from kubedrill.cli import help as help_texts
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, Cluster, Group, InvalidDeclaration
-from kubedrill.cli.task import UNNAMED, Command, MayNameNode, MustName, task
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup, InvalidDeclaration
+from kubedrill.cli.task import UNNAMED, CommandTask, MayNameNode, MustName, task
 
 COMMANDS = dict(Collection.from_module(tasks).tasks)
 COMPLETE: dict[str, Any] = {
-    "group": Group.NODES,
+    "group": HelpGroup.NODES,
     "rank": 2,
-    "cluster": Cluster.ONLY_ONE,
+    "cluster": DefaultCluster.ONLY_ONE,
     "effect": "reboot {cluster}",
     "help": {"name": "which cluster", "hard": "cut the power"},
 }
@@ -37,7 +37,7 @@ def reboot(_: Context, name: str = UNNAMED, hard: bool = False) -> None:
     """
 
 
-def declare(**changes: Any) -> Command:
+def declare(**changes: Any) -> CommandTask:
     return task(**(COMPLETE | changes))(reboot)
 
 
@@ -63,9 +63,9 @@ def test_no_fact_has_a_default(option: str) -> None:
         ({"iterable": ["node"]}, "no parameter 'node', which iterable= names"),
         ({"optional": ["node"]}, "no parameter 'node', which optional= names"),
         ({"klass": MayNameNode}, "no parameter 'node', which klass= names"),
-        ({"cluster": ByFlag(Cluster.NAMED, all=Cluster.NAMED)}, "'all', which cluster= names"),
-        ({"cluster": Cluster.NONE}, "has the parameter 'name', but declares Cluster.NONE"),
-        ({"cluster": Cluster.OWN_CHOICE}, "must not be UNNAMED"),
+        ({"cluster": ByFlag(DefaultCluster.NAMED, all=DefaultCluster.NAMED)}, "'all', which cluster= names"),
+        ({"cluster": DefaultCluster.NONE}, "has the parameter 'name', but declares Cluster.NONE"),
+        ({"cluster": DefaultCluster.OWN_CHOICE}, "must not be UNNAMED"),
     ],
 )
 def test_a_wrong_declaration_is_refused(changes: dict[str, Any], problem: str) -> None:
@@ -91,8 +91,8 @@ def test_a_new_command_appears_in_its_group() -> None:
     [
         ({}, "'reboot' must be added to ON_ONE_CLUSTER"),
         ({"name": "status"}, "'status' must be added to ON_ONE_CLUSTER"),
-        ({"cluster": Cluster.OPTIONAL}, "'reboot' must be added to OTHER_TASKS"),
-        ({"cluster": ByFlag(Cluster.OPTIONAL, hard=Cluster.NAMED)}, "'reboot --hard' must be"),
+        ({"cluster": DefaultCluster.OPTIONAL}, "'reboot' must be added to OTHER_TASKS"),
+        ({"cluster": ByFlag(DefaultCluster.OPTIONAL, hard=DefaultCluster.NAMED)}, "'reboot --hard' must be"),
     ],
 )
 def test_hints_must_know_a_new_command(changes: dict[str, Any], problem: str) -> None:

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 from sound_files import make
 
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.clusters import user_manifests
 from kubedrill.errors import KubedrillError
 from kubedrill.system.shell import Result
@@ -33,7 +33,7 @@ def apply(monkeypatch: pytest.MonkeyPatch, error: str, failures: int) -> None:
     monkeypatch.setattr(user_manifests, "until", functools.partial(until, clock=clock))
     node = SimpleNamespace(name="lab-control-plane-1", role="control-plane", run=run, write=lambda _: None)
     cluster = SimpleNamespace(nodes=[node], limit=float, spec=SimpleNamespace(name="lab"))
-    user_manifests.UserManifests([Manifest("a", json.dumps(CRD))], Console()).finish(cluster)
+    user_manifests.UserManifests([ManifestFile("a", json.dumps(CRD))], Console()).finish(cluster)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ import pytest
 from kubedrill.comparison import attempts, page, series, wording
 from kubedrill.comparison.attempts import Attempt, Quantity
 from kubedrill.comparison.ranking import Ranking, rank
-from kubedrill.results.run import Failover, Reading, Run
+from kubedrill.results.run import DrillFigure, Failover, Run
 
 RECOVERY = Quantity("recovery")
 QUICK, SLOW = [1, 2, 3, 2, 1], [30, 31, 29, 30, 32]
@@ -100,7 +100,7 @@ def test_figures_keep_their_names_whichever_faults_an_endpoint_can_suffer() -> N
     run = replace(
         Run("drill", "", "failed", "", "", 1, {}, "", ""),
         failovers=(Failover("the proxy dies", "", (None, 1, 1)), back),
-        readings=(Reading("slow", "new leaders", 1),),
+        readings=(DrillFigure("slow", "new leaders", 1),),
     )
     figures = attempts.list_figures(run)
     assert figures[Quantity("the proxy dies: new connections")] == math.inf

@@ -16,7 +16,7 @@ from endpoint_setups import variant
 from kubedrill.cli.commands import drills as command
 from kubedrill.endpoints import directory, layout
 from kubedrill.errors import InvalidSpec
-from kubedrill.results.run import Reading, Run
+from kubedrill.results.run import DrillFigure, Run
 from kubedrill.scenario import Scenario, runner, settings
 from kubedrill.scenario.moments import Moments
 from kubedrill.terminal.console import Console
@@ -36,7 +36,7 @@ def play(pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatc
             ending = endings.pop(0)
             if not isinstance(ending, str):
                 raise ending
-            readings = (Reading("fault", "workers", workers),)
+            readings = (DrillFigure("fault", "workers", workers),)
             return Run("one", "", ending, "why", "", 1, {}, "", "", readings=readings), Path("run")
 
         monkeypatch.setattr(fakes, "cluster", lambda drill: drill.needs["workers"])

@@ -10,7 +10,7 @@ from endpoint_setups import written
 from kubedrill.cli.commands import drills, endpoint
 from kubedrill.endpoints import directory, install, layout, node_files, passwords, proxies
 from kubedrill.endpoints.layout import Layout
-from kubedrill.endpoints.syntax import Source
+from kubedrill.endpoints.syntax import ConfigSource
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.loadbalancer import haproxy_config
 from kubedrill.terminal.console import Console
@@ -163,7 +163,7 @@ def test_the_shipped_default_is_tuned_like_a_clusters_own() -> None:
     shipped, own = directory.read("default").common, haproxy_config({"a": "192.0.2.11"})
     lines = [line for line in shipped["haproxy.cfg"].text.splitlines() if "#" not in line and " cp" not in line]
     assert set(lines) <= set(own.splitlines())
-    assert proxies.find(shipped).check == proxies.find({"haproxy.cfg": Source("", own)}).check
+    assert proxies.find(shipped).check == proxies.find({"haproxy.cfg": ConfigSource("", own)}).check
 
 
 @pytest.mark.parametrize(

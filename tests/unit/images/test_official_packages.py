@@ -188,7 +188,7 @@ def test_node_image() -> None:
 def test_store() -> None:
     engine = FakeEngine()
     made = source(engine).image_store()
-    assert parts.find(made.parts, "etcd") == parts.Part("etcd", "3.7.0-0", "official"), "as kubeadm chose it"
+    assert parts.find(made.parts, "etcd") == parts.NodePart("etcd", "3.7.0-0", "official"), "as kubeadm chose it"
     assert replace(made, parts=()) == store.Store(
         volume=source(engine).store_name,
         kubernetes=version(),

@@ -33,7 +33,7 @@ from kubedrill.images import (
     saved_location,
     store,
 )
-from kubedrill.images.saved_location import File, InRegistry
+from kubedrill.images.saved_location import BuildFile, InRegistry
 from kubedrill.system import paths, shell
 
 DIGEST = f"sha256:{'ab' * 32}"
@@ -91,7 +91,7 @@ class TestLocations:
     def test_digests(self) -> None:
         Path("a@b").touch()
         assert saved_location.to_load(f"a@b@sha256:{'AB' * 32}", versions.DEFAULT).digest == DIGEST
-        assert saved_location.to_load(f"a@b@{DIGEST}", versions.DEFAULT) == File(Path("a@b"), DIGEST)
+        assert saved_location.to_load(f"a@b@{DIGEST}", versions.DEFAULT) == BuildFile(Path("a@b"), DIGEST)
         found = saved_location.to_load(f"oci://r.example:5000/Me/Builds:V1@{DIGEST}", versions.DEFAULT)
         assert found == InRegistry("r.example:5000/me/builds", "V1", DIGEST)
         with pytest.raises(InvalidSpec, match="takes no digest"):
@@ -108,7 +108,7 @@ class TestRefusals:
 
     def refusal(self, file: Path, digest: str = "", kubernetes: str = versions.DEFAULT) -> str:
         with pytest.raises(KubedrillError, match="nothing was changed") as raised:
-            loading.load(NO_DOCKER, File(file, digest), kubernetes, print)
+            loading.load(NO_DOCKER, BuildFile(file, digest), kubernetes, print)
         assert list(paths.cache().iterdir()) == []
         return str(raised.value)
 
@@ -118,7 +118,7 @@ class TestRefusals:
 
     def test_a_good_file_gets_as_far_as_docker(self, file: Path) -> None:
         with pytest.raises(AttributeError, match="has_image"):
-            loading.load(NO_DOCKER, File(file), "1.34", print)
+            loading.load(NO_DOCKER, BuildFile(file), "1.34", print)
 
     def test_cut_off_anywhere(self, file: Path) -> None:
         whole = file.read_bytes()

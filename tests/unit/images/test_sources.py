@@ -89,7 +89,9 @@ def test_hello_has_the_files_that_runc_cannot_create_in_a_user_namespace() -> No
 def test_a_list_is_read_as_it_was_written() -> None:
     listed = sources.usual("conda-forge", DEFAULT, SUITE)
     assert parts.from_json(parts.to_json(listed)) == listed
-    assert parts.from_json('[{"name": "a", "version": "1", "origin": "b", "later": 1}]') == (parts.Part("a", "1", "b"),)
+    assert parts.from_json('[{"name": "a", "version": "1", "origin": "b", "later": 1}]') == (
+        parts.NodePart("a", "1", "b"),
+    )
 
 
 def test_fingerprints_follow_versions_and_origins_alone() -> None:

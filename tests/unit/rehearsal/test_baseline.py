@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from kubedrill.errors import InvalidSpec
-from kubedrill.rehearsal.evidence import PlayedEvent, RowKind, Setback
+from kubedrill.rehearsal.evidence import EventFailure, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import limits
 from kubedrill.rehearsal.plan.given_limits import read_baseline
 from kubedrill.results import sentences
@@ -125,7 +125,9 @@ def test_requests_must_fail_in_the_same_way(
 
 
 def test_a_blocked_drain_does_not_excuse_pods_that_never_return() -> None:
-    before = judge(requests(), event("drain", problem="blocked", setback=Setback.BLOCKED)).cells
+    before = judge(
+        requests(), event("drain", problem="blocked", setback=EventFailure.BLOCKED)
+    ).cells
     assert judge(requests(), event("drain", problem="gone"), baseline=before).verdict == "failed"
 
 

@@ -9,10 +9,10 @@ from kubedrill.host.cpu import CpuTime
 from kubedrill.rehearsal.evidence import (
     Conditions,
     Dependency,
+    EventFailure,
     EventPart,
     Eviction,
     PlayedEvent,
-    Setback,
 )
 from kubedrill.rehearsal.judge import causes
 from kubedrill.report import cells
@@ -240,21 +240,23 @@ class TestExcuses:
     @pytest.mark.parametrize(
         ("setback", "failure", "state"),
         [
-            (Setback.STILL_FAILING, "timeout", "undecided"),
-            (Setback.STILL_FAILING, "500", "failed"),
-            (Setback.NOT_READY, "timeout", "undecided"),
-            (Setback.NOT_STARTED, "timeout", "failed"),
-            (Setback.BLOCKED, "timeout", "failed"),
+            (EventFailure.STILL_FAILING, "timeout", "undecided"),
+            (EventFailure.STILL_FAILING, "500", "failed"),
+            (EventFailure.NOT_READY, "timeout", "undecided"),
+            (EventFailure.NOT_STARTED, "timeout", "failed"),
+            (EventFailure.BLOCKED, "timeout", "failed"),
         ],
     )
-    def test_an_event_whose_time_ran_out(self, setback: Setback, failure: str, state: str) -> None:
+    def test_an_event_whose_time_ran_out(
+        self, setback: EventFailure, failure: str, state: str
+    ) -> None:
         stuck = event(DRILL, problem="stuck", setback=setback, failing_rows=(CART,))
         samples = requests(range(400, 500), failure=failure)
         assert judge(samples, stuck, conditions=BUSY).cells[-1].state == state
         assert judge(samples, stuck).cells[-1].state == "failed"
 
     def test_a_pod_without_a_node_blames_nobody(self) -> None:
-        run = judge(requests(), event("rollout", problem="stuck", setback=Setback.NO_ROOM))
+        run = judge(requests(), event("rollout", problem="stuck", setback=EventFailure.NO_ROOM))
         assert (run.verdict, run.cause) == ("inconclusive", "other")
 
 
@@ -360,7 +362,7 @@ class TestChecks:
         application = manifests(deployment(1), SERVICE, budget)
         run = judge(
             requests(),
-            event("drain", problem="blocked", setback=Setback.BLOCKED),
+            event("drain", problem="blocked", setback=EventFailure.BLOCKED),
             application=application,
         )
         served, ended = run.cells

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 from kubedrill.errors import InvalidSpec
-from kubedrill.probes.in_pod import Comfort
+from kubedrill.probes.in_pod import ProbePodTuning
 from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, RowKind
 from kubedrill.rehearsal.judge import causes, verdict
 from kubedrill.results.run import Cell, Run, Sample
@@ -146,7 +146,7 @@ def test_the_probe_pod_gets_the_addresses_of_services(cluster: ScriptedCluster) 
     items[1]["spec"]["clusterIP"] = "10.0.0.7"
     items[3]["spec"]["clusterIP"] = "None"
     cluster.rehearse(*items, event=("rollout",))
-    assert cluster.monitor.comfort == Comfort(500, {"web.shop": "10.0.0.7"})
+    assert cluster.monitor.comfort == ProbePodTuning(500, {"web.shop": "10.0.0.7"})
 
 
 def test_no_service_fails_for_rows_that_only_connect(cluster: ScriptedCluster) -> None:

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import pytest
 from kubedrill.checkup.findings import Disruption
-from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.play.events import event
 
-VALID = {"name": "a", "nature": Nature.CRASH, "default_limit": 1, "disruption": Disruption.OTHER}
+VALID = {
+    "name": "a",
+    "nature": EventCategory.CRASH,
+    "default_limit": 1,
+    "disruption": Disruption.OTHER,
+}
 
 
 def yields_nothing(*_: object) -> None:

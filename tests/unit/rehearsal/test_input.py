@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 from kubedrill.application import objects as manifest_objects
-from kubedrill.application.files import Manifest
+from kubedrill.application.files import ManifestFile
 from kubedrill.cli.main import program
 from kubedrill.probes import own_service
 from kubedrill.rehearsal import steps
@@ -22,7 +22,7 @@ from shop_objects import SERVER, SERVICE, deployment, marked
 
 def manifests(*objects: dict[str, Any], namespace: str = "") -> Manifests:
     return Manifests(
-        manifest_objects.objects([Manifest("a.yaml", yaml.safe_dump_all(objects))]), namespace
+        manifest_objects.objects([ManifestFile("a.yaml", yaml.safe_dump_all(objects))]), namespace
     )
 
 
@@ -75,7 +75,7 @@ def test_a_loaded_image_is_not_pulled() -> None:
 def test_values_are_read_as_kubectl_reads_them() -> None:
     text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
     text += "data: {at: 12:30, day: 2001-12-14, op: =, 80: 0644}"
-    (found,) = manifest_objects.objects([Manifest("a.yaml", text)])
+    (found,) = manifest_objects.objects([ManifestFile("a.yaml", text)])
     assert found["data"] == {"at": "12:30", "day": "2001-12-14", "op": "=", "80": 420}
 
 

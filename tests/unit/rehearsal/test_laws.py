@@ -7,11 +7,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 import pytest
-from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import (
     Conditions,
     ContainerEnd,
     Dependency,
+    EventFailure,
     EventPart,
     Eviction,
     Evidence,
@@ -20,7 +21,6 @@ from kubedrill.rehearsal.evidence import (
     PlayedEvent,
     PodLife,
     RowKind,
-    Setback,
     TableRow,
     UserLimits,
 )
@@ -106,13 +106,13 @@ def add_failed_container(case: Case, dice: random.Random) -> Case:
 def make_event(dice: random.Random) -> PlayedEvent:
     kind = kind_of(dice.choice(EVENTS))
     part = EventPart("it happens", START, dice.choice([(CART,), (CART,), ()]), end=END)
-    if kind.nature is Nature.CRASH:
+    if kind.nature is EventCategory.CRASH:
         part.wiped = dice.choice([part.hit, ()])
         part.eviction = Eviction(13, 20, {CART: 300}, not_ready=11)
-    if kind.nature is Nature.DEPENDENCY:
+    if kind.nature is EventCategory.DEPENDENCY:
         part.held, part.dependency = (5, 8), Dependency(DB, 0)
     if dice.random() < 0.15:
-        setback = dice.choice(list(Setback))
+        setback = dice.choice(list(EventFailure))
         return PlayedEvent(kind, (part,), "stuck", setback=setback, failing_rows=(CART,))
     return PlayedEvent(kind, (part,))
 

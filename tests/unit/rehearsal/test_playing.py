@@ -10,7 +10,7 @@ from kubedrill.application import rendering
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import Dependency
 from kubedrill.rehearsal.play import events, readiness
 from kubedrill.rehearsal.report.result_files import RehearsalResult
@@ -362,13 +362,17 @@ class TestFixes:
 
 
 class TestDeclaration:
-    @pytest.mark.parametrize("nature", [Nature.PLANNED, Nature.CRASH])
-    def test_an_event_that_could_never_fail_is_refused(self, nature: Nature) -> None:
+    @pytest.mark.parametrize("nature", [EventCategory.PLANNED, EventCategory.CRASH])
+    def test_an_event_that_could_never_fail_is_refused(self, nature: EventCategory) -> None:
         with pytest.raises(ValueError, match="needs a default_limit"):
             events.event("new", nature=nature, default_limit=None, disruption=Disruption.OTHER)
 
     def test_an_event_needs_a_new_name_and_a_docstring(self) -> None:
-        about = {"nature": Nature.PLANNED, "default_limit": 0, "disruption": Disruption.OTHER}
+        about = {
+            "nature": EventCategory.PLANNED,
+            "default_limit": 0,
+            "disruption": Disruption.OTHER,
+        }
         with pytest.raises(ValueError, match="declared twice"):
             events.event("drain", **about)(events.drain)
         with pytest.raises(ValueError, match="needs a docstring"):

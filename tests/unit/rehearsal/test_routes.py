@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from kubedrill.application.routes import Rule
+from kubedrill.application.routes import RouteRule
 from kubedrill.errors import BuildFailed, InvalidSpec
 from kubedrill.kube import rbac
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.install import front_door
 from kubedrill.rehearsal.install.front_door import Statuses
 from kubedrill.rehearsal.plan import routing
-from kubedrill.rehearsal.plan.routing import Doors
+from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.scenario.run_verdict import Unmet
 from rehearsed import manifests
@@ -51,7 +51,7 @@ def controller(resource: str, *ports: int, kind: str = "LoadBalancer") -> list[I
     return [workload, service, *rbac.identity("proxy", "shop", [rbac.rule("", resource, "update")])]
 
 
-def doors(*items: Item) -> Doors:
+def doors(*items: Item) -> PlannedRoutes:
     inventory = manifests(*WEB, *items).inventory
     return routing.find_doors(inventory, inventory.services, [inventory])
 
@@ -107,7 +107,7 @@ def test_a_route_without_hosts_and_matches_takes_any_request() -> None:
     del bare["spec"]["rules"][0]["host"]
     for item in (route, bare, ingress()):
         (door,) = doors(item).all
-        assert door.rule == Rule("", "/", door.rule.backend)
+        assert door.rule == RouteRule("", "/", door.rule.backend)
         assert (door.backend, door.backend_port) == ("shop/web", 80)
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 import yaml
-from kubedrill.rehearsal.install import hindrances
+from kubedrill.rehearsal.install import start_problems
 from kubedrill.results import failures
 from kubedrill.results.run import Run
 from kubedrill.scenario.run_verdict import Excuse, Inconclusive
@@ -57,14 +57,14 @@ def test_a_job_has_failed_with_its_last_pod(retries: int, has_failed: bool) -> N
     migrate["spec"]["backoffLimit"] = retries
     last = pod("a", ("Job", "migrate"), {"phase": "Failed"})
     last["spec"] = {"containers": []}
-    found = hindrances.find([migrate, last], [], (), hindrances.Prospects())
+    found = start_problems.find([migrate, last], [], (), start_problems.StartOutlook())
     assert [item.pods for item in found] == [(last,)] * has_failed
 
 
 def test_a_failed_pod_that_is_a_hook_is_named_with_its_log() -> None:
     hook = {**job("check", "post-install", kind="Pod"), "spec": {"containers": []}}
     hook["status"] = {"phase": "Failed"}
-    (found,) = hindrances.find([hook], [], (), hindrances.Prospects())
+    (found,) = start_problems.find([hook], [], (), start_problems.StartOutlook())
     assert (found.text, found.is_own_fault) == ("the hook Pod shop/check failed", True)
     assert found.pods == (hook,)
 
@@ -89,8 +89,8 @@ def test_the_order_is_at_fault_if_the_files_have_what_a_pod_lacks(
     waiting = pod("a", ("Job", "migrate"), {"phase": "Pending"})
     waiting["spec"] = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
     lacking = {("Secret", "shop", "login")}
-    prospects = hindrances.Prospects(lacking, is_applying, has_creator=True)
-    found = list(hindrances.find([job("migrate", hook), waiting], [], lacking, prospects))
+    prospects = start_problems.StartOutlook(lacking, is_applying, has_creator=True)
+    found = list(start_problems.find([job("migrate", hook), waiting], [], lacking, prospects))
     assert [(item.is_own_fault, item.patience) for item in found] == [(True, 2)] * bool(why)
     assert all(f"the Secret login, although your files have it: {why}" in it.text for it in found)
 
@@ -357,7 +357,9 @@ def test_the_newest_refusal_of_a_workload_without_pods(
         refusal("StatefulSet", "web", "of another kind", 3),
         refusal("ReplicaSet", "web-abc", "elsewhere", 3, "other"),
     ]
-    (found,) = hindrances.find(WEB[:1], events, (), hindrances.Prospects(has_creator=True))
+    (found,) = start_problems.find(
+        WEB[:1], events, (), start_problems.StartOutlook(has_creator=True)
+    )
     assert found.text.startswith(f"the API refuses the pods of the Deployment shop/web: {why}")
     assert (found.subject, found.is_own_fault, found.patience) == (
         "shop/web",
@@ -366,7 +368,12 @@ def test_the_newest_refusal_of_a_workload_without_pods(
     )
     for items in ([WEB[0], pod("a", ("ReplicaSet", "web-abc"), {})], application("web", 0)[:1]):
         assert (
-            list(hindrances.find(items, events, (), hindrances.Prospects(has_creator=True))) == []
+            list(
+                start_problems.find(
+                    items, events, (), start_problems.StartOutlook(has_creator=True)
+                )
+            )
+            == []
         )
 
 
@@ -375,14 +382,14 @@ def test_a_job_has_the_log_of_its_newest_attempt() -> None:
     running = pod("3", ("Job", "migrate"), {"phase": "Running"})
     items = [new, old, running, pod("4", ("Job", "other"), {"phase": "Failed"}, "4")]
     retried = {**job("migrate"), "status": {}}
-    assert list(hindrances.find_crashes([retried, *items])) == [
-        hindrances.StartupCrash("the Job shop/migrate", 2, new)
+    assert list(start_problems.find_crashes([retried, *items])) == [
+        start_problems.StartupCrash("the Job shop/migrate", 2, new)
     ]
     complete = {**retried, "status": {"conditions": [{"type": "Complete", "status": "True"}]}}
-    assert list(hindrances.find_crashes([complete, *items])) == []
+    assert list(start_problems.find_crashes([complete, *items])) == []
     ending = {"conditions": [{"type": "FailureTarget", "status": "True", "reason": "Deadline"}]}
-    (found,) = hindrances.find(
-        [{**retried, "status": ending}, *items], [], (), hindrances.Prospects()
+    (found,) = start_problems.find(
+        [{**retried, "status": ending}, *items], [], (), start_problems.StartOutlook()
     )
     assert (found.text, found.pods) == ("the Job shop/migrate failed: Deadline", (new,))
 
@@ -399,7 +406,7 @@ def test_a_job_has_the_log_of_its_newest_attempt() -> None:
 def test_a_pod_has_crashed_while_it_is_down_after_a_restart(
     status: Item, counts: list[int]
 ) -> None:
-    crashes = hindrances.find_crashes([pod("a", ("ReplicaSet", "web-abc"), status)])
+    crashes = start_problems.find_crashes([pod("a", ("ReplicaSet", "web-abc"), status)])
     assert [crash.count for crash in crashes] == counts
 
 
@@ -414,6 +421,6 @@ def test_a_pod_needs_all_that_it_names_unless_that_is_optional() -> None:
         "containers": [{"env": [{"value": "x"}, *variables]}],
         "initContainers": [{"envFrom": sources}],
     }
-    references = hindrances.list_references({"metadata": {"namespace": "shop"}, "spec": spec})
+    references = start_problems.list_references({"metadata": {"namespace": "shop"}, "spec": spec})
     names = " ".join(f"{kind}/{name}" for kind, _, name in references)
     assert names == "ConfigMap/c Secret/a ConfigMap/a Secret/b ConfigMap/b"

@@ -14,7 +14,7 @@ import report_demo
 from plotly import graph_objects
 
 from kubedrill import report
-from kubedrill.config.parts import Part, fingerprint
+from kubedrill.config.parts import NodePart, fingerprint
 from kubedrill.report import formatting
 from kubedrill.report.timeline import timeline
 from kubedrill.results import run as history
@@ -80,7 +80,7 @@ def hostile_run() -> tuple[Run, dict[str, list[Sample]]]:
         requirements=(Requirement(HOSTILE, HOSTILE, False),),
         targets={HOSTILE: HOSTILE},
         facts={HOSTILE: HOSTILE},
-        parts=(Part(HOSTILE, HOSTILE, HOSTILE),),
+        parts=(NodePart(HOSTILE, HOSTILE, HOSTILE),),
     )
     return run, {HOSTILE: [Sample(1, 2, "failed", HOSTILE)]}
 
@@ -333,7 +333,7 @@ def test_milliseconds(value: float | None, text: str) -> None:
 
 
 def test_the_parts_are_in_the_page_and_in_report_json(tmp_path: Path) -> None:
-    listed = (Part("coredns", "1.15.0", "compiled", "abc", ("k8s.io/client-go",)),)
+    listed = (NodePart("coredns", "1.15.0", "compiled", "abc", ("k8s.io/client-go",)),)
     run, samples = hostile_run()
     file = history.save(replace(run, parts=listed), tmp_path)
     text = page(history.load(tmp_path), samples).text

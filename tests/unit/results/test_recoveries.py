@@ -200,7 +200,7 @@ def test_junit_the_history_the_first_figure_and_the_report_have_it(tmp_path: Pat
     run = run_of(samples, limit(samples, 5))
     assert b'name="own-shop-web.recovery.fault.1" value="40.010"' in junit.xml(run)
     assert history.of_run(run).figures["recovery from fault 1: shop/web:80/ from pods"] == 40.01
-    assert glance.first_figures(run)[0] == glance.Figure(
+    assert glance.first_figures(run)[0] == glance.KeyFigure(
         "40.0 s", "recovery", "shop/web", "allowed: 5 s after the fault", "failed"
     )
     saved.save(run, tmp_path)

@@ -7,8 +7,8 @@ from dataclasses import asdict
 from typing import Any
 
 import pytest
-from kubedrill.rehearsal.evidence import Setback
-from kubedrill.rehearsal.install.aftermath import Harm, Holdings, list_harms
+from kubedrill.rehearsal.evidence import EventFailure
+from kubedrill.rehearsal.install.release_damage import ReleaseDamage, StoredState, list_harms
 from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cell, Run, cells
 from rehearsed import event, judge, requests
@@ -18,15 +18,15 @@ VARIABLE = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
 MOUNTED = {"containers": [], "volumes": [{"name": "a", "secret": {"secretName": "login"}}]}
 
 
-def with_claim(uid: str, **annotations: str) -> Holdings:
+def with_claim(uid: str, **annotations: str) -> StoredState:
     claim = {"metadata": {"uid": uid, "annotations": annotations}}
-    return Holdings({CLAIM: claim} if uid else {}, [], [])
+    return StoredState({CLAIM: claim} if uid else {}, [], [])
 
 
-def with_secret(key: str, value: str, spec: dict[str, Any], pod: str = "web-1") -> Holdings:
+def with_secret(key: str, value: str, spec: dict[str, Any], pod: str = "web-1") -> StoredState:
     secret = {"metadata": {"name": "login", "namespace": "shop"}, "data": {key: value}}
     about = {"name": pod, "namespace": "shop", "uid": pod}
-    return Holdings({}, [secret], [{"metadata": about, "spec": spec}])
+    return StoredState({}, [secret], [{"metadata": about, "spec": spec}])
 
 
 @pytest.mark.parametrize(("uid", "fate"), [("", "is gone"), ("2", "was made anew")])
@@ -38,14 +38,14 @@ def test_a_claim_must_stay_the_same(uid: str, fate: str) -> None:
     assert tuple(old_rehearsals.read_harms(harm.text)) == harm.keys
 
 
-def judge_harms(harms: list[Harm], baseline: Sequence[Cell] = ()) -> Run:
+def judge_harms(harms: list[ReleaseDamage], baseline: Sequence[Cell] = ()) -> Run:
     text = "; ".join(harm.text for harm in harms)
     keys = tuple(key for harm in harms for key in harm.keys)
-    release = event("release", problem=text, setback=Setback.HARMED, harms=keys)
+    release = event("release", problem=text, setback=EventFailure.HARMED, harms=keys)
     return judge(requests(), release, baseline=baseline)
 
 
-def change_secret(key: str, pod: str) -> list[Harm]:
+def change_secret(key: str, pod: str) -> list[ReleaseDamage]:
     spec = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
     old = with_secret(key, "a", spec, pod)
     return list_harms(old, old, with_secret(key, "b", spec, pod))
@@ -67,7 +67,7 @@ def test_a_baseline_excuses_only_the_same_harm_to_the_same_object(is_old: bool) 
 @pytest.mark.parametrize(("name", "verdict"), [("a", "passed"), ("b", "failed")])
 def test_a_blocked_drain_excuses_only_its_own_budget(name: str, verdict: str) -> None:
     def block(budget: str, baseline: Sequence[Cell] = ()) -> Run:
-        drain = event("drain", problem="blocked", setback=Setback.BLOCKED, harms=(budget,))
+        drain = event("drain", problem="blocked", setback=EventFailure.BLOCKED, harms=(budget,))
         return judge(requests(), drain, baseline=baseline)
 
     assert block(name, block("a").cells).verdict == verdict

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.rehearsal.event_kinds import Nature
+from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import (
     CLIENT_PATIENCE,
     Conditions,
@@ -15,7 +15,7 @@ from kubedrill.rehearsal.evidence import (
     Window,
 )
 from kubedrill.rehearsal.judge import limits
-from kubedrill.rehearsal.judge.measured_row import MeasuredRow, Series, count_failures
+from kubedrill.rehearsal.judge.measured_row import MeasuredRow, RequestSeries, count_failures
 from kubedrill.results import recoveries, rulings
 from kubedrill.results.availability import UNSEEN
 from kubedrill.results.core_waits import CoreWaits
@@ -25,15 +25,15 @@ from kubedrill.results.rulings import (
     RECOVERY,
     RECOVERY_TIME,
     Doubt,
+    LimitVerdict,
     RequestLimit,
-    Ruling,
     Sampling,
 )
 from kubedrill.results.run import Cell, Gap, Recovery, Sample
 
 
 @dataclass(frozen=True)
-class Stretch:
+class LimitWindow:
     """A part of an event for which a limit holds, with its fault if it has only one."""
 
     window: Window
@@ -43,19 +43,19 @@ class Stretch:
 
 @dataclass(frozen=True)
 class RowRuling:
-    """The ruling on one series of requests in one stretch.
+    """The ruling on one series of requests in one span.
 
     Args:
         is_known: whether a limit is met only because the baseline has widened it.
     """
 
-    ruling: Ruling
-    series: Series
-    stretch: Stretch
+    ruling: LimitVerdict
+    series: RequestSeries
+    span: LimitWindow
     is_known: bool = False
 
 
-class Referee:
+class RowJudge:
     """Has the requests of one row during one event judged.
 
     Args:
@@ -83,41 +83,41 @@ class Referee:
         self._without_pod = list(conditions.nodes_down.get(measured.row.name, ()))
         for part in parts:
             is_wiped = measured.row.name in part.wiped
-            if event.kind.nature is Nature.CRASH:
+            if event.kind.nature is EventCategory.CRASH:
                 window = (part.start, part.eviction.time if part.eviction else part.end)
                 (self._without_pod if is_wiped else self._by_chance).append(window)
 
     def rule(self, kind: str, wanted: float, *, is_default: bool) -> Iterator[RowRuling]:
-        """Yield a ruling on one limit for each stretch and series."""
-        for stretch in self.list_stretches(kind):
+        """Yield a ruling on one limit for each span and series."""
+        for span in self.list_windows(kind):
             for series in self._measured.series:
-                yield self._rule(kind, wanted, stretch, series, is_default=is_default)
+                yield self._rule(kind, wanted, span, series, is_default=is_default)
 
-    def list_stretches(self, kind: str) -> list[Stretch]:
-        """Return one stretch for each recovery or fault of a dependency, or else one in all."""
-        stretches = []
+    def list_windows(self, kind: str) -> list[LimitWindow]:
+        """Return one span for each recovery or fault of a dependency, or else one in all."""
+        spans = []
         if kind == RECOVERY:
             for part in self._parts:
                 if part.eviction and part.eviction.not_ready:
                     window = (part.eviction.not_ready, part.eviction.nodes_returned)
-                    stretches.append(Stretch(window, part))
-            return stretches
+                    spans.append(LimitWindow(window, part))
+            return spans
         if kind == RECOVERY_TIME:
             for part in self._parts:
                 for period in self._list_periods(part):
-                    stretches.append(Stretch((period.start, period.end), part, period))
-            return stretches
-        if self._event.kind.nature is Nature.DEPENDENCY:
-            return [Stretch(part.window, part) for part in self._parts]
-        return [Stretch(self._event.window)] if self._parts else []
+                    spans.append(LimitWindow((period.start, period.end), part, period))
+            return spans
+        if self._event.kind.nature is EventCategory.DEPENDENCY:
+            return [LimitWindow(part.window, part) for part in self._parts]
+        return [LimitWindow(self._event.window)] if self._parts else []
 
     def list_outages(self) -> list[Gap]:
         """Return the outages of all series."""
         outages: list[Gap] = []
-        for stretch in self.list_stretches(DOWNTIME):
+        for span in self.list_windows(DOWNTIME):
             for series in self._measured.series:
-                samples = self._measured.select(series, stretch.window)
-                outages += rulings.find_gaps(samples, self._describe(series, stretch))
+                samples = self._measured.select(series, span.window)
+                outages += rulings.find_gaps(samples, self._describe(series, span))
         return [outage for outage in outages if outage.bad]
 
     def list_recoveries(self) -> list[Recovery]:
@@ -138,34 +138,34 @@ class Referee:
 
     def is_excused(self, sample: Sample) -> bool:
         """Return whether a request timed out while its pod, if there was one, waited for a core."""
-        stretch = Stretch((sample.start, sample.start))
-        return rulings.is_excused(sample, self._describe(self._measured.series[0], stretch))
+        span = LimitWindow((sample.start, sample.start))
+        return rulings.is_excused(sample, self._describe(self._measured.series[0], span))
 
     def _list_periods(self, part: EventPart) -> list[Period]:
         """Return the times in which requests must stop failing."""
         nature = self._event.kind.nature
-        if nature is Nature.DRILL:
+        if nature is EventCategory.DRILL:
             sampled = recoveries.list_sampled(self._measured.faults, part.end)
             faults = [period for period in sampled if period.start >= part.start]
             return faults or [Period(part.start, part.end, part.start, "failure")]
         start = max(part.start, part.acted)
-        if nature is Nature.DEPENDENCY:  # kubedrill decides how long the dependency is down
+        if nature is EventCategory.DEPENDENCY:  # kubedrill decides how long the dependency is down
             start = max(start, part.held[1])
         if part.eviction:
             return [Period(start, part.eviction.nodes_returned, start)]
         # Such a part lasts until all requests were seen to succeed, unless the event broke off.
         return [Period(start, part.end, start, is_settled=not self._event.problem)]
 
-    def _describe(self, series: Series, stretch: Stretch) -> Sampling:
+    def _describe(self, series: RequestSeries, span: LimitWindow) -> Sampling:
         others = []
         for other in self._measured.series:
             if other is not series:
-                others += self._measured.select(other, stretch.window)
+                others += self._measured.select(other, span.window)
         conditions, kind = self._conditions, self._measured.row.kind
         return Sampling(
             series.lane,
-            until=stretch.window[1],
-            first_fault=stretch.window[0],
+            until=span.window[1],
+            first_fault=span.window[0],
             slowdown=conditions.slowdown,
             unseen=UNSEEN * conditions.slowdown,
             waits=self._waits,
@@ -176,21 +176,27 @@ class Referee:
             is_slow=kind is RowKind.SLOW,
             is_seldom=0 < 2 * conditions.interval < series.lane.interval,
             is_secondary=series is not self._measured.series[0],
-            is_settled=bool(stretch.period and stretch.period.is_settled),
+            is_settled=bool(span.period and span.period.is_settled),
         )
 
     def _rule(
-        self, kind: str, wanted: float, stretch: Stretch, series: Series, *, is_default: bool
+        self,
+        kind: str,
+        wanted: float,
+        span: LimitWindow,
+        series: RequestSeries,
+        *,
+        is_default: bool,
     ) -> RowRuling:
-        seen = self._measured.select(series, stretch.window)
+        seen = self._measured.select(series, span.window)
         if kind == DOWNTIME and is_default and self._measured.row.kind is RowKind.CLIENT:
             seen = self._without_unavoidable(seen)
-        sampling = self._describe(series, stretch)
-        period = stretch.period
+        sampling = self._describe(series, span)
+        period = span.period
         in_place = period.in_place if period and period.after == "fault" else None
 
-        def rule(at_most: float) -> Ruling:
-            limit = RequestLimit(kind, at_most, stretch.window, in_place)
+        def rule(at_most: float) -> LimitVerdict:
+            limit = RequestLimit(kind, at_most, span.window, in_place)
             return rulings.rule(limit, seen, sampling)
 
         strict = self._allow(kind, wanted, seen)
@@ -201,13 +207,15 @@ class Referee:
             if lenient > strict and rule(lenient).state != "missed":
                 ruling = replace(ruling, state="undecided", doubt=Doubt.BUSY, cause="busy")
         if ruling.doubt is Doubt.LATE:
-            ruling = self._blame_pause(ruling, series, stretch)
+            ruling = self._blame_pause(ruling, series, span)
         is_known = ruling.state == "met" and strict > wanted and rule(wanted).state != "met"
-        return RowRuling(ruling, series, stretch, is_known)
+        return RowRuling(ruling, series, span, is_known)
 
-    def _blame_pause(self, ruling: Ruling, series: Series, stretch: Stretch) -> Ruling:
-        """Requests after the stretch show that the probe has not died."""
-        since = stretch.window[1] - ruling.unseen / 2
+    def _blame_pause(
+        self, ruling: LimitVerdict, series: RequestSeries, span: LimitWindow
+    ) -> LimitVerdict:
+        """Requests after the span show that the probe has not died."""
+        since = span.window[1] - ruling.unseen / 2
         goes_on = bool(series.samples) and series.samples[-1].start >= since
         is_busy = goes_on and self._measured.row.name not in self._conditions.unsampled
         return replace(ruling, cause="busy" if is_busy else "other")

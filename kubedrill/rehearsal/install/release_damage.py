@@ -25,7 +25,7 @@ _LOSSES = {
 
 
 @dataclass(frozen=True)
-class Holdings:
+class StoredState:
     """The objects of a cluster at one moment, without those that are being deleted.
 
     Args:
@@ -38,7 +38,7 @@ class Holdings:
 
 
 @dataclass(frozen=True)
-class Harm:
+class ReleaseDamage:
     """What a release did to one object.
 
     Args:
@@ -49,7 +49,7 @@ class Harm:
     keys: tuple[str, ...]
 
 
-def read(lab: Lab) -> Holdings:
+def read(lab: Lab) -> StoredState:
     """Return what a cluster has now."""
 
     def list_items(path: str, selector: str = "") -> list[Object]:
@@ -63,10 +63,12 @@ def read(lab: Lab) -> Holdings:
             name = named(item) if "namespace" in metadata else metadata["name"]
             lasting[kind, name] = {"metadata": metadata}
     secrets = list_items("/api/v1/secrets", "type!=helm.sh/release.v1")
-    return Holdings(lasting, secrets, list_items("/api/v1/pods", "status.phase=Running"))
+    return StoredState(lasting, secrets, list_items("/api/v1/pods", "status.phase=Running"))
 
 
-def list_harms(original: Holdings, before: Holdings, after: Holdings) -> list[Harm]:
+def list_harms(
+    original: StoredState, before: StoredState, after: StoredState
+) -> list[ReleaseDamage]:
     """Return what a step has harmed. Pure.
 
     Args:
@@ -75,7 +77,9 @@ def list_harms(original: Holdings, before: Holdings, after: Holdings) -> list[Ha
     return [*_list_losses(original, before, after), *_list_changed_secrets(before, after)]
 
 
-def _list_losses(original: Holdings, before: Holdings, after: Holdings) -> Iterator[Harm]:
+def _list_losses(
+    original: StoredState, before: StoredState, after: StoredState
+) -> Iterator[ReleaseDamage]:
     for (kind, name), item in before.lasting.items():
         is_fleeting = list_hooks(item) or is_owned_by("Pod", item)
         is_accepted = "lost-data" in listed_rules(item, ACCEPT)
@@ -85,10 +89,10 @@ def _list_losses(original: Holdings, before: Holdings, after: Holdings) -> Itera
         if now is None or now["metadata"]["uid"] != item["metadata"]["uid"]:
             fate = "is gone" if now is None else "was made anew"
             text = f"the {kind} {name} {fate}, and {_LOSSES[kind]} is lost"
-            yield Harm(text, (f"{kind} {name}: lost",))
+            yield ReleaseDamage(text, (f"{kind} {name}: lost",))
 
 
-def _list_changed_secrets(before: Holdings, after: Holdings) -> Iterator[Harm]:
+def _list_changed_secrets(before: StoredState, after: StoredState) -> Iterator[ReleaseDamage]:
     """The kubelet renews mounted files, so those count only if they hold a password."""
     old_data = {named(secret): secret.get("data") or {} for secret in before.secrets}
     old_pods = {pod["metadata"]["uid"] for pod in before.pods}
@@ -106,7 +110,9 @@ def _list_changed_secrets(before: Holdings, after: Holdings) -> Iterator[Harm]:
                     f"{', '.join(keys[:3])} of the Secret {named(secret)} changed, while the pod "
                     f"{pod['metadata']['name']} stayed with the old value"
                 )
-                yield Harm(text, tuple(f"Secret {named(secret)}: {key} changed" for key in keys))
+                yield ReleaseDamage(
+                    text, tuple(f"Secret {named(secret)}: {key} changed" for key in keys)
+                )
                 break
 
 

@@ -13,7 +13,7 @@ from kubedrill.application.references import Reference
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
-# Seconds for which a hindrance may last: a volume or a service account takes some to appear.
+# Seconds for which a start_problem may last: a volume or a service account takes some to appear.
 _AT_ONCE = 2
 _USUAL_RETRIES = 6
 _BRIEFLY = 5
@@ -31,11 +31,11 @@ _NO_ACCOUNT = re.compile(r'serviceaccount "([^"]+)" not found')
 
 
 @dataclass(frozen=True)
-class Hindrance:
+class StartProblem:
     """A reason why a part of the application does not start.
 
     Args:
-        subject: the same as long as the hindrance lasts.
+        subject: the same as long as the start_problem lasts.
         patience: seconds after which it is final.
         is_own_fault: whether the application is to blame, and not the rehearsal's cluster.
         pods: those whose logs tell more.
@@ -63,7 +63,7 @@ class StartupCrash:
 
 
 @dataclass(frozen=True)
-class Prospects:
+class StartOutlook:
     """Whether an object that is missing may still appear.
 
     Args:
@@ -91,8 +91,8 @@ def find(
     items: Sequence[Object],
     events: Sequence[Object],
     missing: Collection[Reference],
-    prospects: Prospects,
-) -> Iterator[Hindrance]:
+    prospects: StartOutlook,
+) -> Iterator[StartProblem]:
     """Yield what hinders the workloads, Jobs and pods of an application.
 
     Args:
@@ -106,7 +106,7 @@ def find(
             yield from _find_failure(item, pods)
         if list_hooks(item) and item.get("status", {}).get("phase") == "Failed":
             text = f"the hook Pod {named(item)} failed"
-            yield Hindrance(named(item), text, 0, is_own_fault=True, pods=(item,))
+            yield StartProblem(named(item), text, 0, is_own_fault=True, pods=(item,))
         if list_hooks(item):
             hooks |= {named(pod): item for pod in (item, *_pods_of(item, pods))}
     for pod in pods:
@@ -116,8 +116,10 @@ def find(
             yield from _find_refusal(item, events, prospects)
 
 
-def _blame_order(user: Object, lacking: Reference, prospects: Prospects) -> Iterator[Hindrance]:
-    """Yield the hindrance of a pod, a workload or a hook that lacks an object of the files."""
+def _blame_order(
+    user: Object, lacking: Reference, prospects: StartOutlook
+) -> Iterator[StartProblem]:
+    """Yield the start_problem of a pod, a workload or a hook that lacks an object of the files."""
     kind, _, name = lacking
     is_hook = bool(list_hooks(user))
     who = f"the {'hook ' if is_hook else ''}{user['kind']} {named(user)}"
@@ -127,26 +129,26 @@ def _blame_order(user: Object, lacking: Reference, prospects: Prospects) -> Iter
     elif prospects.is_applying:  # a later hook may still create it
         return
     text = f"{who} cannot start without the {kind} {name}, although your files have it: {why}"
-    yield Hindrance(f"{kind} {name}", text, _AT_ONCE, is_own_fault=True)
+    yield StartProblem(f"{kind} {name}", text, _AT_ONCE, is_own_fault=True)
 
 
-def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[Hindrance]:
+def _find_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]:
     failure = find_condition(job, "Failed") or find_condition(job, "FailureTarget")
     if failure:
         text = f"the Job {named(job)} failed: {failure.get('message') or failure.get('reason')}"
-        yield Hindrance(named(job), text, 0, is_own_fault=True, pods=_pods_of(job, pods)[-1:])
+        yield StartProblem(named(job), text, 0, is_own_fault=True, pods=_pods_of(job, pods)[-1:])
         return
     # Helm or a short time to live may delete a Job with its logs as soon as it has the condition.
     failed = [pod for pod in _pods_of(job, pods) if pod.get("status", {}).get("phase") == "Failed"]
     has_own_rules = not {"podFailurePolicy", "backoffLimitPerIndex"}.isdisjoint(job["spec"])
     if len(failed) > job["spec"].get("backoffLimit", _USUAL_RETRIES) and not has_own_rules:
         text = f"the Job {named(job)} failed: it has no retry left"
-        yield Hindrance(named(job), text, 0, is_own_fault=True, pods=(failed[-1],))
+        yield StartProblem(named(job), text, 0, is_own_fault=True, pods=(failed[-1],))
 
 
 def _find_lacks(
-    pod: Object, user: Object, missing: Collection[Reference], prospects: Prospects
-) -> Iterator[Hindrance]:
+    pod: Object, user: Object, missing: Collection[Reference], prospects: StartOutlook
+) -> Iterator[StartProblem]:
     """`user` is the hook that a pod belongs to, or else the pod."""
     cannot = f"the pod {named(pod)} cannot start"
     for lacking in list_references(pod):
@@ -156,19 +158,21 @@ def _find_lacks(
             return
         if lacking in missing:
             text = f"{cannot}: your files have no {kind} {name}; {NEEDS}"
-            yield Hindrance(f"{kind} {name}", text, prospects.patience)
+            yield StartProblem(f"{kind} {name}", text, prospects.patience)
             return
     obstacle = objects.find_obstacle(pod)
     if obstacle.lacks:
         why = obstacle.why.partition(" no new claims")[0].partition(" preemption:")[0]
         text = f"{cannot}: {why.rstrip('.')}; {_ADVICE[obstacle.lacks]}"
         may_change = prospects.has_creator and obstacle.lacks != "image"
-        yield Hindrance(f"{named(pod)} {obstacle.lacks}", text, _LONG if may_change else _A_WHILE)
+        yield StartProblem(
+            f"{named(pod)} {obstacle.lacks}", text, _LONG if may_change else _A_WHILE
+        )
 
 
 def _find_refusal(
-    item: Object, events: Sequence[Object], prospects: Prospects
-) -> Iterator[Hindrance]:
+    item: Object, events: Sequence[Object], prospects: StartOutlook
+) -> Iterator[StartProblem]:
     kind, namespace, name = key_of(item)
     messages = []
     for event in sorted(events, key=objects.last_seen):
@@ -187,11 +191,11 @@ def _find_refusal(
         yield from _blame_order(item, lacking, prospects)
     elif lacking in prospects.in_files:  # the account may be there by now, and the event be old
         late = _blame_order(item, lacking, prospects)
-        yield from (replace(hindrance, patience=_A_WHILE) for hindrance in late)
+        yield from (replace(start_problem, patience=_A_WHILE) for start_problem in late)
     elif lacks_object:
-        yield Hindrance(named(item), f"{text}; {NEEDS}", prospects.patience)
+        yield StartProblem(named(item), f"{text}; {NEEDS}", prospects.patience)
     else:
-        yield Hindrance(named(item), text, _BRIEFLY, is_own_fault=True)
+        yield StartProblem(named(item), text, _BRIEFLY, is_own_fault=True)
 
 
 def _controller_of(reference: Object) -> tuple[str, str]:
