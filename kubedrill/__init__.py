@@ -1,4 +1,4 @@
-"""kubedrill: a laboratory for real Kubernetes clusters on one computer."""
+"""kubedrill: a laboratory for real Kubernetes clusters on one host."""
 
 from kubedrill import _moved as _moved
 

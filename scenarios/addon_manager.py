@@ -220,9 +220,9 @@ def _the_log(lab: Lab) -> Iterator[None]:
 
 def _logs(lab: Lab) -> str:
     """Return the logs of the managers on all control planes."""
-    folder = f"/var/log/pods/kube-system_{addon_manifests.NAME}-*/{addon_manifests.NAME}"
+    directory = f"/var/log/pods/kube-system_{addon_manifests.NAME}-*/{addon_manifests.NAME}"
     nodes = lab.control_planes()
-    return "".join(node.run(["sh", "-c", f"cat {folder}/*.log"], check=False).stdout for node in nodes)
+    return "".join(node.run(["sh", "-c", f"cat {directory}/*.log"], check=False).stdout for node in nodes)
 
 
 def _top(lab: Lab, what: str) -> str:

@@ -136,11 +136,11 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
 
 def _felt(lab: Lab, several: bool, between: tuple[float, float]) -> None:
     if several:
-        for lane, limit in (("api-read", 2), ("api-write", 6)):
-            lab.require_downtime(lane, limit)
+        for probe, limit in (("api-read", 2), ("api-write", 6)):
+            lab.require_downtime(probe, limit)
         return
-    for lane in ("api-read", "api-write"):
-        lab.require_downtime(lane, 60, between=between, when="the certificate of the only API server expires")
+    for probe in ("api-read", "api-write"):
+        lab.require_downtime(probe, 60, between=between, when="the certificate of the only API server expires")
 
 
 def _pinned(lab: Lab, worker: Node) -> None:

@@ -67,7 +67,7 @@ def run(lab: Lab, *, enabled: bool = True, engine: bool = False) -> None:
             refused if other containers are running, or if kubedrill did not start Docker.
     """
     if engine:
-        _may_stop_the_engine(lab)
+        _may_stop_docker(lab)
     word = secrets.token_hex(8)
     hello = workload.deployment("hello", 2, spread=False)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT), _config(word))
@@ -84,7 +84,7 @@ def run(lab: Lab, *, enabled: bool = True, engine: bool = False) -> None:
         _off_and_on(lab, "orderly shutdown", PowerOff(tuple(tier for tier in tiers if tier)))
     _off_and_on(lab, "power cut", PowerOff((tuple(names(lab.cluster.nodes)),), orderly=False))
     if engine:
-        _engine_off_and_on(lab)
+        _docker_off_and_on(lab)
     lab.hold(3)
     lab.verify()
     now = _identity(lab)
@@ -115,9 +115,9 @@ def _off_and_on(lab: Lab, how: str, fault: PowerOff) -> None:
             _back(lab, how, began, since)
 
 
-def _engine_off_and_on(lab: Lab) -> None:
+def _docker_off_and_on(lab: Lab) -> None:
     """Stop and start Docker, which stops all nodes and starts them again."""
-    _may_stop_the_engine(lab)  # check again: a minute has passed since the first check
+    _may_stop_docker(lab)  # check again: a minute has passed since the first check
     off, nodes = lab.now(), tuple(names(lab.cluster.nodes))
     with lab.fault(EngineOff(nodes), role="all nodes"), contextlib.ExitStack() as stack:
         stack.callback(dockerd.ensure_engine)  # runs in any case, before the undo; harmless if Docker is running
@@ -131,7 +131,7 @@ def _engine_off_and_on(lab: Lab) -> None:
             _back(lab, "Docker stopped and started", began, since)
 
 
-def _may_stop_the_engine(lab: Lab) -> None:
+def _may_stop_docker(lab: Lab) -> None:
     why = why_not(lab.cluster)
     lab.assume_true("Docker may be stopped", not why, why or "kubedrill started it, and no other container is running")
 

@@ -44,7 +44,7 @@ ENDS, LOOKS, STARTS = 30, 12.5, 5
 GONE = ENDS + LOOKS / 2
 RESTART = GONE + STARTS
 # Seconds. The kubelet of a control plane reports to its own API server, and its node becomes NotReady after 50 s of
-# silence (--node-monitor-grace-period). If a rollout waits longer than that for one control plane, the computer is
+# silence (--node-monitor-grace-period). If a rollout waits longer than that for one control plane, the machine is
 # slow.
 PATIENCE = 90
 # Seconds between two checks inside a node. Each check runs a command there, and five checks per second would take half
@@ -99,7 +99,7 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
             f"the API of control plane {number} itself was down at most", f"{lab.figures(f'cp-{number}').longest:.1f} s"
         )
     lab.require_never_together([f"cp-{number}" for number, _ in enumerate(planes, 1)], "API servers")
-    # On a small computer, a starting API server uses both cores for some seconds, and requests of others wait longer
+    # On a small machine, a starting API server uses both cores for some seconds, and requests of others wait longer
     # than the probe does. An API server without a replacement is away for 40 s and more.
     lab.require_downtime("api-read", 2)
     lab.require_downtime("api-write", 2)

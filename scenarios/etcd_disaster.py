@@ -180,8 +180,8 @@ def _etcd(node: Node, program: str, arguments: str) -> str:
     return node.run(["sh", "-c", f"{program} {arguments}"], timeout=20, show=False).stdout
 
 
-def _silent(lab: Lab, lane: str) -> Callable[[], float]:
-    return partial(lab.monitor.silent_for, lane)
+def _silent(lab: Lab, probe: str) -> Callable[[], float]:
+    return partial(lab.monitor.silent_for, probe)
 
 
 def _has(endpoint: str, healthy: list[str]) -> CheckResult:

@@ -157,8 +157,8 @@ def _pulled_through(lab: Lab, nodes: Sequence[Node], *, pointed: bool) -> None:
         for item in (upstream, cache):
             lab.command(f"systemctl start {item.unit}     (on {place.name}, port {item.port})")
             registry.serve(place, item, lab.say)
-        with tempfile.TemporaryDirectory(prefix="kubedrill-") as folder:
-            push.push(_made(lab, _pods(lab)[0], PULLED, Path(folder)), upstream.url, "hello", "3", lab.say, way)
+        with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+            push.push(_made(lab, _pods(lab)[0], PULLED, Path(directory)), upstream.url, "hello", "3", lab.say, way)
         if pointed:
             lab.command(f"cat {registry.CERTS}/{SOURCE}/hosts.toml: {cache.url}     (on every node)")
             registry.point(nodes, SOURCE, None, cache)
@@ -226,11 +226,11 @@ def _diagnosed(lab: Lab, pod: PulledPod) -> None:
 
 def _load(lab: Lab, pod: PulledPod) -> None:
     """Build an image of the running program, and load it as `invoke load` does."""
-    with tempfile.TemporaryDirectory(prefix="kubedrill-") as folder:
-        load.archive(_made(lab, pod, NEW, Path(folder)), lab.cluster.nodes)
+    with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+        load.archive(_made(lab, pod, NEW, Path(directory)), lab.cluster.nodes)
 
 
-def _made(lab: Lab, pod: PulledPod, image: str, folder: Path) -> Path:
+def _made(lab: Lab, pod: PulledPod, image: str, directory: Path) -> Path:
     """Return the archive of a new image that contains the program of a running pod.
 
     A label file makes the image different from all existing ones.
@@ -241,7 +241,7 @@ def _made(lab: Lab, pod: PulledPod, image: str, folder: Path) -> Path:
         "pid=$(crictl inspect --output go-template --template '{{.info.pid}}' $id) && base64 -w 0 /proc/$pid/exe"
     )
     program = base64.b64decode(node.run(["sh", "-c", find], show=False, timeout=60).stdout)
-    binary, label, archive = folder / "hello", folder / "label", folder / "hello.tar"
+    binary, label, archive = directory / "hello", directory / "label", directory / "hello.tar"
     binary.write_bytes(program)
     label.write_text(f"{image}\n")
     oci.archive(oci.Image(image, {PROGRAM: binary, "/label": label}, [PROGRAM]), platform.machine(), archive)

@@ -1,4 +1,4 @@
-"""A kernel panics: the computer stays on, answers nothing, and does not restart by itself."""
+"""A kernel panics: the machine stays on, answers nothing, and does not restart by itself."""
 
 from __future__ import annotations
 

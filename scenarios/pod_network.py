@@ -57,14 +57,14 @@ def run(lab: Lab, fault: Fault) -> None:
 
 def _diagnose(lab: Lab, node: str, address: str, pod: str, ask: str) -> None:
     """Find the cause as a person would: is there a route, does the packet leave through VXLAN, and who drops it?"""
-    computer = lab.node(node)
-    route = computer.run(["ip", "route", "get", address]).stdout.split("\n")[0].strip()
+    host = lab.node(node)
+    route = host.run(["ip", "route", "get", address]).stdout.split("\n")[0].strip()
     lab.say(f"1. is there a route on {node}? {route}")
-    sent = _counter(computer.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
+    sent = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
     lab.in_pod(pod, ask, check=False)
-    after = _counter(computer.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
+    after = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
     lab.say(f"2. does a packet leave through VXLAN? flannel.1 sent {sent} packets before a request, {after} after it")
-    rules = computer.run(["iptables", "-L", "FORWARD", "-n", "-v"]).stdout.splitlines()
+    rules = host.run(["iptables", "-L", "FORWARD", "-n", "-v"]).stdout.splitlines()
     lab.say(f"3. who drops it? {rules[0].strip()}")
     dropping = [line.split() for line in rules if "DROP" in line]
     lab.require(

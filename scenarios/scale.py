@@ -1,7 +1,7 @@
 """The cluster grows to three control planes and three workers, and shrinks back, under load.
 
 The second control plane brings a load balancer. The probes keep using the API endpoint of the beginning. So while the
-load balancer exists, an extra lane samples the API through it, as the users' kubeconfig does.
+load balancer exists, an extra probe samples the API through it, as the users' kubeconfig does.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     before, had = {node.name: node.address for node in lab.cluster.nodes}, etcd.healthy(lab.cluster)
     lab.baseline(5, every=EVERY)
     began = lab.now()
-    # If the cluster had several control planes before, all lanes use the load balancer anyway.
+    # If the cluster had several control planes before, all probes use the load balancer anyway.
     reads = "api-read" if spec.control_planes > 1 else THROUGH_BALANCER
     # When the first control plane began to leave, and when nobody needed the load balancer any more.
     leaving: list[float] = []

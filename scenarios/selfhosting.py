@@ -100,15 +100,17 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     _static_again(lab, planes)
     lab.hold(3)
     lab.verify()
-    # With several control planes, another one always responds. But three API servers that start at once on one computer
+    # With several control planes, another one always responds. But three API servers that start at once on one machine
     # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
     # after its pod is deleted, and for the return to a static pod.
     limit, longest = 10 if several else SINGLE_RESTART, 0.0
-    for lane in ("api-read", "api-write"):
-        lab.require_downtime(lane, limit, between=(began, rolled), when="pivot, rollouts, deletion, changed flag")
-        lab.require_downtime(lane, limit, between=(recovered, lab.now()), when="return to static pods")
-        bad = [end - start for start, end in lab.figures(lane).windows if began <= start < rolled or start >= recovered]
-        lab.fact(f"{lane}: moments without a response, but for the boots", f"{len(bad)}, {sum(bad):.1f} s in all")
+    for probe in ("api-read", "api-write"):
+        lab.require_downtime(probe, limit, between=(began, rolled), when="pivot, rollouts, deletion, changed flag")
+        lab.require_downtime(probe, limit, between=(recovered, lab.now()), when="return to static pods")
+        bad = [
+            end - start for start, end in lab.figures(probe).windows if began <= start < rolled or start >= recovered
+        ]
+        lab.fact(f"{probe}: moments without a response, but for the boots", f"{len(bad)}, {sum(bad):.1f} s in all")
         longest = max([longest, *bad])
     lab.fact("the way back took", f"{back - recovered:.0f} s")
     lab.require_writes()

@@ -106,9 +106,9 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
             _run(lab, place, console, replicas, linger)
         finally:
             if not all(requirement.ok for requirement in lab.requirements) or not lab.requirements:
-                folder = cluster.log_folder(name)
-                logs.collect(lab.cluster.nodes, folder)  # while the nodes are as the drill left them
-                lab.fact("the logs of the nodes, before they were put back", folder)
+                directory = cluster.log_folder(name)
+                logs.collect(lab.cluster.nodes, directory)  # while the nodes are as the drill left them
+                lab.fact("the logs of the nodes, before they were put back", directory)
 
 
 def _run(lab: Lab, place: cluster.Platform, console: Console, replicas: int, linger: str) -> None:

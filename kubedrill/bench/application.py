@@ -66,7 +66,7 @@ def start(kubeconfig: Path, *, applied: bool = False) -> None:
 
 
 def _proxy(kubeconfig: Path) -> str:
-    """Return the way to the nodes of a cluster whose engine is on another computer. Empty if there is none.
+    """Return the way to the nodes of a cluster whose Docker daemon is on another host. Empty if there is none.
 
     `Credentials` knows it, too, but imports the kubernetes library: half a second of a core while time is measured.
     """

@@ -31,14 +31,14 @@ def take(fresh: Fresh, runs: int, left_out: Callable[[str], None]) -> list[Figur
             at: list[float] = []
             drill = Scenario("looking-on", "Observe a cluster, and break nothing.", "", _looking_on(at), {})
             before, began = cpu.read(), time.monotonic()
-            run, folder = runner.run(drill, there, fresh.console)
+            run, directory = runner.run(drill, there, fresh.console)
             ended, cores = time.monotonic(), between(before, cpu.read())
             if run.verdict != "passed":
                 # The run failed, or has no verdict, as on a busy machine. It may have waited for things that other runs
                 # need not wait for.
                 left_out(
                     f"a drill that breaks nothing has the verdict {run.verdict}: {run.reason} (its report: "
-                    f"{folder / 'index.html'})"
+                    f"{directory / 'index.html'})"
                 )
                 continue
             begins.append(Reading(at[0] - _LOOK - began, cores))

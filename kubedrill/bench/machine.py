@@ -1,4 +1,4 @@
-"""Describe the machine, engine and revision that figures are measured on."""
+"""Describe the machine, Docker daemon and revision that figures are measured on."""
 
 from __future__ import annotations
 

@@ -103,7 +103,7 @@ def used(nodes: Sequence[Node]) -> Used:
 def at_rest(group: str) -> list[Reading]:
     """Measure how much of a core an idle cluster takes, in percent, if that belongs to the group.
 
-    Everything else that runs on this computer counts, too.
+    Everything else that runs on this host counts, too.
     """
     if group != "idle":
         return []

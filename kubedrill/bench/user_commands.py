@@ -43,7 +43,7 @@ class Fresh:
             CommandFailed: the time limit was reached.
         """
         env = {"KUBECONFIG": str(self.kubeconfig)}
-        # In a checkout, `python -m` finds the package in the current folder.
+        # In a checkout, `python -m` finds the package in the current directory.
         done = shell.run(argv(*words), env=env, cwd=paths.repository(), check=False, timeout=_WITHIN)
         if done.status != 0:
             raise KubedrillError(
@@ -110,9 +110,9 @@ def alone(place: Platform, console: Console) -> Iterator[Fresh]:
         KubedrillError: a cluster with the name that the benchmark needs already exists.
     """
     place.provider.check()
-    with in_turn("bench"), tempfile.TemporaryDirectory(prefix="kubedrill-bench-") as folder:
+    with in_turn("bench"), tempfile.TemporaryDirectory(prefix="kubedrill-bench-") as directory:
         require_no_other_cluster(place.provider)
-        yield Fresh(place, console, Path(folder) / "kubeconfig")
+        yield Fresh(place, console, Path(directory) / "kubeconfig")
 
 
 def argv(*words: str) -> list[str]:

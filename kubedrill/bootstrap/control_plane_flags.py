@@ -38,8 +38,8 @@ _FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
 # found a restarted etcd.
 _RUNS, _SERVES = 60, 120
 _NEW_ETCD = "/etc/kubernetes/kubedrill-etcd.yaml"
-# Moves back the manifests that a killed run has left outside the kubelet's folder. If the run was killed after it had
-# moved them, only the empty folder is left.
+# Moves back the manifests that a killed run has left outside the kubelet's directory. If the run was killed after it
+# had moved them, only the empty directory is left.
 _FINISH = f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
 
 

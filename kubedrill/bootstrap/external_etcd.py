@@ -160,7 +160,7 @@ def _certificates(node: Node) -> None:
     """Create the node's own certificates, and start a kubelet that waits for manifests."""
     for certificate in CERTIFICATES:
         _phase(node, "certs", certificate)
-    # If the folder is missing when the kubelet starts, the kubelet looks for it again only after 20 s.
+    # If the directory is missing when the kubelet starts, the kubelet looks for it again only after 20 s.
     start = "mkdir -p /etc/kubernetes/manifests && systemctl daemon-reload && systemctl restart kubelet"
     node.run(["sh", "-c", start], timeout=_PHASE)
 
@@ -225,7 +225,7 @@ def peer(addresses: Addresses, key: str) -> str:
 
 
 def standalone_kubelet(spec: ClusterSpec, machine: NodeFacts) -> str:
-    """Return the configuration of a kubelet without an API server. It runs the manifests in its folder.
+    """Return the configuration of a kubelet without an API server. It runs the manifests in its directory.
 
     Nobody connects to this kubelet, so it listens on 127.0.0.1 alone.
     """

@@ -71,8 +71,8 @@ _CONTROLLERS = ("control-plane/controller-manager", "control-plane/scheduler")
 MANIFESTS = "/etc/kubernetes/manifests"
 HELD = "/etc/kubernetes/held-manifests"
 
-# Writes the manifests of the controllers while etcd and the API server start. kubeadm always writes to the same folder,
-# so another one, which the kubelet does not watch, is mounted over it for this command.
+# Writes the manifests of the controllers while etcd and the API server start. kubeadm always writes to the same
+# directory, so another one, which the kubelet does not watch, is mounted over it for this command.
 HOLD = [
     "unshare",
     "--mount",

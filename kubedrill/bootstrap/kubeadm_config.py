@@ -44,7 +44,7 @@ CRI_SOCKET = "unix:///run/containerd/containerd.sock"
 # key stays useful for longer: the Secret that it decrypts, kubeadm-certs, lives 2 h whatever the token's TTL is
 # (cmd/kubeadm/app/phases/copycerts/copycerts.go).
 TOKEN_TTL = "1h0m0s"
-# kubeadm checks these properties of a computer. A container has no kernel configuration, swap, cores or memory of its
+# kubeadm checks these properties of a machine. A container has no kernel configuration, swap, cores or memory of its
 # own.
 IGNORED_CHECKS = (
     "SystemVerification",
@@ -74,7 +74,7 @@ _DNS_OVER_ZONES = {
     "labelSelector": {"matchLabels": {"k8s-app": "kube-dns"}},
 }
 
-# Folder of the serving certificates of the controller manager and the scheduler, if the node has them (images/files,
+# Directory of the serving certificates of the controller manager and the scheduler, if the node has them (images/files,
 # kubedrill-serving-certificates). Without them, each component would sign its own at each start.
 _SERVING = "/etc/kubernetes/serving"
 

@@ -44,7 +44,7 @@ class NodeImages:
     machine: kubeadm_config.NodeFacts
     nameservers: tuple[str, ...]
     source: str = "modules"
-    # The proxy of the container engine (host/proxy.py).
+    # The proxy of Docker (host/proxy.py).
     proxy: Mapping[str, str] = field(default_factory=dict)
     parts: Parts = ()
     # The kubelets of workers that have their own version, by node key.
@@ -100,14 +100,14 @@ def haproxy(spec: ClusterSpec, addresses: network.Addresses) -> File:
 def containerd_proxy(
     spec: ClusterSpec, addresses: network.Addresses, engine: Mapping[str, str] | None = None
 ) -> File | None:
-    """Return the systemd settings that make containerd pull images through this computer's HTTP proxy.
+    """Return the systemd settings that make containerd pull images through this host's HTTP proxy.
 
     Args:
-        engine: the proxy of the container engine, which counts if this process's environment names none.
+        engine: the proxy of Docker, which counts if this process's environment names none.
 
     Returns:
         The file. None if there is no proxy, or if nodes cannot reach it: it listens on a loopback address, or nodes are
-        pods in another cluster, whose network is not this computer's.
+        pods in another cluster, whose network is not this host's.
     """
     settings = proxy.variables((str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets()), engine)
     if not settings or proxy.is_local(engine) or spec.kind.elsewhere:
@@ -122,7 +122,7 @@ def closed_services(spec: ClusterSpec) -> File:
     """Return the systemd settings with which the kubelet's start refuses requests to Services that do not exist.
 
     Until kube-proxy knows a Service, its address belongs to the network around the nodes, where a proxy or another
-    computer may answer. The API server would keep such a connection, and never reach metrics-server or a webhook.
+    machine may answer. The API server would keep such a connection, and never reach metrics-server or a webhook.
     """
     # Packets that kube-proxy has sent on have another address here. IPVS takes them from lo.
     rules = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
@@ -153,8 +153,8 @@ def of_containers(built: Built, missing: Collection[str], host: Computer | None 
     """Return the images for nodes that are containers: the node image, and the image store as a volume.
 
     Args:
-        missing: capabilities that the container engine lacks, without the prefix CAP_.
-        host: the computer on which the containers will run. None: this one.
+        missing: capabilities that Docker lacks, without the prefix CAP_.
+        host: the machine on which the containers will run. None: this one.
     """
     host = host or Computer()
     store = built.store

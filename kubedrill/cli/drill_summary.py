@@ -155,8 +155,8 @@ def summary(lines: Sequence[Line]) -> list[str]:
 def _line(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport) -> Line:
     name = _name(item)
     if isinstance(item, DrillItem) and item.ended is not None and call.when == "call":
-        run, folder = item.ended
-        return Line(name, run.verdict, run.duration, sentences.verdict(run), folder / "index.html", run.notes)
+        run, directory = item.ended
+        return Line(name, run.verdict, run.duration, sentences.verdict(run), directory / "index.html", run.notes)
     error = call.excinfo.value if call.excinfo is not None else None
     if report.skipped:
         # pytest's flags begin with --drill-; those of `invoke scenario` are the same without that word.

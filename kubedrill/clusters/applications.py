@@ -133,7 +133,7 @@ def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
             load.archive(archive, lacking)
 
 
-def _send_essentials(engine: Engine, nodes: Sequence[Node], images: Sequence[str], console: Reporter) -> bool:
+def _send_essentials(docker: Engine, nodes: Sequence[Node], images: Sequence[str], console: Reporter) -> bool:
     """Import the images into nodes whose image store is older. Return whether some needed them and got them."""
     lacking = _lacking(nodes, *images)
     if not lacking:
@@ -145,13 +145,13 @@ def _send_essentials(engine: Engine, nodes: Sequence[Node], images: Sequence[str
         )
         return False
     volumes, policies = (components.build(part, compiler, console.say) for part in essentials.PARTS)
-    base = build.ensure_base(engine, console.say)
-    firewall = store.collect(engine, base, store.FIREWALL)
+    base = build.ensure_base(docker, console.say)
+    firewall = store.collect(docker, base, store.FIREWALL)
     with (
         console.step("images for volumes and network policies"),
-        cache.workplace(paths.cache()) as folder,
+        cache.workplace(paths.cache()) as directory,
     ):
         for image in essentials.images(volumes, policies, firewall):
-            oci.archive(image, processor.of_nodes(), folder / "image.tar")
-            load.archive(folder / "image.tar", lacking)
+            oci.archive(image, processor.of_nodes(), directory / "image.tar")
+            load.archive(directory / "image.tar", lacking)
     return True

@@ -30,7 +30,7 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
 @dataclass(frozen=True)
 class Platform:
-    """Where this machine runs clusters: Docker's engine, the providers, and the engine's missing Linux capabilities."""
+    """Where this machine runs clusters: Docker daemon, the providers, and Docker's missing Linux capabilities."""
 
     engine: Engine
     provider: Provider
@@ -88,7 +88,7 @@ class Cluster:
 
     @property
     def shares_kernel(self) -> bool:
-        """Whether the nodes have this computer's kernel, and so its clock and processors."""
+        """Whether the nodes have this host's kernel, and so its clock and processors."""
         return self.spec.kind.shares_kernel and not self.proxy
 
     @property
@@ -148,7 +148,7 @@ class Cluster:
 
 
 def lab(console: Reporter) -> Platform:
-    """Return the platform of this machine: Docker's engine and the providers of nodes."""
+    """Return the platform of this machine: Docker daemon and the providers of nodes."""
     missing = frozenset(engine_missing_capabilities() or ())
     engine = Engine()
     places = AllProviders(
@@ -222,5 +222,5 @@ def addresses(provider: Provider, name: str) -> network.Addresses:
 
 
 def log_folder(name: str) -> Path:
-    """Create a folder for the logs of a cluster, and return its path."""
+    """Create a directory for the logs of a cluster, and return its path."""
     return paths.new_folder(paths.state() / "logs", f"{name}-")

@@ -30,7 +30,7 @@ class LeftFault:
 
 
 def journal_folder(cluster: str) -> Path:
-    """Return the folder of a cluster's fault journal.
+    """Return the directory of a cluster's fault journal.
 
     Raises:
         ValueError: no cluster can have that name.
@@ -57,9 +57,9 @@ def require_no_lab(cluster: str) -> None:
         raise KubedrillError(f"a lab is open in {cluster}", todo=[f"end it: invoke course --undo --name {cluster}"])
 
 
-def list_entry_files(folder: Path) -> list[Path]:
+def list_entry_files(directory: Path) -> list[Path]:
     """Return the files of a journal's entries, the oldest first. Hidden files are unfinished."""
-    return sorted(path for path in folder.glob("*.json") if not path.name.startswith("."))
+    return sorted(path for path in directory.glob("*.json") if not path.name.startswith("."))
 
 
 def find_left(cluster: str) -> tuple[LeftFault, ...]:
@@ -109,12 +109,12 @@ def suspect(left: Hopeless | None, after: float) -> Callable[[], Hopeless | None
 
 def clusters() -> list[str]:
     """Return the names of this user's clusters that have a fault journal, including removed clusters."""
-    return sorted(folder.name for folder in (paths.state() / "journal").glob("*") if _may_have_files(folder))
+    return sorted(directory.name for directory in (paths.state() / "journal").glob("*") if _may_have_files(directory))
 
 
-def _may_have_files(folder: Path) -> bool:
+def _may_have_files(directory: Path) -> bool:
     try:
-        return any(folder.iterdir())
+        return any(directory.iterdir())
     except NotADirectoryError:
         return False
     except PermissionError:  # root's; whoever reads the journal says so
@@ -127,8 +127,8 @@ def forget(cluster: str) -> bool:
     Returns:
         Whether the journal existed.
     """
-    folder = journal_folder(cluster)
-    if not folder.exists():
+    directory = journal_folder(cluster)
+    if not directory.exists():
         return False
-    shutil.rmtree(folder)
+    shutil.rmtree(directory)
     return True

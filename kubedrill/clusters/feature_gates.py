@@ -37,9 +37,9 @@ _OF_SPEC = {
     "scheduler": "kube-scheduler",
     "kubelet": "kubelet",
 }
-# Arguments: the folder of an image store, then 'PROGRAM GATE=VALUE' for each question. No program starts its real work.
-# Three print their version, which they do after they have set the gates. The kubelet sets the gates before it notices
-# that its configuration is missing. kube-proxy only writes its defaults, and kubeadm only lists images.
+# Arguments: the directory of an image store, then 'PROGRAM GATE=VALUE' for each question. No program starts its real
+# work. Three print their version, which they do after they have set the gates. The kubelet sets the gates before it
+# notices that its configuration is missing. kube-proxy only writes its defaults, and kubeadm only lists images.
 ASK = r"""
 root=$1; shift
 for question in "$@"; do

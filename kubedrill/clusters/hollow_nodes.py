@@ -1,4 +1,4 @@
-"""Add hollow nodes: Node objects without a computer. The program kwok acts as their kubelets."""
+"""Add hollow nodes: Node objects without a machine. The program kwok acts as their kubelets."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kubedrill.providers.base import File, Node
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
-# Name of kwok's folder in images/components.
+# Name of kwok's directory in images/components.
 COMPONENT = "kwok"
 # Seconds. A limit, not an expectation: a thousand nodes took 55 s on two busy cores.
 _WITHIN = 600

@@ -1,6 +1,6 @@
 """Build the manifests of hollow nodes and the configuration of kwok. All functions are pure.
 
-A hollow node is a Node object without a computer. kwok (sigs.k8s.io/kwok) renews its lease, and reports the pods that
+A hollow node is a Node object without a machine. kwok (sigs.k8s.io/kwok) renews its lease, and reports the pods that
 are bound to it as running. API server, etcd, scheduler and controllers are as busy with a hollow node as with a real
 one, but nothing runs there.
 """
@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from kubedrill.kube.client import HOLLOW as LABEL
 from kubedrill.kube.network import to_yaml
 
-# Label of the nodes whose kubelet kwok plays. Without it, a node falls silent like one whose computer died.
+# Label of the nodes whose kubelet kwok plays. Without it, a node falls silent like one whose machine died.
 PLAYED = "kubedrill.io/hollow-kubelet"
 # Keeps pods away that are not meant for hollow nodes: they would be reported as running, but would not run.
 TAINT = {"key": LABEL, "value": "true", "effect": "NoSchedule"}

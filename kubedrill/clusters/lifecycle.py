@@ -1,7 +1,7 @@
 """Stop, start, pause and resume a cluster, and wait until it is healthy.
 
 Nodes keep their disks and addresses, so a cluster is the same after a restart. Nodes stop in this order: workers,
-control planes, computers of an external etcd, load balancer. They start in the opposite order.
+control planes, hosts of an external etcd, load balancer. They start in the opposite order.
 
 Members of etcd start one after another. kubeadm makes each member compare its data with the other members' before it
 serves (etcd's feature InitialCorruptCheck). A peer that is just starting does not answer, and each such peer costs 7 s:
@@ -179,7 +179,7 @@ def start_and_wait(
         outage.require_no_reset(cluster)
     if not did and not outage.answers(cluster):
         did = True
-        # The nodes may have started with this computer, a moment ago.
+        # The nodes may have started with this host, a moment ago.
         if late := [node for node in planes if not outage.is_starting(node, cluster.slow)]:
             with console.step("the API does not respond: restarted the kubelets of its control planes"):
                 _all_at_once(late, _restart_kubelet)
@@ -249,7 +249,7 @@ def wait_until_whole(
     renewed its lease since.
 
     Args:
-        since: time of the start or resume by this computer's clock, in seconds since 1970.
+        since: time of the start or resume by this host's clock, in seconds since 1970.
         within: seconds to wait at most, or several times as long on slow nodes.
         suspect: returns a reason, known from elsewhere, why the cluster is not healthy.
 

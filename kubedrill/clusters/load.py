@@ -46,8 +46,8 @@ def load(
     """Import an image into the container runtime of nodes.
 
     Args:
-        image: an archive, a folder with an OCI layout, or the name or ID of an image in Docker's engine.
-        nodes: load balancers and computers of an external etcd are skipped.
+        image: an archive, a directory with an OCI layout, or the name or ID of an image in Docker daemon.
+        nodes: load balancers and hosts of an external etcd are skipped.
 
     Raises:
         NotFound: no such file or image exists.
@@ -93,7 +93,7 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
         name: the image's new name; '' keeps the one that it has.
     """
     file = Path(image)
-    # A folder is often called like the image that is built in it.
+    # A directory is often called like the image that is built in it.
     if file.is_file() or (file / "index.json").is_file():
         with _converted(file, name) as archive:
             yield archive
@@ -115,8 +115,8 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
         raise InvalidSpec(f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"])
     # Whoever types an ID gets the image's first name.
     typed = archives.full_name(image)
-    with cache.workplace(paths.cache()) as folder:
-        saved = folder / "image.tar"
+    with cache.workplace(paths.cache()) as directory:
+        saved = directory / "image.tar"
         with saved.open("wb") as sink:
             for piece in engine.export_image(image):
                 sink.write(piece)
@@ -131,7 +131,7 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
     """Import an image archive into the container runtime of each node, with its layers.
 
     Args:
-        nodes: load balancers and computers of an external etcd are skipped.
+        nodes: load balancers and hosts of an external etcd are skipped.
 
     Raises:
         InvalidSpec: the file is not an image archive, or the image has no name.
@@ -143,8 +143,8 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
 
 @contextlib.contextmanager
 def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterator[Archive]:
-    with cache.workplace(paths.cache()) as folder:
-        target = folder / "image.tar"
+    with cache.workplace(paths.cache()) as directory:
+        target = directory / "image.tar"
         digests = archives.convert_with_digests(source, target, platform(), name, trusted=trusted)
         yield Archive(target, tuple(digests), digests)
 
@@ -155,7 +155,7 @@ def distribute(
     """Import an archive into the container runtime of nodes, and wait until pods there find its images.
 
     Args:
-        nodes: load balancers and computers of an external etcd are skipped.
+        nodes: load balancers and hosts of an external etcd are skipped.
 
     Returns:
         A line on why nodes that can share layers did not; '' if they did.

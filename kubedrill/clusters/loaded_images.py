@@ -196,13 +196,13 @@ def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by:
     script = f"set -eo pipefail; mkdir {pieces}; {export} | split --bytes={_PIECE} - {pieces}/; ls {pieces}"
     try:
         listed = source.run(["bash", "-c", script, "bash", *image], show=False, timeout=600).stdout.split()
-        with cache.workplace(paths.cache()) as folder:
-            archive = folder / "image.tar"
+        with cache.workplace(paths.cache()) as directory:
+            archive = directory / "image.tar"
             with archive.open("wb") as sink:
                 for name in listed:
-                    logs.unpack(source.read_tree(f"{pieces}/{name}"), folder)
-                    sink.write((folder / name).read_bytes())
-                    (folder / name).unlink()
+                    logs.unpack(source.read_tree(f"{pieces}/{name}"), directory)
+                    sink.write((directory / name).read_bytes())
+                    (directory / name).unlink()
             load.import_into_each(load.Archive(archive, tuple(image)), targets, named_by)
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone

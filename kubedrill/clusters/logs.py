@@ -38,7 +38,7 @@ _STATES = (
 
 
 def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
-    """Write the logs of nodes to a folder, with one subfolder for each node.
+    """Write the logs of nodes to a directory, with one subfolder for each node.
 
     Returns:
         One line for each log that could not be read.
@@ -55,13 +55,13 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
         return [line for lines in pool.map(lambda node: _collect(node, folder / node.name), nodes) for line in lines]
 
 
-def _collect(node: Node, folder: Path) -> list[str]:
+def _collect(node: Node, directory: Path) -> list[str]:
     # Logs of pods and command lines of processes may contain secrets.
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     problems = []
     for name, read in (("journal.txt", node.journal), ("console.txt", node.console)):
         try:
-            (folder / name).write_text(read())
+            (directory / name).write_text(read())
         except KubedrillError as error:
             problems.append(f"{node.name}: {name}: {error.what}")
         except OSError as error:
@@ -71,7 +71,7 @@ def _collect(node: Node, folder: Path) -> list[str]:
         try:
             tar = packed[tree] if packed else node.read_tree(tree)
             if tar:
-                unpack(tar, folder)
+                unpack(tar, directory)
         except NotFound:
             # A worker has no manifests, and a load balancer has no pods.
             continue
@@ -80,7 +80,7 @@ def _collect(node: Node, folder: Path) -> list[str]:
     try:
         if node.state() == "running":
             for name, argv in _STATES:
-                (folder / name).write_text(node.run(argv, check=False, show=False, timeout=20).output)
+                (directory / name).write_text(node.run(argv, check=False, show=False, timeout=20).output)
     except KubedrillError as error:
         problems.append(f"{node.name}: {error.what}")
     return problems
@@ -100,7 +100,7 @@ def _pack_trees(node: Node) -> dict[str, bytes]:
 
 
 def unpack(tree: bytes, folder: Path) -> None:
-    """Unpack a tar into a folder, without links and devices. No file can end up outside the folder."""
+    """Unpack a tar into a directory, without links and devices. No file can end up outside the directory."""
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         files.extract(tar, folder)
 

@@ -148,7 +148,7 @@ def before_replacement(cluster: Cluster, joined: Mapping[str, Node]) -> Survey |
 
 
 def after_replacement(
-    engine: Engine, cluster: Cluster, joined: Mapping[str, Node], before: Survey | None, console: Reporter
+    docker: Engine, cluster: Cluster, joined: Mapping[str, Node], before: Survey | None, console: Reporter
 ) -> None:
     """Give new nodes the volumes that kept disks of their predecessors have, and name the data that is lost.
 
@@ -157,14 +157,14 @@ def after_replacement(
         before: the result of `before_replacement`.
     """
     spec, replaced = cluster.spec, _replaced(cluster, joined)
-    kept = salvage.kept_disks(engine, spec.name)
+    kept = salvage.kept_disks(docker, spec.name)
     if not replaced and not kept:
         return
     survey, lost = before or Survey.of(cluster.nodes, cluster.slow), False
     for node in cluster.nodes:
         name = node.name
         data = [item for item in (*survey.volumes_on(name), *survey.host_paths(name)) if _was_on_disk(spec, name, item)]
-        copied = _copy_back(engine, spec.name, node, kept[name], data) if name in kept else []
+        copied = _copy_back(docker, spec.name, node, kept[name], data) if name in kept else []
         for volume in copied:
             console.say(f"copied from the former disk of {name}: {volume}")
         if name in replaced:
@@ -178,12 +178,12 @@ def after_replacement(
         tell(cluster, console)
 
 
-def _copy_back(engine: Engine, cluster: str, node: Node, kept: str, data: Sequence[Data]) -> list[Data]:
+def _copy_back(docker: Engine, cluster: str, node: Node, kept: str, data: Sequence[Data]) -> list[Data]:
     """Copy `local` volumes alone. No pod starts without their directories, so none has new data."""
     able = [item for item in data if item.volume and item.volume.local and volumes.is_below(item.path, "/var")]
     contents = node_files.contents(node, [node.path for node in able])
     missing = [path for path, content in contents.items() if content == node_files.MISSING]
-    copied = salvage.copy_back(engine, cluster, node.name, kept, missing) if missing else []
+    copied = salvage.copy_back(docker, cluster, node.name, kept, missing) if missing else []
     return [node for node in able if node.path in copied]
 
 

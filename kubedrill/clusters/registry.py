@@ -265,7 +265,7 @@ def bring(nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: 
     """Push an image to the cluster's registry, and make all nodes look for the image there.
 
     Args:
-        proxy: URL of the HTTP proxy through which this computer reaches the nodes; '' for none.
+        proxy: URL of the HTTP proxy through which this host reaches the nodes; '' for none.
 
     Raises:
         InvalidSpec: the file is not an image archive.
@@ -289,9 +289,9 @@ def _is_enabled(node: Node, registry: Registry) -> bool:
     return node.run(["sh", "-c", look], check=False, show=False).status == 0
 
 
-def _texts(node: Node, folder: str) -> dict[str, str]:
-    """Return the files in a folder of a node, running or not; none if the folder is missing."""
+def _texts(node: Node, directory: str) -> dict[str, str]:
+    """Return the files in a directory of a node, running or not; none if the directory is missing."""
     try:
-        return logs.texts_of(node.read_tree(folder))
+        return logs.texts_of(node.read_tree(directory))
     except NotFound:
         return {}

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from kubedrill.providers.base import Node
 
-# Folder in a node. Each program is named after its build there, so another build gets another path.
+# Directory in a node. Each program is named after its build there, so another build gets another path.
 PROGRAMS = "/usr/local/lib/kubedrill"
 
 
@@ -14,7 +14,7 @@ def place(node: Node, program: Path) -> str:
     """Copy a program into a node, unless the node has it, and return the program's path there.
 
     Args:
-        program: a file on this machine, in a folder that is named after its content.
+        program: a file on this machine, in a directory that is named after its content.
     """
     path = f"{PROGRAMS}/{program.parent.name}"
     if node.run(["test", "-x", path], check=False, show=False).status != 0:

@@ -25,7 +25,7 @@ def named(image: str, kubernetes: str, engine: Engine) -> str | None:
     """Return the spare image that a user means; None if there is none, or if a file or an image has that name.
 
     Args:
-        engine: images in Docker's engine take precedence.
+        engine: images in Docker daemon take precedence.
     """
     spare = next((item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None)
     if spare is None or Path(image).exists() or engine.has_image(image):
@@ -43,9 +43,9 @@ def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[P
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
     program = loaded.program(component, say) / spare
     image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": program}, [f"/{spare}"])
-    with cache.workplace(paths.cache()) as folder:
-        oci.archive(image, processor.of_nodes(), folder / "image.tar")
-        yield folder / "image.tar"
+    with cache.workplace(paths.cache()) as directory:
+        oci.archive(image, processor.of_nodes(), directory / "image.tar")
+        yield directory / "image.tar"
 
 
 def full_name(spare: str, kubernetes: str) -> str:
@@ -53,8 +53,8 @@ def full_name(spare: str, kubernetes: str) -> str:
     if spare == METRICS_SERVER:
         return store.metrics_server()
     argv, env = go_toolchain.go_command()
-    folder = kubernetes_modules.ensure(kubernetes)
-    told = shell.run([*argv, "mod", "download", "-json", store.KUBERNETES], cwd=folder, env=env).stdout
+    directory = kubernetes_modules.ensure(kubernetes)
+    told = shell.run([*argv, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env).stdout
     version = (Path(json.loads(told)["Dir"]) / "test/images/agnhost/VERSION").read_text().strip()
     return f"registry.k8s.io/e2e-test-images/agnhost:{version}"
 

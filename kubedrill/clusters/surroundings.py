@@ -1,4 +1,4 @@
-"""What a new cluster finds on this computer: the engine's settings, routes and name servers. For `up` and `doctor`."""
+"""What a new cluster finds on this host: Docker's settings, routes and name servers. For `up` and `doctor`."""
 
 from __future__ import annotations
 
@@ -27,31 +27,31 @@ _ALLOW = "allow that in Docker's policy, or use another Docker daemon: export DO
 
 
 def require_usable_engine(engine: Engine, spec: ClusterSpec) -> None:
-    """Raise if the nodes are containers, and the engine cannot run them, or runs them out of reach."""
+    """Raise if the nodes are containers, and Docker cannot run them, or runs them out of reach."""
     if spec.kind.shares_kernel:
         engine_check.require_usable(engine.info(), (), engine_host.place(engine))
 
 
 def require_willing_engine(engine: Engine, missing: frozenset[str]) -> None:
-    """Raise if the engine refuses to start containers with the rights of a node. This takes a second."""
+    """Raise if Docker refuses to start containers with the rights of a node. This takes a second."""
     if why := trial.refusal(engine, missing):
         raise MissingPrerequisite("Docker refuses privileged containers", evidence=[why], todo=[_ALLOW])
 
 
 def require_image(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
-    """Make an image from which to look at the engine's computer, if that is another one and there is none yet."""
+    """Make an image from which to look at Docker's host, if that is another one and there is none yet."""
     if spec.kind.shares_kernel and engine_host.is_away(engine) and not engine_host.has_image(engine):
         console.say(f"{engine_host.place(engine).why}: nodes are reached through a proxy in their network")
         # The build needs the same image next.
         build.ensure_base(engine, console.say)
 
 
-def require_proxy(engine: Engine, spec: ClusterSpec, listed: parts.Parts) -> None:
+def require_proxy(docker: Engine, spec: ClusterSpec, listed: parts.Parts) -> None:
     """Raise if this machine reaches nodes only through a proxy, and the node image lacks it."""
-    if listed and not parts.find(listed, parts.PROXY) and spec.kind.shares_kernel and engine_host.is_away(engine):
+    if listed and not parts.find(listed, parts.PROXY) and spec.kind.shares_kernel and engine_host.is_away(docker):
         raise MissingPrerequisite(
             "nodes are only reachable through a proxy here, and it could not be compiled; nothing was created",
-            evidence=[engine_host.place(engine).why],
+            evidence=[engine_host.place(docker).why],
             todo=[
                 "let this machine reach Go's module proxy, and install Go or let it reach conda-forge",
                 "or take the build of another machine: invoke build --load FILE",
@@ -59,11 +59,11 @@ def require_proxy(engine: Engine, spec: ClusterSpec, listed: parts.Parts) -> Non
         )
 
 
-def tell_open_ports(provider: Provider, engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
+def tell_open_ports(provider: Provider, docker: Engine, spec: ClusterSpec, console: Reporter) -> None:
     """Say at which addresses an existing cluster's ports are published, and who else reaches them."""
     metadata = record.stored(provider, spec.name)
     if spec.kind.shares_kernel:
-        for line in ports.told(engine_host.place(engine), metadata, spec):
+        for line in ports.told(engine_host.place(docker), metadata, spec):
             console.say(line)
     elif record.PROXY in metadata and way.is_open_to_all(metadata[record.PROXY]):
         console.say(
@@ -74,12 +74,12 @@ def tell_open_ports(provider: Provider, engine: Engine, spec: ClusterSpec, conso
 
 
 def computer(engine: Engine, spec: ClusterSpec) -> Computer:
-    """Return the computer on which the nodes of a cluster run, or this one for nodes that are no containers."""
+    """Return the host on which the nodes of a cluster run, or this one for nodes that are no containers."""
     return engine_host.of(engine) if spec.kind.shares_kernel else Computer()
 
 
 def require_room(engine: Engine, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None) -> None:
-    """Raise if the computer of the nodes has no room for a cluster. Arguments as for capacity.preflight."""
+    """Raise if the host of the nodes has no room for a cluster. Arguments as for capacity.preflight."""
     host = computer(engine, spec)
     capacity.preflight(
         spec,
@@ -92,12 +92,12 @@ def require_room(engine: Engine, spec: ClusterSpec, *, built: bool, beside: Clus
     )
 
 
-def require_limits(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
+def require_limits(docker: Engine, spec: ClusterSpec, console: Reporter) -> None:
     """Raise if Docker cannot enforce the sizes of nodes. Say which of them are larger than its host."""
     for key, settings in spec.nodes.items():
         if not spec.kind.shares_kernel or not (settings.memory or settings.cpus):
             continue
-        wanted, info = Limits(settings.memory, settings.cpus), engine.info()
+        wanted, info = Limits(settings.memory, settings.cpus), docker.info()
         if ignored := wanted.unenforced(info):
             raise MissingPrerequisite(
                 f"Docker cannot limit {' and '.join(ignored)} on its host; nothing was created",
@@ -115,10 +115,10 @@ def with_free_subnets(spec: ClusterSpec, console: Reporter, host: Computer | Non
     """Return the spec of a new cluster, with other subnets for pods and Services if its host uses the usual ones.
 
     Args:
-        host: the computer on which the nodes will run. None: this one.
+        host: the host on which the nodes will run. None: this one.
 
     Raises:
-        InvalidSpec: the user chose a subnet that has a name server of this computer.
+        InvalidSpec: the user chose a subnet that has a name server of this host.
     """
     changes = _changes(spec, host or Computer())
     settled = subnets.settled(spec, changes)
@@ -157,7 +157,7 @@ def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Networ
 
 
 def findings(provider: Provider, engine: Engine, spec: ClusterSpec, missing: frozenset[str]) -> list[Finding]:
-    """Return the rows of `invoke doctor` on what the engine does for a cluster, and on the cluster's addresses."""
+    """Return the rows of `invoke doctor` on what Docker does for a cluster, and on the cluster's addresses."""
     try:
         place = engine_host.place(engine)
         refused = trial.refusal(engine, missing)
@@ -170,7 +170,7 @@ def findings(provider: Provider, engine: Engine, spec: ClusterSpec, missing: fro
         _api_row(place),
     ]
     if place.why and not engine_host.has_image(engine):
-        return rows  # `invoke up` makes the image from which to look at that computer
+        return rows  # `invoke up` makes the image from which to look at that host
     return [*rows, _addresses_row(provider, engine, spec)]
 
 
@@ -182,11 +182,11 @@ def _api_row(place: engine_check.Place) -> Finding:
     return Finding("API", "can be reached on 127.0.0.1", "ok")
 
 
-def _addresses_row(provider: Provider, engine: Engine, spec: ClusterSpec) -> Finding:
-    changes = _changes(spec, computer(engine, spec))
+def _addresses_row(provider: Provider, docker: Engine, spec: ClusterSpec) -> Finding:
+    changes = _changes(spec, computer(docker, spec))
     try:
         settled = subnets.settled(spec, changes)
-        nodes = node_subnet(provider, engine, settled)
+        nodes = node_subnet(provider, docker, settled)
     except KubedrillError as error:
         return Finding("addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo))
     found = f"nodes {nodes}, pods {settled.pod_subnet}, Services {settled.service_subnet}"

@@ -409,11 +409,11 @@ def _clean_up(provider: Provider, name: str, console: Reporter, error: BaseExcep
         console.say("interrupted")
     else:
         try:
-            folder = log_folder(name)
+            directory = log_folder(name)
             nodes = provider.nodes(name)
-            logs.collect(nodes, folder)
+            logs.collect(nodes, directory)
             if nodes:
-                console.say(f"the logs of all nodes are in {folder}")
+                console.say(f"the logs of all nodes are in {directory}")
         except (KubedrillError, OSError) as problem:
             console.say(f"could not save the logs: {problem}")
     try:

@@ -248,10 +248,10 @@ class _Steps:
     def run(self, bundle: Bundle, done: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""
         mark = DONE.format(version=bundle.version)
-        with cache.workplace(paths.cache()) as folder:
+        with cache.workplace(paths.cache()) as directory:
             for node in (*self._planes, *self._workers):
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
-                    carry_images(node, bundle, folder)
+                    carry_images(node, bundle, directory)
                     bundle.install(node, "kubeadm")
         own_dns = kubeadm_config.own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
         if self._to_drain():

@@ -1,6 +1,6 @@
 """Upgrade the kubelets of an external etcd, one member after another, so that etcd keeps its quorum.
 
-kubeadm does not know these computers, and no API server gives orders to their kubelets. A kubelet of another version
+kubeadm does not know these hosts, and no API server gives orders to their kubelets. A kubelet of another version
 may restart its static pods (see upgrade.py), and with them the member of etcd, which is away for a moment. etcd itself
 keeps its version.
 """
@@ -21,9 +21,9 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
-# Marker file on a computer of etcd: its kubelet has that version, and its member has served since.
+# Marker file on a host of etcd: its kubelet has that version, and its member has served since.
 DONE = "/var/lib/kubedrill/kubelet-of-{version}"
-# Prints the container of this computer's member, and the health of all members.
+# Prints the container of this host's member, and the health of all members.
 LOOK = f"crictl ps --quiet --name etcd; {ETCDCTL} endpoint health --cluster --command-timeout=3s"
 # Seconds. Limits, not expectations.
 _SERVES = 180
@@ -35,7 +35,7 @@ _LOOKS = 10
 
 @dataclass(frozen=True)
 class EtcdComputers:
-    """The computers of an external etcd.
+    """The hosts of an external etcd.
 
     Args:
         nodes: empty if etcd runs on the control planes.
@@ -62,10 +62,10 @@ class EtcdComputers:
             ) from error
 
     def upgrade(self, version: str, install: Callable[[Node], None]) -> None:
-        """Upgrade the computers one after another. Skip those that have the version already.
+        """Upgrade the hosts one after another. Skip those that have the version already.
 
         Raises:
-            TimedOut: a member does not serve after its upgrade. The computers after it were not changed.
+            TimedOut: a member does not serve after its upgrade. The hosts after it were not changed.
         """
         mark = DONE.format(version=version)
         for node in self.nodes:
@@ -116,7 +116,7 @@ class EtcdComputers:
 
 
 def looked(said: Result) -> tuple[frozenset[str], int]:
-    """Read the output of LOOK: the containers of etcd on that computer, and how many members of the cluster serve."""
+    """Read the output of LOOK: the containers of etcd on that host, and how many members of the cluster serve."""
     containers = frozenset(line for line in said.stdout.splitlines() if re.fullmatch(r"[0-9a-f]+", line))
     return containers, said.output.count(" is healthy")
 

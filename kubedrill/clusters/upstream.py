@@ -49,12 +49,12 @@ def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path
     image, path = image_of(component)
     node, copy = _first(cluster), f"/var/lib/kubedrill/{component}.new"
 
-    def take(folder: Path) -> None:
+    def take(directory: Path) -> None:
         _pull(node, image)
         node.run(["sh", "-c", _COPY, "sh", image, path, copy], show=False)
-        logs.unpack(node.read_tree(copy), folder)
+        logs.unpack(node.read_tree(copy), directory)
         node.run(["rm", copy], show=False)
-        (folder / Path(copy).name).rename(folder / component)
+        (directory / Path(copy).name).rename(directory / component)
 
     target = paths.cache() / "packages" / f"official-{component}-{digest.content_address(image, *processor.mark())}"
     try:

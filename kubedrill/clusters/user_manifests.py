@@ -19,7 +19,7 @@ from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter, several
 
 # Removed after each use, since manifests may hold Secrets.
-_FOLDER = "/var/lib/kubedrill/apply"
+_DIRECTORY = "/var/lib/kubedrill/apply"
 _ADMIN_CONF = "/etc/kubernetes/admin.conf"
 # Refusals that end once other objects exist: a namespace, a service account, a CRD, the pods of a webhook.
 _TOO_EARLY = re.compile(r"not found|no matches for kind|could not find the requested resource|no PriorityClass|webhook")
@@ -35,7 +35,7 @@ class UserManifests:
 
     def __init__(self, manifests: Sequence[ManifestFile], console: Reporter) -> None:
         self._console, self._done, self._said = console, not manifests, ""
-        self._files = {f"{_FOLDER}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)}
+        self._files = {f"{_DIRECTORY}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)}
         self._flags: list[str] = []
         self._applied = ""
 
@@ -94,13 +94,13 @@ class UserManifests:
             if not is_over:
                 until(attempt, lambda over: over, within=within, every=0.5, what="kubectl")
         finally:
-            node.run(["rm", "-rf", _FOLDER], check=False, show=False)
+            node.run(["rm", "-rf", _DIRECTORY], check=False, show=False)
         if self._done:
             self._console.say(f"applied {several(len(self._files), 'manifest')}")
 
     def _attempt(self, node: Node, kubeconfig: str) -> CheckResult:
         """Run kubectl once. Return true if it has worked, or if another attempt would not."""
-        command = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags, "--filename", _FOLDER]
+        command = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags, "--filename", _DIRECTORY]
         result = node.run(command, check=False, timeout=300)
         self._done, self._said = result.status == 0, result.stderr
         self._applied = result.stdout

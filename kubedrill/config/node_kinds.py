@@ -15,10 +15,10 @@ class Kind:
 
     Args:
         plural: what these nodes are.
-        publishes_ports: on 127.0.0.1 of this computer, which reaches other nodes at their own addresses.
-        shares_kernel: with this computer, and so its clock, processor counters and inotify limits.
+        publishes_ports: on 127.0.0.1 of this host, which reaches other nodes at their own addresses.
+        shares_kernel: with this host, and so its clock, processor counters and inotify limits.
         virtual: has memory, a disk and processors of its own, and boots slowly.
-        elsewhere: on other computers, which may take a node away with its disk.
+        elsewhere: on other hosts, which may take a node away with its disk.
         external_etcd: can run etcd apart from control planes.
         upgrades: to another Kubernetes version.
         sizes: takes `cpus` and `memory`.

@@ -152,7 +152,7 @@ class PortMapping(Frozen):
 
 
 class Mount(Frozen):
-    """Folder of the host that is mounted into a node."""
+    """Directory of the host that is mounted into a node."""
 
     host_path: str = Field(alias="hostPath")
     node_path: str = Field(alias="nodePath")

@@ -44,7 +44,7 @@ from kubedrill.config.value_types import Argument, Arguments, Gates, Number, Tru
 from kubedrill.config.value_types import valid_name as valid_name
 from kubedrill.errors import InvalidSpec
 
-# The addresses of nodes come from one /24 (kube/network.py). A single computer runs out of cores long before.
+# The addresses of nodes come from one /24 (kube/network.py). A single machine runs out of cores long before.
 MAX_WORKERS = 99
 # Each node needs a /24 for its pods. A subnet of the private 10.0.0.0/8 has room for this many hollow nodes and the
 # real ones.
@@ -270,11 +270,11 @@ class ClusterSpec(Frozen):
         return _node_keys(self.control_planes, self.workers)
 
     def etcd_keys(self) -> tuple[str, ...]:
-        """Return the names of computers with external etcd: etcd-1, etcd-2, etcd-3. Empty if etcd is stacked."""
+        """Return the names of machines with external etcd: etcd-1, etcd-2, etcd-3. Empty if etcd is stacked."""
         return tuple(f"etcd-{number + 1}" for number in range(ETCD_MEMBERS if self.etcd == "external" else 0))
 
     def computers(self) -> int:
-        """Return the number of nodes, computers of etcd, and the load balancer of several control planes."""
+        """Return the number of nodes, machines of etcd, and the load balancer of several control planes."""
         return len(self.node_keys()) + len(self.etcd_keys()) + (self.control_planes > 1)
 
     def settings(self, key: str) -> NodeSettings:
@@ -371,7 +371,7 @@ class ClusterSpec(Frozen):
         return len(zones - {None}) > 1
 
     def open_subnets(self) -> dict[str, str]:
-        """Return the subnets that the user has not chosen, by key. `up` replaces them if this computer uses them."""
+        """Return the subnets that the user has not chosen, by key. `up` replaces them if this host uses them."""
         subnets = {"podSubnet": self.pod_subnet, "serviceSubnet": self.service_subnet}
         given = {key_of(field) for field in self.model_fields_set}
         return {key: subnet for key, subnet in subnets.items() if key not in given or subnet == MANY_PODS}

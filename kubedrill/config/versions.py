@@ -21,7 +21,7 @@ from kubedrill.system.paths import repository
 # Hosts of the official programs and images: Kubernetes first, then containerd, cri-tools, the CNI plugins and etcd, and
 # flannel's image.
 OFFICIAL = ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
-# Prefix of folders in images/components with a Kubernetes version.
+# Prefix of directories in images/components with a Kubernetes version.
 PREFIX = "kubernetes-"
 # The oldest Kubernetes version that kubedrill can run.
 OLDEST_MINOR = "1.32"
@@ -46,7 +46,7 @@ _WRITTEN = re.compile(rf"({ABOUT}?)v?(1\.\d+)(?:\.x|(\.\d+))?", flags=re.IGNOREC
 
 
 def components_dir() -> Path:
-    """Return the folder with a go.mod for each component."""
+    """Return the directory with a go.mod for each component."""
     return repository() / "images" / "components"
 
 

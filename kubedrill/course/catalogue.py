@@ -1,4 +1,4 @@
-"""Read the labs: one file for each, in the folder `labs`."""
+"""Read the labs: one file for each, in the directory `labs`."""
 
 from __future__ import annotations
 

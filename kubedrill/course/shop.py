@@ -22,7 +22,7 @@ from kubedrill.system.wait import until
 
 NAMESPACE, WEB, CUSTOMER = "shop", "web", "customer"
 _INTERVAL = 0.2
-_LANE = Lane("web", "the shop", _INTERVAL, "service", "new")
+_PROBE = Lane("web", "the shop", _INTERVAL, "service", "new")
 # Seconds in which a request may still be open, whose line is not in the log yet.
 _OPEN = 1.0
 # Fewer late responses within some seconds, without a refused request, say more about the host than about a repair.
@@ -83,7 +83,7 @@ def customer(node: str, address: str) -> Script:
     It is no pod, so it needs neither the API nor a kubelet, and no learner takes it for the cause.
     """
     host = f"[{address}]" if ":" in address else address
-    arguments = shlex.join(in_pod.arguments([in_pod.PodLane(_LANE, f"http://{host}/")], _OPEN))
+    arguments = shlex.join(in_pod.arguments([in_pod.PodLane(_PROBE, f"http://{host}/")], _OPEN))
     end = f"! systemctl is-active --quiet {_UNIT} || systemctl stop {_UNIT}; rm -f {_LOG}"
     start = (
         f"systemd-run --quiet --collect --unit={_UNIT} --description='Measures downtime for kubedrill course' "
@@ -134,4 +134,4 @@ def _samples(cluster: Computers, node: str, since: float) -> Sequence[Sample]:
         f"else cat {in_pod.LOGS}/{NAMESPACE}_{CUSTOMER}-*/*/*.log; fi"
     )
     lines = cluster.node(node).run(["sh", "-c", script], show=False, timeout=60).stdout.splitlines(keepends=True)
-    return in_pod.parse(lines, since).lanes.get(_LANE.name, ())
+    return in_pod.parse(lines, since).lanes.get(_PROBE.name, ())

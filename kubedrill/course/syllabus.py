@@ -48,7 +48,7 @@ class Command:
     """Command of a lesson.
 
     Args:
-        run: the command line, as typed in the root folder of this repository.
+        run: the command line, as typed in the root directory of this repository.
         expect: a regular expression that the output contains; the course's test checks this in a real run.
         ends: whether the command ends by itself. If not, Ctrl-C ends it.
     """

@@ -113,9 +113,9 @@ def _packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Offer the next Kubernetes version to apt, and load its images. Only the lab's checkpoint takes them away."""
     place, wanted = clusters.lab(console), versions.next_minor(versions.minor_of(cluster.spec.version()))
     _, bundle = build.upgrade_bundle(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
-    with cache.workplace(paths.cache()) as folder:
+    with cache.workplace(paths.cache()) as directory:
         for node in of_role(cluster.nodes, *KUBERNETES):
-            upgrade.carry_images(node, bundle, folder)
+            upgrade.carry_images(node, bundle, directory)
             for name in ("kubeadm", "kubelet", "kubectl"):
                 node.send(bundle.programs[name], f"/srv/packages/{name}/usr/bin/{name}")
             node.run(["sh", "-c", _PACKAGES, "sh", bundle.version.removeprefix("v")], timeout=300)

@@ -75,7 +75,7 @@ class Feed:
             self._watches.stop()
         for thread in self._threads:
             thread.join(_ANSWER + 1)
-        # A thread may hang because the engine does not answer, and still need the pool later. It is a daemon thread, so
+        # A thread may hang because Docker does not answer, and still need the pool later. It is a daemon thread, so
         # it ends with this process.
         if not self._threads[0].is_alive():
             self._asking.shutdown()
@@ -107,7 +107,7 @@ class Feed:
         began = time.time()
         try:
             found = cluster.attach(self._provider, self._name)
-            computers = tuple(
+            nodes = tuple(
                 Computer(node.name, node.role, node.address, _state(node), found.spec.zone_of(node.name))
                 for node in found.nodes
             )
@@ -122,11 +122,11 @@ class Feed:
             self._disconnect()  # the API endpoint has moved: a load balancer was added or removed
         self._cluster = found
         self._about()
-        self._next(lambda state: state.with_computers(computers, began), "nodes")
+        self._next(lambda state: state.with_computers(nodes, began), "nodes")
         if self._access is None:
             self._connect(found)
         if self._access is not None:
-            self._ask(found, self._access, computers)
+            self._ask(found, self._access, nodes)
 
     def _connect(self, found: Cluster) -> None:
         try:
@@ -156,7 +156,7 @@ class Feed:
             about["kubernetes"] = self._cluster.spec.version()
         self._hub.publish("cluster", about)
 
-    def _ask(self, found: Cluster, way: Access, computers: tuple[Computer, ...]) -> None:
+    def _ask(self, found: Cluster, way: Access, nodes: tuple[Computer, ...]) -> None:
         planes = [node for node in found.nodes if node.role == "control-plane"]
         urls = ["", *(f"https://{node.address}:6443" for node in planes)]
         said = list(self._asking.map(lambda url: _ready(way, url), urls))
@@ -164,7 +164,7 @@ class Feed:
         self._next(lambda state: state.asked(said[0], servers, time.time()), "nodes")
         # A connection to a dead node stays silent, and looks like one without changes. So the watches reconnect
         # whenever the state of a node or API server has changed.
-        seen = (computers, [answers for answers, _ in said])
+        seen = (nodes, [answers for answers, _ in said])
         if self._seen not in (None, seen) and self._watches is not None:
             self._watches.reconnect()
         self._seen = seen

@@ -20,7 +20,7 @@ class Follower:
 
     def __init__(self, cluster: str, runs: Path, journal: Journal) -> None:
         self._cluster, self._runs, self._journal = cluster, runs, journal
-        self._folder: Path | None = None
+        self._directory: Path | None = None
         self._live: Live | None = None
         self._tails: dict[str, tuple[LaneTail, int]] = {}
 
@@ -32,14 +32,14 @@ class Follower:
         """
         going_on = self._going_on()
         if going_on is not None:
-            folder, self._live = going_on
-            if folder != self._folder:
-                self._folder, self._tails = folder, {}
+            directory, self._live = going_on
+            if directory != self._directory:
+                self._directory, self._tails = directory, {}
         broken, left = self._broken()
-        if self._live is None or self._folder is None:
+        if self._live is None or self._directory is None:
             return {"run": None, "broken": broken, "left": left}
-        status, reason = ("running", "") if going_on else _ending(self._folder)
-        return {"run": self._shown(self._live, self._folder, status, reason, now), "broken": broken, "left": left}
+        status, reason = ("running", "") if going_on else _ending(self._directory)
+        return {"run": self._shown(self._live, self._directory, status, reason, now), "broken": broken, "left": left}
 
     def _going_on(self) -> tuple[Path, Live] | None:
         found = []
@@ -59,22 +59,24 @@ class Follower:
         ]
         return alive, [entry.fault for entry in entries if not entry.owner.is_alive()]
 
-    def _shown(self, told: Live, folder: Path, status: str, reason: str, now: float) -> dict[str, Any]:
-        for lane in told.lanes:
-            tail, at = self._tails.get(lane.name, (LaneTail(), 0))
-            with contextlib.suppress(OSError), (folder / "samples" / f"{lane.name}.jsonl").open("rb") as file:
+    def _shown(self, told: Live, directory: Path, status: str, reason: str, now: float) -> dict[str, Any]:
+        for probe in told.lanes:
+            tail, at = self._tails.get(probe.name, (LaneTail(), 0))
+            with contextlib.suppress(OSError), (directory / "samples" / f"{probe.name}.jsonl").open("rb") as file:
                 file.seek(at)
                 data = file.read()
                 tail.take(data)
                 at += len(data)
-            self._tails[lane.name] = (tail, at)
+            self._tails[probe.name] = (tail, at)
         newest = max((tail.newest for tail, _ in self._tails.values()), default=0.0)
         # Samples are written once a second. The strip ends at the newest one, so that it has no empty end.
         edge = newest if status != "running" or now - told.started - newest < 3 else now - told.started
-        lanes = []
-        for lane in told.lanes:
-            if lane.name in self._tails:
-                lanes.append({"name": lane.name, "title": lane.title, **asdict(self._tails[lane.name][0].now(edge))})
+        probes = []
+        for probe in told.lanes:
+            if probe.name in self._tails:
+                probes.append(
+                    {"name": probe.name, "title": probe.title, **asdict(self._tails[probe.name][0].now(edge))}
+                )
         return {
             "drill": told.drill,
             "title": told.title,
@@ -86,7 +88,7 @@ class Follower:
             "phases": [stored_words.current(phase) for phase in history.PHASES],
             "waiting": told.waiting,
             "step": STEP,
-            "lanes": lanes,
+            "lanes": probes,
             "steps": [asdict(step) for step in reversed(told.steps)],
         }
 
@@ -96,12 +98,12 @@ def _switched_off(entry: Entry) -> list[str]:
     return [action.node for action in entry.undo if isinstance(action, Power)]
 
 
-def _ending(folder: Path) -> tuple[str, str]:
+def _ending(directory: Path) -> tuple[str, str]:
     """Return how a run has ended (passed, failed, inconclusive, killed or broken off), and why."""
-    if (folder / live.FILE).exists():
+    if (directory / live.FILE).exists():
         return "killed", "its process ended before the drill did"
     try:
-        run = history.load(folder)
+        run = history.load(directory)
     except (OSError, ValueError, TypeError):
         return "broken off", "the run wrote no report"
     return run.verdict, sentences.verdict(run)

@@ -14,7 +14,7 @@ SHOWN = 60.0
 STEP = 0.5
 # Samples older than this many seconds are forgotten, except those of a gap that is still open.
 _KEPT = 2 * SHOWN
-# Samplers write every second. After this many seconds without a sample, a lane is no longer sampled.
+# Samplers write every second. After this many seconds without a sample, a probe is no longer sampled.
 _QUIET = 4.0
 _LETTER = {"ok": "o", "unknown": "u", "failed": "f"}
 _WORST = "ouf"
@@ -22,7 +22,7 @@ _WORST = "ouf"
 
 @dataclass(frozen=True)
 class LaneNow:
-    """The state of a lane at one moment.
+    """The state of a probe at one moment.
 
     Args:
         strip: a letter for each half second of the last minute, the newest last: o (ok), f (failed), u (unknown) or a
@@ -44,7 +44,7 @@ class LaneNow:
 
 
 class LaneTail:
-    """The newest samples of a lane, read from a file that is still growing."""
+    """The newest samples of a probe, read from a file that is still growing."""
 
     def __init__(self) -> None:
         self._left = b""
@@ -69,7 +69,7 @@ class LaneTail:
                 self._detail = sample.detail
 
     def now(self, edge: float) -> LaneNow:
-        """Return the lane at a moment of the run (seconds since its start), and forget samples that are too old."""
+        """Return the probe at a moment of the run (seconds since its start), and forget samples that are too old."""
         sampled = bool(self._samples) and self.newest > edge - _QUIET
         windows = availability.downtime(self._samples, edge) if self._samples else ()
         answered = max((sample.start for sample in self._samples if sample.outcome == "ok"), default=-1.0)

@@ -108,10 +108,10 @@ class State:
     def with_computers(self, computers: tuple[Computer, ...], read: float = math.inf) -> State:
         """Replace the nodes that the provider sees. No API server responds on a node that is off."""
         servers = dict(self.servers)
-        for computer in computers:
-            server = servers.get(computer.name)
-            if server and server.answers and computer.state != "running":
-                servers[computer.name] = Answering(False, read, f"its node is {computer.state}")
+        for node in computers:
+            server = servers.get(node.name)
+            if server and server.answers and node.state != "running":
+                servers[node.name] = Answering(False, read, f"its node is {node.state}")
         return replace(self, computers=computers, computers_read=read, servers=servers)
 
     def with_etcd(self, members: tuple[Member, ...], why: str, read: float = math.inf) -> State:
@@ -164,7 +164,7 @@ def _last_failure(state: State, node: str) -> float:
 
 def _members(state: State) -> list[Member]:
     """Return the members of etcd. The loss of one member can change the role of every other."""
-    off = {computer.name for computer in state.computers if computer.state != "running"}
+    off = {node.name for node in state.computers if node.state != "running"}
     is_outdated = False
     for member in state.members:
         died_since = member.node in off and member.role != "no response"

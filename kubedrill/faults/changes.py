@@ -26,7 +26,7 @@ from kubedrill.kube.static_manifest import SettingsClash
 from kubedrill.kube.static_pods import STATIC_PODS, stop
 
 _PATH = re.compile(r"(/[A-Za-z0-9][A-Za-z0-9._-]*)+")
-# The usual folder for copies of a system's files. Its name tells nobody what a fault changed.
+# The usual directory for copies of a system's files. Its name tells nobody what a fault changed.
 _COPIES = "/var/backups"
 
 
@@ -62,8 +62,8 @@ class ChangeFile(OnNode):
         node = node_name(cluster, self.node)
         saved, missing = f"{_COPIES}/{mark}", f"{_COPIES}/{mark}.none"
         # Hidden, so that the kubelet does not take the new file for another manifest.
-        folder, _, file = self.path.rpartition("/")
-        new = f"{folder}/.{file}.{mark}"
+        directory, _, file = self.path.rpartition("/")
+        new = f"{directory}/.{file}.{mark}"
         save = f"if test -e {self.path}; then cp -p {self.path} {saved}.new && mv {saved}.new {saved}; "
         save += f"else touch {missing}; fi"
         written = "" if self.gone else f"{saved}.written"

@@ -120,10 +120,10 @@ class Journal:
             unfinished.rename(self.folder / f"{entry.id}{_SUFFIX}")
         finally:
             unfinished.unlink(missing_ok=True)
-        # A folder stores the names of its files, and its parent folder stores the folder's name. Both must reach the
-        # disk.
-        for folder in (self.folder, self.folder.parent):
-            _sync(folder)
+        # A directory stores the names of its files, and its parent directory stores the directory's name. Both must
+        # reach the disk.
+        for directory in (self.folder, self.folder.parent):
+            _sync(directory)
 
     def has(self, entry: Entry) -> bool:
         """Return whether an entry was written and not removed yet."""
@@ -191,8 +191,8 @@ def _number(path: Path) -> int:
     return int(number) if number.isdecimal() else 0
 
 
-def _sync(folder: Path) -> None:
-    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+def _sync(directory: Path) -> None:
+    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)
     finally:

@@ -18,7 +18,7 @@ Doing = Literal["kill", "stop", "start", "pause", "resume"]
 # Runs a command on the first running control plane on which the command works. Node names are DNS labels, so no node
 # has this name.
 ANY_CONTROL_PLANE = "@control-plane"
-# The same for nodes with a member of etcd: computers for etcd alone if the cluster has them, else control planes.
+# The same for nodes with a member of etcd: nodes for etcd alone if the cluster has them, else control planes.
 ANY_MEMBER = "@etcd"
 # Runs a command on every running control plane.
 CONTROL_PLANES = "@control-planes"

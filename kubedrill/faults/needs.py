@@ -36,7 +36,7 @@ TRIALS = {
     "memory_size": "grep -q memory.available /var/lib/kubelet/kubeadm-flags.env && "
     "{ [ -e /run/kubedrill-meminfo ] || ! systemd-detect-virt --quiet --container; } || "
     "{ echo the node has no size: set its memory in the configuration; false; }",
-    # A container shares clock, disk and kernel with this computer, and a fault must not break those.
+    # A container shares clock, disk and kernel with this host, and a fault must not break those.
     OWN_MACHINE: "! systemd-detect-virt --container || { echo is a container, and this fault needs a VM; false; }",
 }
 # The needs that depend on the kernel, each with its features in host/kernel.py. The other needs

@@ -30,7 +30,7 @@ class Partition(OnNode):
     With host-gw, packets from pods of the others still reach the pods of this node, but the answers do not leave. So
     with host-gw, `both` cuts every connection, but not every packet.
 
-    The path from this computer to the node (the published API) is not cut.
+    The path from this host to the node (the published API) is not cut.
 
     Args:
         others: from which nodes; the load balancer may be one.
@@ -120,7 +120,7 @@ class DropForward(OnNodes):
     """Nodes that do not forward packets: their pods lose contact, but the nodes stay Ready.
 
     The nodes stay Ready because their own traffic is not forwarded. Every course on Kubernetes by hand has this trap:
-    Docker on the same computer sets the policy of FORWARD to DROP, and no earlier rule accepts the packets of pods.
+    Docker on the same host sets the policy of FORWARD to DROP, and no earlier rule accepts the packets of pods.
 
     With today's flannel, the policy alone (iptables -P FORWARD DROP) has no effect: flannel's chain FLANNEL-FWD accepts
     packets of the pod network, and flannel writes a deleted rule again within a second (seen with 0.28). So the fault

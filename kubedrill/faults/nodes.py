@@ -1,4 +1,4 @@
-"""Faults of whole nodes: kill, stop, pause, power off several nodes, stop the container engine."""
+"""Faults of whole nodes: kill, stop, pause, power off several nodes, stop Docker."""
 
 from __future__ import annotations
 
@@ -105,13 +105,13 @@ class PowerOff(HasWays):
 
 @dataclass(frozen=True)
 class EngineOff(OnNodes):
-    """A stopped container engine, which ends all nodes that it runs.
+    """A stopped Docker daemon, which ends all nodes that it runs.
 
-    The drill stops the engine and starts it again, because no node can do that. The journal says only that the nodes
-    must run. When the engine starts, it also starts the nodes that ran before. So the undo starts only the nodes that
+    The drill stops Docker and starts it again, because no node can do that. The journal says only that the nodes
+    must run. When Docker starts, it also starts the nodes that ran before. So the undo starts only the nodes that
     did not come back.
 
-    While the engine is off, no undo works: run `invoke setup` first, then `invoke heal`.
+    While Docker is off, no undo works: run `invoke setup` first, then `invoke heal`.
     """
 
     name = "Docker off"

@@ -81,7 +81,7 @@ def _switch(cluster: Computers, action: Power) -> None:
     state = node.state()
     if state == _DONE[action.do]:
         return
-    if action.do == "resume" and state == "stopped":  # by `invoke stop`, or when this computer was switched off
+    if action.do == "resume" and state == "stopped":  # by `invoke stop`, or when this host was switched off
         node.start()
         return
     do = {"kill": node.kill, "stop": node.stop, "start": node.start, "pause": node.pause, "resume": node.resume}

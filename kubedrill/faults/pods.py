@@ -10,7 +10,7 @@ from kubedrill.kube import static_manifest
 from kubedrill.kube.static_manifest import MANIFESTS as MANIFESTS
 
 REMOVED = "/etc/kubernetes/kubedrill-removed"
-# kubeadm creates the folder of manifests only on control planes. This file marks a folder that a fault created.
+# kubeadm creates the directory of manifests only on control planes. This file marks a directory that a fault created.
 _MADE = f"{REMOVED}/made-manifests"
 
 
@@ -41,7 +41,7 @@ class RemoveStaticPod(OnNode):
         there = Command(node, ("test", "-e", here))
         return Plan(
             before=(StateIs(node, "running"), there),
-            # Both folders are on one file system, so the kubelet sees a whole manifest or none.
+            # Both directories are on one file system, so the kubelet sees a whole manifest or none.
             inject=(Command.shell(node, f"mkdir -p {REMOVED} && mv {here} {away}"),),
             undo=(Command.shell(node, f"if test -e {away}; then mv {away} {here}; fi"),),
             healed=(there,),
@@ -52,7 +52,7 @@ class RemoveStaticPod(OnNode):
 class StaticPod(OnNode):
     """An additional static pod: the kubelet starts it from a file, without asking the API server.
 
-    The undo removes the file, and also the folder of manifests if the fault created it. The undo is complete when no
+    The undo removes the file, and also the directory of manifests if the fault created it. The undo is complete when no
     container of the pod runs, and the mirror pod is gone from the API.
 
     Args:

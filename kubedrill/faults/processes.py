@@ -42,8 +42,8 @@ class KillProcess(OnNode):
     process of that name runs again.
 
     Args:
-        program: start of the command line, with or without the folder: 'etcd', 'kube-apiserver'. Only the start counts,
-            because the command line of kube-apiserver contains 'etcd', too.
+        program: start of the command line, with or without the directory: 'etcd', 'kube-apiserver'. Only the start
+            counts, because the command line of kube-apiserver contains 'etcd', too.
     """
 
     name = Text("kill {self.program}")

@@ -91,7 +91,7 @@ class Drain(OnNode):
         which = (f"--pod-selector={self.only}",) if self.only else everything
         drain = ("kubectl", "drain", node, "--ignore-daemonsets", *which, f"--timeout={self.limit:g}s")
         plan = _unschedulable(node, Command(ANY_CONTROL_PLANE, drain, timeout=self.limit + 15))
-        # In a node the command outlives its caller. A drain of certain pods may run on the user's computer instead,
+        # In a node the command outlives its caller. A drain of certain pods may run on the user's host instead,
         # where it ends with its caller, and where other drains are the user's own.
         end = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
         evicts = "" if self.only or self.delete_data else node

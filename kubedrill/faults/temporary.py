@@ -9,17 +9,17 @@ from kubedrill.clusters import registry as registries
 from kubedrill.clusters import services
 from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, StateIs, Text, node_name, safe_name
 
-_FOLDER = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
+_DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
 # The part of the grammar of image names that drills need: https://pkg.go.dev/github.com/distribution/reference
 _IMAGE = re.compile(r"[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9._-]*)+:[A-Za-z0-9_][A-Za-z0-9._-]*")
 
 
 @dataclass(frozen=True)
 class PutFolder(OnNode):
-    """A new folder with files. The undo removes the folder, with everything that was added to it.
+    """A new directory with files. The undo removes the directory, with everything that was added to it.
 
     Args:
-        folder: /etc/kubernetes/kubedrill- and a word. The undo can remove no other folder.
+        folder: /etc/kubernetes/kubedrill- and a word. The undo can remove no other directory.
         files: pairs of a file's name and its text.
     """
 
@@ -28,7 +28,7 @@ class PutFolder(OnNode):
     files: tuple[tuple[str, str], ...]
 
     def __post_init__(self) -> None:
-        if not _FOLDER.fullmatch(self.folder):
+        if not _DIRECTORY.fullmatch(self.folder):
             raise ValueError(f"{self.folder!r} is not a directory for drills")
         for name, _ in self.files:
             safe_name(name, "file")
@@ -125,8 +125,8 @@ class VisitingRegistry(OnNode):
         nodes = [node_name(cluster, node) for node in self.asking]
         units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)
         files = " ".join(
-            f"{folder}/{name}{end}"
-            for folder, end in ((registries.FOLDER, ".yml"), (registries.DATA, ""))
+            f"{directory}/{name}{end}"
+            for directory, end in ((registries.FOLDER, ".yml"), (registries.DATA, ""))
             for name in self.registries
         )
         # All registries share a program and a unit file, which are removed with the last registry.
@@ -136,16 +136,16 @@ class VisitingRegistry(OnNode):
         remove = (
             f"systemctl disable --now {units} 2>/dev/null; rm -rf {files} && {{ {last}; }} && systemctl daemon-reload"
         )
-        folder = f"{registries.CERTS}/{self.source}"
+        directory = f"{registries.CERTS}/{self.source}"
         gone = (
             Command.shell(node, f"for f in {files}; do test ! -e $f || exit 1; done"),
-            *(Command(each, ("test", "!", "-e", folder)) for each in nodes),
+            *(Command(each, ("test", "!", "-e", directory)) for each in nodes),
         )
         return (
             Plan(
                 before=(*(StateIs(each, "running") for each in dict.fromkeys((node, *nodes))), *gone),
                 inject=(),
-                undo=(*(Command(each, ("rm", "-rf", folder)) for each in nodes), Command.shell(node, remove)),
+                undo=(*(Command(each, ("rm", "-rf", directory)) for each in nodes), Command.shell(node, remove)),
                 healed=gone,
             ),
         )

@@ -53,7 +53,7 @@ class FillDisk(OnNode):
     """A disk without a free byte, even for root. The undo removes the file that fills the disk.
 
     Args:
-        folder: where that file is. The fault fills the file system of this folder.
+        folder: where that file is. The fault fills the file system of this directory.
     """
 
     name = "fill disk"

@@ -50,10 +50,10 @@ def is_abandoned(place: Path) -> bool:
 def ensure(
     target: Path, make: Callable[[Path], object], report: contextlib.AbstractContextManager[None] | None = None
 ) -> Path:
-    """Return a file or folder of the cache. Make it if it is missing.
+    """Return a file or directory of the cache. Make it if it is missing.
 
     Args:
-        make: creates the file or folder at the given path. Whatever else it writes beside that path is removed.
+        make: creates the file or directory at the given path. Whatever else it writes beside that path is removed.
         report: surrounds the work, such as `timed`.
     """
     if target.exists():

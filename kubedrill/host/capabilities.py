@@ -1,4 +1,4 @@
-"""Find out which Linux capabilities the container engine can give to containers."""
+"""Find out which Linux capabilities Docker can give to containers."""
 
 from __future__ import annotations
 
@@ -87,15 +87,15 @@ def engine_missing_capabilities(
     pid_file: Path = DOCKER_PID_FILE,
     proc: Path = PROC,
 ) -> tuple[str, ...] | None:
-    """Return the capabilities that the container engine lacks. No container can have them.
+    """Return the capabilities that Docker lacks. No container can have them.
 
     Returns:
-        Names as in `missing_capabilities`. None if they are unknown: the engine is remote, does not answer, or its
+        Names as in `missing_capabilities`. None if they are unknown: Docker is remote, does not answer, or its
         process is not visible.
     """
     path = socket or docker_socket.socket_path()
     pid = peer(path) if path is not None else None
-    # Under socket activation systemd listens on the socket, and only the pid file names the engine's process.
+    # Under socket activation systemd listens on the socket, and only the pid file names Docker's process.
     if pid is not None and process_name(pid, proc=proc) in ("systemd", "init"):
         pid = pid_from(pid_file)
         if pid is not None and process_name(pid, proc=proc) != "dockerd":

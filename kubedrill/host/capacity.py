@@ -1,4 +1,4 @@
-"""Check whether a cluster fits on this computer."""
+"""Check whether a cluster fits on this host."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ BUILD_DISK_MIB = 6000
 # /proc/*/fd). To the kernel all nodes belong to root, so they share one limit, by default 128 instances.
 INOTIFY_PER_NODE = facts.Inotify(32, 8192)
 # What `invoke setup` sets at least. A drill may add nodes, so these are twice the 512 instances, and exactly the 524288
-# watches, of the usual advice for many nodes on one computer (https://kind.sigs.k8s.io/docs/user/known-issues).
+# watches, of the usual advice for many nodes on one host (https://kind.sigs.k8s.io/docs/user/known-issues).
 INOTIFY = facts.Inotify(1024, 524288)
 DOCKER_ROOT = Path("/var/lib/docker")
 
@@ -76,7 +76,7 @@ def preflight(
     proc: Path = facts.PROC,
     root: bool | None = None,
 ) -> None:
-    """Raise if this computer has no room for a new cluster. As root, also raise inotify limits that are too low.
+    """Raise if this host has no room for a new cluster. As root, also raise inotify limits that are too low.
 
     For other users, the first process of each node raises them (images/files/usr/local/sbin/kubedrill-entrypoint).
 
@@ -117,14 +117,14 @@ def preflight(
 
 
 def docker_root(info: Mapping[str, Any] | None) -> Path:
-    """Return the folder in which the engine keeps its volumes."""
+    """Return the directory in which Docker keeps its volumes."""
     return Path((info or {}).get("DockerRootDir") or DOCKER_ROOT)
 
 
 def free_for_cluster(docker_root: Path = DOCKER_ROOT, free_disk: Callable[[Path], int] = facts.free_disk) -> int:
     """Return the free MiB for nodes and builds.
 
-    Nodes are in the engine's folder, builds in the cache. If these are on two disks, the fuller disk counts.
+    Nodes are in Docker's directory, builds in the cache. If these are on two disks, the fuller disk counts.
     """
     return min(free_disk(docker_root), free_disk(paths.cache()))
 

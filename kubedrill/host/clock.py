@@ -1,4 +1,4 @@
-"""One clock for all times of a run, even if this computer sleeps or somebody sets its wall clock."""
+"""One clock for all times of a run, even if this host sleeps or somebody sets its wall clock."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from typing import NamedTuple
 
 # macOS lacks this clock of Linux. Its CLOCK_MONOTONIC counts the time asleep, too, which time.monotonic() leaves out.
 _SINCE_BOOT = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-# Seconds. Clocks that differ by less were read by a busy computer. A shorter sleep or step changes no verdict.
+# Seconds. Clocks that differ by less were read by a busy host. A shorter sleep or step changes no verdict.
 _JUMP = 0.25
 _TRIES = 5
-# A process on a busy computer writes a line this many seconds late, at most.
+# A process on a busy host writes a line this many seconds late, at most.
 _LATE = 1.0
 
 
 class Reading(NamedTuple):
-    """This computer's clocks at one moment, in seconds.
+    """This host's clocks at one moment, in seconds.
 
     Args:
         boot: since the boot, with the time asleep (CLOCK_BOOTTIME). Nobody can set it.
@@ -40,12 +40,12 @@ def read() -> Reading:
 
 @dataclass(frozen=True)
 class Stretch:
-    """A part of a run in which the computer was awake and nobody set its wall clock.
+    """A part of a run in which the host was awake and nobody set its wall clock.
 
     Args:
         since: start, in seconds of the run.
         until: end, in seconds of the run.
-        asleep: seconds of the run before this part in which the computer slept.
+        asleep: seconds of the run before this part in which the host slept.
         zero: what this wall clock would have shown at second 0 of the run.
     """
 
@@ -56,7 +56,7 @@ class Stretch:
 
 
 class Jump(NamedTuple):
-    """A sleep of this computer, or a step of its wall clock.
+    """A sleep of this host, or a step of its wall clock.
 
     Args:
         at: when it was over, in seconds of the run.
@@ -70,7 +70,7 @@ class Jump(NamedTuple):
 
 
 class RunClock:
-    """The clock of a run. It begins when it is created, and runs on while the computer sleeps."""
+    """The clock of a run. It begins when it is created, and runs on while the host sleeps."""
 
     def __init__(self, read: Callable[[], Reading] = read) -> None:
         self._read, self._lock = read, threading.Lock()
@@ -120,7 +120,7 @@ class RunClock:
         return wall - min(reversed(self._stretches), key=outside).zero
 
     def of_process(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float]:
-        """Return a function that turns times of another process on this computer into seconds of the run.
+        """Return a function that turns times of another process on this host into seconds of the run.
 
         Such a process reads the wall clock once, when it begins, and counts the seconds awake from there.
 
@@ -140,7 +140,7 @@ class RunClock:
     def of_neighbour(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float] | None:
         """Return `of_process` for a process that may run elsewhere.
 
-        Return None if this computer's clocks have not jumped, or if those of the process did not jump with them.
+        Return None if this host's clocks have not jumped, or if those of the process did not jump with them.
         """
         if len(self._stretches) == 1 or not lines:
             return None

@@ -1,4 +1,4 @@
-"""Facts about the computer on which containers run: this one, or another one by copies of its files."""
+"""Facts about the host on which containers run: this one, or another one by copies of its files."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 from kubedrill.host import capabilities, facts, kernel
 
-# File among the copies with the free MiB of the engine's disk.
+# File among the copies with the free MiB of Docker's disk.
 FREE = "free-disk"
 # File among the copies with the seconds of processor time that a fixed piece of work took (providers/speed.py).
 SPEED = "speed"
@@ -18,11 +18,11 @@ SPEED = "speed"
 
 @dataclass(frozen=True)
 class Computer:
-    """A Linux computer, as far as its nodes depend on it.
+    """A Linux host, as far as its nodes depend on it.
 
     Args:
-        files: the folder with its /proc, /sys, /etc, /dev and /lib: '/' for this computer, or copies.
-        about: the system and version of a computer that is not this one, in words.
+        files: the directory with its /proc, /sys, /etc, /dev and /lib: '/' for this host, or copies.
+        about: the system and version of a host that is not this one, in words.
     """
 
     files: Path = Path("/")
@@ -30,12 +30,12 @@ class Computer:
 
     @property
     def is_this_one(self) -> bool:
-        """Whether this process runs on the same computer."""
+        """Whether this process runs on the same host."""
         return self.files == Path("/")
 
     @property
     def proc(self) -> Path:
-        """The folder /proc, or a copy of what kubedrill reads there."""
+        """The directory /proc, or a copy of what kubedrill reads there."""
         return self.files / "proc"
 
     def memory(self) -> facts.Memory:
@@ -49,7 +49,7 @@ class Computer:
         return len(re.findall(r"^cpu\d", (self.proc / "stat").read_text(), flags=re.MULTILINE))
 
     def free_disk(self) -> Callable[[Path], int]:
-        """Return a function that returns the free MiB at a path. Copies know the engine's disk alone."""
+        """Return a function that returns the free MiB at a path. Copies know Docker's disk alone."""
         if self.is_this_one:
             return facts.free_disk
         return lambda _: int((self.files / FREE).read_text())
@@ -72,7 +72,7 @@ class Computer:
         return facts.upstream_nameservers(**self._copies(resolv_conf=etc, resolved=run))
 
     def lacking(self) -> frozenset[str]:
-        """Return the capabilities that containers cannot have there, if it is not this computer."""
+        """Return the capabilities that containers cannot have there, if it is not this host."""
         return frozenset(() if self.is_this_one else capabilities.missing_capabilities(1, proc=self.proc) or ())
 
     def kernel_features(self) -> tuple[kernel.Feature, ...]:
@@ -80,7 +80,7 @@ class Computer:
         return facts.kernel_features() if self.is_this_one else kernel.features_in_copy(self.proc)
 
     def has(self, path: str) -> bool:
-        """Return whether it has a file or folder: /lib/modules, /dev/mapper or /dev/kmsg."""
+        """Return whether it has a file or directory: /lib/modules, /dev/mapper or /dev/kmsg."""
         return (self.files / path.lstrip("/")).exists()
 
     def words(self) -> str:
@@ -89,6 +89,6 @@ class Computer:
             return facts.machine()
         return f"{self.cores()} cores, {self.memory().total} MiB, {self.about}, cgroup v{self.cgroup_version()}"
 
-    def _copies(self, **folders: Path) -> dict[str, Path]:
+    def _copies(self, **directories: Path) -> dict[str, Path]:
         """Return where to read another way than by default."""
-        return {} if self.is_this_one else folders
+        return {} if self.is_this_one else directories

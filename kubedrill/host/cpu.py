@@ -1,4 +1,4 @@
-"""Measure how busy the cores are, and which share of them the host takes if this computer is a VM."""
+"""Measure how busy the cores are, and which share of them the host takes if this host is a VM."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class CpuTime:
     Args:
         idle: time without work, waiting for a disk, or running niced processes, which give way to all others.
         stolen: time that the host of this VM gave to others.
-        others: time that other programs of this computer took away from the lab (others.py); 0 if unknown.
+        others: time that other programs of this host took away from the lab (others.py); 0 if unknown.
     """
 
     total: int
@@ -79,7 +79,7 @@ def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
     """Return why busy cores may explain a late result between two readings. Empty if the cores had room for more.
 
     A mean of 85% over a minute or more means that all cores were busy most of the time. Results that are in time count
-    nevertheless. Late results do not, because everything waited for a core: the same drills on the same computer once
+    nevertheless. Late results do not, because everything waited for a core: the same drills on the same host once
     took two to four times their usual CPU time while its host served others, and missed limits that they otherwise
     keep.
     """
@@ -106,7 +106,7 @@ def rest(busy: Sequence[float]) -> tuple[bool, float]:
 
 @dataclass(frozen=True)
 class Taken:
-    """Duration of some work, and how busy this computer was meanwhile.
+    """Duration of some work, and how busy this host was meanwhile.
 
     Args:
         busy: the busy share (0 to 1) of the cores. None if unknown.
@@ -119,7 +119,7 @@ class Taken:
 
     @property
     def words(self) -> str:
-        """How busy this computer was, in words. Empty if unknown."""
+        """How busy this host was, in words. Empty if unknown."""
         if self.busy is None or self.stolen is None:
             return ""
         return f"{self.busy:.0%} busy, {self.stolen:.0%} taken by the hypervisor"
@@ -143,7 +143,7 @@ class CpuLog:
 
     Args:
         now: returns the seconds since the start of the run.
-        cores: the number of cores, if `read` tells of another computer than this one.
+        cores: the number of cores, if `read` tells of another host than this one.
     """
 
     def __init__(
@@ -186,7 +186,7 @@ class CpuLog:
         return rest(busy) if self._notes else (True, 1.0)
 
     def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
-        """Return why this computer may have caused a late result. Empty if it did not.
+        """Return why this host may have caused a late result. Empty if it did not.
 
         Args:
             moments: (start, end) of each late moment, in seconds of the run. Empty if unknown.
@@ -195,7 +195,7 @@ class CpuLog:
         return saturated(first, self._read()) or self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
-        """Return why this computer's host or other programs may have caused a late or missing result.
+        """Return why this host's host or other programs may have caused a late or missing result.
 
         Returns:
             The reason. Empty if they left the lab enough of the cores in at least one of the moments.

@@ -1,4 +1,4 @@
-"""Wait for a service of this computer that was just started."""
+"""Wait for a service of this host that was just started."""
 
 from __future__ import annotations
 

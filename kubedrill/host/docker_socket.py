@@ -1,6 +1,6 @@
-"""Ask Docker's engine over its socket. Importing Docker's Python client would be slow.
+"""Ask Docker daemon over its socket. Importing Docker's Python client would be slow.
 
-The engine may be on another computer. Then the socket is one of this process, which leads there (engine_relay.py).
+Docker may be on another host. Then the socket is one of this process, which leads there (engine_relay.py).
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ Answer = Literal["answers", "forbidden", "silent"]
 
 
 def socket_path(environ: Mapping[str, str] | None = None) -> Path | None:
-    """Return the unix socket of the engine that `address` names. None if the engine has another kind of address."""
+    """Return the unix socket of the Docker daemon that `address` names. None if Docker has another kind of address."""
     where = address(environ)
     return Path(where.removeprefix(_UNIX)) if where.startswith(_UNIX) else None
 
 
 def address(environ: Mapping[str, str] | None = None) -> str:
-    """Return the address of the engine to use: unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST.
+    """Return the address of Docker to use: unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST.
 
-    DOCKER_HOST counts first. On Linux, the engine of this computer comes next, then the one of the docker command's
+    DOCKER_HOST counts first. On Linux, the Docker daemon of this host comes next, then the one of the docker command's
     context. Elsewhere the context comes first: programs such as Docker Desktop and colima create one for their VM.
     """
     known = os.environ if environ is None else environ
@@ -47,18 +47,18 @@ def address(environ: Mapping[str, str] | None = None) -> str:
     return f"{_UNIX}{DEFAULT_SOCKET}" if found is None else _unless_here(found[1])
 
 
-@functools.cache  # a run stays with one engine, even if that is silent for a while
+@functools.cache  # a run stays with one Docker daemon, even if that is silent for a while
 def _unless_here(address: str) -> str:
-    """Return the address of a context's engine, or that of this Linux computer's own engine if it has one."""
+    """Return the address of a context's Docker daemon, or that of this Linux host's own Docker daemon if it has one."""
     is_here = sys.platform == "linux" and ask(DEFAULT_SOCKET) != "silent"
     return f"{_UNIX}{DEFAULT_SOCKET}" if is_here else address
 
 
 def local_socket() -> Path:
-    """Return a unix socket through which this process reaches the engine, wherever the engine is.
+    """Return a unix socket through which this process reaches Docker, wherever Docker is.
 
     Raises:
-        EngineUnavailable: the engine is on another computer, and there is no way there.
+        EngineUnavailable: Docker is on another host, and there is no way there.
     """
     if path := socket_path():
         return path
@@ -68,7 +68,7 @@ def local_socket() -> Path:
 
 
 def failure() -> tuple[str, ...]:
-    """Return why the latest connection to an engine on another host failed, such as the error of the TLS handshake."""
+    """Return why the latest connection to a Docker daemon on another host failed, such as the error of the TLS handshake."""
     if socket_path():
         return ()
     from kubedrill.host import engine_relay
@@ -83,22 +83,22 @@ def _skips_verification() -> bool:
 
 
 def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
-    """Return the folder with ca.pem, cert.pem and key.pem for an engine behind TLS. None if there is no TLS.
+    """Return the directory with ca.pem, cert.pem and key.pem for a Docker daemon behind TLS. None if there is no TLS.
 
     https://docs.docker.com/engine/security/protect-access/
     """
     known = os.environ if environ is None else environ
     if known.get("DOCKER_HOST"):
-        folder = known.get("DOCKER_CERT_PATH")
-        return Path(folder) if folder else _settings(known) if known.get("DOCKER_TLS_VERIFY") else None
+        directory = known.get("DOCKER_CERT_PATH")
+        return Path(directory) if directory else _settings(known) if known.get("DOCKER_TLS_VERIFY") else None
     if found := context(known):
-        folder_of_context = _settings(known) / "contexts" / "tls" / _key(found[0]) / "docker"
-        return folder_of_context if folder_of_context.is_dir() else None
+        directory_of_context = _settings(known) / "contexts" / "tls" / _key(found[0]) / "docker"
+        return directory_of_context if directory_of_context.is_dir() else None
     return None
 
 
 def remote_host(environ: Mapping[str, str] | None = None) -> str:
-    """Return the host in the engine's address, as in tcp://docker:2375. Empty for a unix socket."""
+    """Return the host in Docker's address, as in tcp://docker:2375. Empty for a unix socket."""
     where = address(environ)
     return "" if where.startswith(_UNIX) else urlsplit(where).hostname or ""
 
@@ -114,7 +114,7 @@ def real_host() -> str:
 
 
 def context(environ: Mapping[str, str] | None = None) -> tuple[str, str] | None:
-    """Return the context that the docker command uses, with its engine's address. None if it is the default one.
+    """Return the context that the docker command uses, with its Docker daemon's address. None if it is the default one.
 
     https://docs.docker.com/engine/manage-resources/contexts/
     """
@@ -124,14 +124,14 @@ def context(environ: Mapping[str, str] | None = None) -> tuple[str, str] | None:
 
 def _endpoint(known: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] | None:
     try:
-        folder = _settings(known)
-        name = known.get("DOCKER_CONTEXT") or json.loads((folder / "config.json").read_text()).get("currentContext")
+        directory = _settings(known)
+        name = known.get("DOCKER_CONTEXT") or json.loads((directory / "config.json").read_text()).get("currentContext")
         if not name or name == "default" or known.get("DOCKER_HOST"):
             return None
-        meta = folder / "contexts" / "meta" / _key(name) / "meta.json"
+        meta = directory / "contexts" / "meta" / _key(name) / "meta.json"
         endpoint = json.loads(meta.read_text())["Endpoints"]["docker"]
         return (name, endpoint) if endpoint["Host"] else None
-    except (OSError, ValueError, KeyError, AttributeError, TypeError, RuntimeError):  # RuntimeError: no home folder
+    except (OSError, ValueError, KeyError, AttributeError, TypeError, RuntimeError):  # RuntimeError: no home directory
         return None
 
 
@@ -144,7 +144,7 @@ def _key(name: str) -> str:
 
 
 def ask(path: Path) -> Answer:
-    """Return whether an engine answers `GET /_ping` on a unix socket, is silent, or is forbidden to this user."""
+    """Return whether a Docker daemon answers `GET /_ping` on a unix socket, is silent, or is forbidden to this user."""
     try:
         with socket.socket(socket.AF_UNIX) as client:
             client.settimeout(_TIMEOUT)
@@ -164,11 +164,11 @@ def call(
     """Send a request, and return the HTTP status and the answer's JSON object, which may be empty.
 
     Args:
-        path: the engine's unix socket.
+        path: Docker's unix socket.
         request: the URL path of the request.
 
     Raises:
-        OSError: the engine does not answer.
+        OSError: Docker does not answer.
     """
     content = b"" if body is None else json.dumps(body).encode()
     head = [
@@ -194,7 +194,7 @@ def call(
 
 
 def take_over(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
-    """Send a POST request that turns the connection into a stream in both directions. None if the engine refuses.
+    """Send a POST request that turns the connection into a stream in both directions. None if Docker refuses.
 
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Exec/operation/ExecStart
 
@@ -230,7 +230,7 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
 
 
 def engine_answers() -> bool:
-    """Return whether the engine answers."""
+    """Return whether Docker answers."""
     try:
         return ask(local_socket()) == "answers"
     except EngineUnavailable:

@@ -1,4 +1,4 @@
-"""Start Docker's engine, by systemd or directly."""
+"""Start Docker daemon, by systemd or directly."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ def ensure_engine(
     log: Path | None = None,
     clock: Clock = time,
 ) -> str:
-    """Start Docker's engine if it does not answer, and wait until it does. Return what was done.
+    """Start Docker daemon if it does not answer, and wait until it does. Return what was done.
 
     Args:
-        within: seconds to wait until the engine answers.
+        within: seconds to wait until Docker answers.
 
     Raises:
-        EngineUnavailable: the engine does not answer in time, it ended, or DOCKER_HOST names a remote engine, which
+        EngineUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote Docker daemon, which
             kubedrill cannot start.
         MissingPrerequisite: this process is not root, or dockerd is not installed.
     """
@@ -97,7 +97,7 @@ def stop_engine(*, within: float = SECONDS, pid_file: Path | None = None, system
         within: seconds to wait until dockerd has ended.
 
     Raises:
-        MissingPrerequisite: kubedrill may not stop the engine: systemd started it, it is remote, or it is not running.
+        MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
         TimedOut: dockerd did not end in time.
     """
     pid = own_engine(pid_file=pid_file, systemd=systemd)
@@ -114,7 +114,7 @@ def own_engine(*, pid_file: Path | None = None, systemd: bool | None = None) -> 
     """Return the process id of a dockerd that kubedrill may stop, because `ensure_engine` would start it the same way.
 
     Raises:
-        MissingPrerequisite: kubedrill may not stop the engine: systemd started it, it is remote, or it is not running.
+        MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
     """
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
     pid = facts.pid_from(file)
@@ -165,5 +165,5 @@ def _not_ours(path: Path, systemd: bool) -> MissingPrerequisite:
 
 
 def start_command(systemd: bool) -> str:
-    """Return the command that starts the engine. Only root can run it."""
+    """Return the command that starts Docker. Only root can run it."""
     return "systemctl start docker" if systemd else "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"

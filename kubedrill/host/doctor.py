@@ -1,4 +1,4 @@
-"""Judge whether this computer can run a cluster: `invoke doctor`.
+"""Judge whether this host can run a cluster: `invoke doctor`.
 
 A finding fails only if `invoke up` cannot work. A finding that only prevents drills or builds is a warning.
 """
@@ -58,12 +58,12 @@ Unreachable = Callable[[], tuple[str, ...]]
 
 @dataclass(frozen=True)
 class Facts:
-    """Facts about this computer from which `judge` decides. All sizes are in MiB.
+    """Facts about this host from which `judge` decides. All sizes are in MiB.
 
     Args:
-        engine: the answer of `docker info`. None if the engine does not answer.
-        missing_capabilities: capabilities that the engine lacks. None if unknown.
-        no_vms: why this computer can have no nodes in VMs. Empty if everything that they need is installed or can be
+        engine: the answer of `docker info`. None if Docker does not answer.
+        missing_capabilities: capabilities that Docker lacks. None if unknown.
+        no_vms: why this host can have no nodes in VMs. Empty if everything that they need is installed or can be
             installed.
         go_proxy: why Go modules cannot be fetched. Empty if they can. None if that was not tried.
         apt: whether apt's archive offers systemd. None if that was not tried.
@@ -109,11 +109,11 @@ def examine(
     unreachable: Unreachable | None = None,
     nodes: Computer | None = None,
 ) -> list[Finding]:
-    """Examine this computer and judge it. This takes a few seconds and changes nothing.
+    """Examine this host and judge it. This takes a few seconds and changes nothing.
 
     Args:
-        nodes: the computer on which nodes will run. None: this one, as far as it runs Linux.
-        engine_info: returns the answer of `docker info`. If the engine does not answer, returns None or raises
+        nodes: the host on which nodes will run. None: this one, as far as it runs Linux.
+        engine_info: returns the answer of `docker info`. If Docker does not answer, returns None or raises
             EngineUnavailable.
         network: whether to check that the sources of builds answer.
         unreachable: returns the sites of official packages that do not answer. None: do not check them.
@@ -132,7 +132,7 @@ def look(
     unreachable: Unreachable | None = None,
     nodes: Computer | None = None,
 ) -> Facts:
-    """Collect all facts that `judge` needs, from this computer and the one on which nodes will run."""
+    """Collect all facts that `judge` needs, from this host and the one on which nodes will run."""
     nodes = nodes or Computer()
     try:
         info = engine_info()
@@ -173,18 +173,18 @@ def why_no_vms() -> str:
 
 def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Finding]:
     """Judge the facts for the requested cluster. This function is pure."""
-    findings = [*_engine_rows(facts), _inotify_row(spec, facts), *_room_rows(spec, facts, built)]
-    findings += [_folders_row(facts.unwritable)]
+    findings = [*_docker_rows(facts), _inotify_row(spec, facts), *_room_rows(spec, facts, built)]
+    findings += [_directories_row(facts.unwritable)]
     findings += [*_kernel_rows(spec, facts.features), _kvm_row(facts.kvm), _vms_row(facts.no_vms)]
     if spec.kind.shares_kernel:
         findings += apparmor.findings(facts.confined)
     return findings + _build_rows(facts) + _source_rows(facts)
 
 
-def _engine_rows(facts: Facts) -> list[Finding]:
+def _docker_rows(facts: Facts) -> list[Finding]:
     cgroup = str((facts.engine or {}).get("CgroupVersion") or facts.cgroup)
     follows = "nodes are told to accept cgroup v1" if cgroup == "1" else ""
-    rows = [_engine_row(facts.engine), Finding("cgroup", f"version {cgroup}", "ok", follows)]
+    rows = [_docker_row(facts.engine), Finding("cgroup", f"version {cgroup}", "ok", follows)]
     missing = facts.missing_capabilities
     if missing is None:
         return [*rows, Finding("capabilities", "Docker's capabilities cannot be read", "ok")]
@@ -197,7 +197,7 @@ def _engine_rows(facts: Facts) -> list[Finding]:
     return [*rows, Finding("capabilities", found, "ok", "nodes are unprivileged containers without these")]
 
 
-def _engine_row(info: Mapping[str, Any] | None) -> Finding:
+def _docker_row(info: Mapping[str, Any] | None) -> Finding:
     if info is None:
         silent = ": ".join(["Docker does not respond", *docker_socket.failure()])
         return Finding("engine", silent, "fail", "; ".join(engine_check.remedies()))
@@ -235,7 +235,7 @@ def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[Finding]:
     ]
 
 
-def _folders_row(unwritable: Sequence[str]) -> Finding:
+def _directories_row(unwritable: Sequence[str]) -> Finding:
     if not unwritable:
         return Finding("folders", "builds, runs and locks can be written", "ok")
     return Finding("folders", f"cannot be written: {'; '.join(unwritable)}", "fail", system_errors.OTHER_FOLDERS)

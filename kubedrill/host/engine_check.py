@@ -1,4 +1,4 @@
-"""Find out whether an engine that answers can run a cluster, and how this process reaches containers."""
+"""Find out whether a Docker daemon that answers can run a cluster, and how this process reaches containers."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ _LOOPBACK, _ANY = "127.0.0.1", "0.0.0.0"
 
 @dataclass(frozen=True)
 class Place:
-    """Where the engine runs, as this process sees it.
+    """Where Docker runs, as this process sees it.
 
     Args:
         why: why this process does not reach containers at their own addresses. Empty if it does.
-        host: where this process reaches ports that the engine publishes. Empty if it does not reach them.
-        publish: the address of the engine's computer on which these ports are published.
+        host: where this process reaches ports that Docker publishes. Empty if it does not reach them.
+        publish: the address of Docker's host on which these ports are published.
         ssh: the ssh:// address through which these ports must be forwarded to this machine. Empty if there is none.
     """
 
@@ -48,7 +48,7 @@ class Place:
 
 
 def remedies() -> tuple[str, ...]:
-    """Return what helps if no engine answers: `invoke setup` starts only an engine of this Linux computer."""
+    """Return what helps if no Docker daemon answers: `invoke setup` starts only a Docker daemon of this Linux host."""
     if docker_socket.remote_host():
         return (ELSEWHERE,) if os.environ.get("DOCKER_HOST") else CONTEXT
     return ("run: invoke setup",) if facts.is_linux() else (START,)
@@ -71,10 +71,10 @@ def elsewhere(
     mine: Callable[[str], bool] = is_own_address,
     host: str | None = None,
 ) -> str:
-    """Return why this process cannot reach ports that the engine publishes on 127.0.0.1. Empty if it can.
+    """Return why this process cannot reach ports that Docker publishes on 127.0.0.1. Empty if it can.
 
-    The engine's machine has the gateways of the engine's bridges among its own addresses. A container does not, even if
-    it was given the engine's socket.
+    Docker's machine has the gateways of Docker's bridges among its own addresses. A container does not, even if
+    it was given Docker's socket.
 
     Args:
         host: the host in DOCKER_HOST; '' for a unix socket. None: find out.
@@ -82,7 +82,7 @@ def elsewhere(
     host = docker_socket.remote_host() if host is None else host
     if host and not mine(host):
         return f"Docker is on {host}, and publishes the API on 127.0.0.1 there"
-    # Docker Desktop and similar programs run the engine in a VM, and forward its ports to this machine.
+    # Docker Desktop and similar programs run Docker in a VM, and forward its ports to this machine.
     in_vm = info.get("KernelVersion", platform.release()) != platform.release()
     if in_vm or "Docker Desktop" in str(info.get("OperatingSystem")):
         return ""
@@ -102,13 +102,13 @@ def place(
     contained: Callable[[], bool] | None = None,
     served_here: Callable[[], bool] | None = None,
 ) -> Place:
-    """Return where the engine runs.
+    """Return where Docker runs.
 
     Args:
-        host: the host in the engine's address; '' for a unix socket. None: find out.
+        host: the host in Docker's address; '' for a unix socket. None: find out.
         router: returns the address of this process's default router; '' if there is none.
         contained: returns whether this process runs in a container.
-        served_here: returns whether a process of this computer is the engine. Its host name may be an old one.
+        served_here: returns whether a process of this host is Docker. Its host name may be an old one.
     """
     host = docker_socket.real_host() if host is None else host
     if host and not mine(host):
@@ -117,21 +117,22 @@ def place(
         return Place(f"Docker is on {host}", host, _ANY)
     known = list(gateways)
     same = info.get("KernelVersion", platform.release()) == platform.release()
-    if (contained or _is_contained)():  # a CI job with the engine's socket, for example
+    if (contained or _is_contained)():  # a CI job with Docker's socket, for example
         if not known or (same and any(map(mine, known))):
             return Place()
         why = "this process is in a container or network of its own"
         if "Docker Desktop" in str(info.get("OperatingSystem")):
             # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not exist.
             return Place(why, "host.docker.internal")
-        via = (router or _router)()  # the engine's computer
+        via = (router or _router)()  # Docker's host
         return Place(why, via, via or _LOOPBACK)
     if same and "Docker Desktop" not in str(info.get("OperatingSystem")):
-        # Most engines have the same first gateway, so that alone does not tell a VM's engine from this computer's.
+        # Most Docker daemons have the same first gateway, so that alone does not tell a VM's Docker daemon from this
+        # host's.
         is_own = info.get("Name", platform.node()) == platform.node() or (served_here or _is_served_here)()
         if not known or (is_own and any(map(mine, known))):
             return Place()
-    # Docker Desktop, colima and others forward the engine's ports to this computer.
+    # Docker Desktop, colima and others forward Docker's ports to this host.
     return Place("Docker runs in a VM")
 
 
@@ -153,7 +154,7 @@ def _router() -> str:
 
 
 def unsuitable(info: Mapping[str, Any]) -> str:
-    """Return why the engine cannot run nodes, although it answers. Empty if nothing speaks against it."""
+    """Return why Docker cannot run nodes, although it answers. Empty if nothing speaks against it."""
     options = [str(option) for option in info.get("SecurityOptions") or ()]
     if any("userns" in option for option in options):
         # Each file of a node would belong to another user than root, so that `mount` refuses to work.
@@ -164,13 +165,13 @@ def unsuitable(info: Mapping[str, Any]) -> str:
 
 
 def require_usable(info: Mapping[str, Any], gateways: Iterable[str], found: Place | None = None) -> None:
-    """Raise if the engine answers, but cannot run a cluster that this process can reach.
+    """Raise if Docker answers, but cannot run a cluster that this process can reach.
 
     Args:
         found: the result of `place`, if it is known.
 
     Raises:
-        MissingPrerequisite: the engine cannot run nodes, or no port that it publishes can be reached.
+        MissingPrerequisite: Docker cannot run nodes, or no port that it publishes can be reached.
     """
     if why := unsuitable(info):
         raise MissingPrerequisite("this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS)

@@ -1,6 +1,6 @@
-"""Lead a unix socket of this process to a container engine on another computer.
+"""Lead a unix socket of this process to Docker on another host.
 
-So all code that talks to an engine knows one kind of address.
+So all code that talks to a Docker daemon knows one kind of address.
 """
 
 from __future__ import annotations
@@ -30,30 +30,31 @@ from kubedrill.system.wait import until
 _PIECE, _PILE = 1 << 16, 1 << 20
 _LATER = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _CONNECT = 10.0
-# A connection ends after a minute without a sign of life. Otherwise a command would wait for ever for a computer that
+# A connection ends after a minute without a sign of life. Otherwise a command would wait for ever for a host that
 # was switched off. macOS calls the first limit TCP_KEEPALIVE. The last one is in milliseconds.
 _GONE = {"TCP_KEEPIDLE": 15, "TCP_KEEPALIVE": 15, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 3, "TCP_USER_TIMEOUT": 60_000}
 # Seconds until ssh has logged in.
 _LOGIN = 30.0
 _PORT = 2375
-_ENGINE = "/var/run/docker.sock"
-# Why the latest connection to an engine failed, if it did. A relay's client sees only that its own connection ends.
+_DOCKER = "/var/run/docker.sock"
+# Why the latest connection to a Docker daemon failed, if it did. A relay's client sees only that its own connection
+# ends.
 _failure: deque[str] = deque(maxlen=1)
 
 
 def failure() -> tuple[str, ...]:
-    """Return why the latest connection to an engine on another host failed. Empty if it did not."""
+    """Return why the latest connection to a Docker daemon on another host failed. Empty if it did not."""
     return tuple(_failure)
 
 
 @functools.cache
 def opened(address: str, certificates: Path | None = None, verify: bool = True) -> Path:
-    """Return a unix socket that leads to an engine as long as this process runs.
+    """Return a unix socket that leads to a Docker daemon as long as this process runs.
 
     Args:
         address: tcp://HOST:PORT or ssh://USER@HOST:PORT, which may end with the path of Docker's socket there.
-        certificates: the folder with ca.pem, cert.pem and key.pem, if the engine is behind TLS.
-        verify: False to use TLS without checking the engine's certificate.
+        certificates: the directory with ca.pem, cert.pem and key.pem, if Docker is behind TLS.
+        verify: False to use TLS without checking Docker's certificate.
 
     Raises:
         EngineUnavailable: the address is of another kind, a certificate is unusable, or ssh does not reach the host.
@@ -63,12 +64,12 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
         port = where.port
     except ValueError as error:
         raise _unavailable(f"{address} is malformed: {error}") from error
-    # A socket's path may have about 100 bytes, so it is not in the folder of this user's state.
-    folder = Path(tempfile.mkdtemp(prefix="kubedrill-"))
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    path = folder / "engine.sock"
+    # A socket's path may have about 100 bytes, so it is not in the directory of this user's state.
+    directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    path = directory / "engine.sock"
     if where.scheme == "ssh" and where.hostname:
-        remote = unquote(where.path) if where.path.strip("/") else _ENGINE
+        remote = unquote(where.path) if where.path.strip("/") else _DOCKER
         if ":" in remote:  # ssh would read it as HOST:PORT
             raise _unavailable(f"ssh cannot forward a socket with a colon in its path: {remote}")
         _forward_by_ssh(where.username or "", where.hostname, port, path, remote)
@@ -97,8 +98,8 @@ def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
 
 def join(client: socket.socket, connect: Callable[[], socket.socket]) -> None:
     """Copy a connection to and from a new one, until both have ended."""
-    with client, contextlib.suppress(OSError), connect() as engine:  # the client notices that nobody answers
-        _copy(client, engine)
+    with client, contextlib.suppress(OSError), connect() as docker:  # the client notices that nobody answers
+        _copy(client, docker)
 
 
 def _copy(one: socket.socket, another: socket.socket) -> None:

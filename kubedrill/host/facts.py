@@ -1,4 +1,4 @@
-"""Facts about this computer: memory, disk, routes, nameservers, distribution.
+"""Facts about this host: memory, disk, routes, nameservers, distribution.
 
 Capabilities and kernel features have modules of their own. Their functions can be imported from here too.
 """
@@ -67,7 +67,7 @@ _KVM_PROBE_SECONDS = 10
 
 @dataclass(frozen=True)
 class Memory:
-    """Memory of this computer in MiB: the total, and what is usable without swapping (MemAvailable, proc(5))."""
+    """Memory of this host in MiB: the total, and what is usable without swapping (MemAvailable, proc(5))."""
 
     total: int
     available: int
@@ -111,7 +111,7 @@ class Kvm:
 
 
 def memory(*, proc: Path = PROC) -> Memory:
-    """Return the memory of this computer.
+    """Return the memory of this host.
 
     Raises:
         MissingPrerequisite: /proc/meminfo is missing.
@@ -129,7 +129,7 @@ def memory(*, proc: Path = PROC) -> Memory:
 
 def free_disk(path: Path) -> int:
     """Return the MiB that this user can still write at a path. If the path is missing, its nearest parent counts."""
-    there = next(folder for folder in (path, *path.absolute().parents) if _reachable(folder))
+    there = next(directory for directory in (path, *path.absolute().parents) if _reachable(directory))
     status = os.statvfs(there)
     return status.f_bavail * status.f_frsize // MIB
 
@@ -140,12 +140,12 @@ def cores() -> int:
 
 
 def is_linux() -> bool:
-    """Return whether this computer runs Linux."""
+    """Return whether this host runs Linux."""
     return sys.platform == "linux"
 
 
 def machine() -> str:
-    """Describe this computer in one line: cores, memory, kernel, cgroup version, Python and today's date."""
+    """Describe this host in one line: cores, memory, kernel, cgroup version, Python and today's date."""
     system = f"{platform.system()} {platform.release()}"
     if is_linux():
         system = f"{memory().total} MiB, {system}, cgroup v{cgroup_version()}"
@@ -158,7 +158,7 @@ def cgroup_version(*, cgroup: Path = Path("/sys/fs/cgroup")) -> int:
 
 
 def distribution(*, os_release: Path = Path("/etc/os-release")) -> Distribution:
-    """Return the distribution of this computer."""
+    """Return the distribution of this host."""
     pairs = re.findall(r"^(\w+)=[\"']?(.*?)[\"']?\s*$", _read(os_release) or "", flags=re.MULTILINE)
     values = dict(pairs)
     like = tuple(values.get("ID_LIKE", "").split())
@@ -214,7 +214,7 @@ def sysctl_command(wanted: Inotify) -> str:
 
 
 def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
-    """Let each boot of this computer set the inotify limits. Docker starts nodes before anybody runs `invoke setup`."""
+    """Let each boot of this host set the inotify limits. Docker starts nodes before anybody runs `invoke setup`."""
     lines = f"fs.inotify.max_user_instances = {wanted.instances}\nfs.inotify.max_user_watches = {wanted.watches}\n"
     target = file or _AT_BOOT
     target.parent.mkdir(exist_ok=True)
@@ -222,10 +222,10 @@ def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
 
 
 def architecture(machine: str = "") -> str:
-    """Return the name that Go and container images have for this computer's processor, such as 'amd64'.
+    """Return the name that Go and container images have for this host's processor, such as 'amd64'.
 
     Args:
-        machine: what `uname -m` says. '': ask this computer.
+        machine: what `uname -m` says. '': ask this host.
     """
     machine = machine or platform.machine()
     return {"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine)
@@ -236,12 +236,12 @@ def upstream_nameservers(
     resolv_conf: Path = Path("/etc/resolv.conf"),
     resolved: Path = Path("/run/systemd/resolve/resolv.conf"),
 ) -> tuple[str, ...]:
-    """Return this computer's nameservers that pods can reach.
+    """Return this host's nameservers that pods can reach.
 
     Pods reach only IPv4 addresses that are neither loopback nor link-local.
 
     Args:
-        resolv_conf: the file that programs on this computer use. It may name only a resolver on loopback: Docker's
+        resolv_conf: the file that programs on this host use. It may name only a resolver on loopback: Docker's
             127.0.0.11 or systemd-resolved's 127.0.0.53.
         resolved: the file in which systemd-resolved lists the real nameservers (systemd-resolved.service(8)).
 
@@ -256,7 +256,7 @@ def upstream_nameservers(
 
 
 def host_networks(*, proc: Path = PROC) -> tuple[ipaddress.IPv4Network, ...]:
-    """Return the IPv4 networks to which this computer has routes, without default routes."""
+    """Return the IPv4 networks to which this host has routes, without default routes."""
     main = [route.network for route in _routes(proc)]
     return tuple(dict.fromkeys(network for network in [*main, *_of_policies(proc)] if network.prefixlen > 0))
 
@@ -316,14 +316,14 @@ def _of_policies(proc: Path) -> list[ipaddress.IPv4Network]:
     route = re.compile(r"\|-- (\S+)\n((?: +/\d+ \S+ \S+.*\n)+)")
     found = []
     for name, text in zip(tables[::2], tables[1::2], strict=True):
-        if name.startswith("Id "):  # the others are the main table and this computer's own addresses
+        if name.startswith("Id "):  # the others are the main table and this host's own addresses
             for address, lines in route.findall(text):
                 found += [f"{address}/{size}" for size in re.findall(r"/(\d+) \S+ UNICAST", lines)]
     return [ipaddress.IPv4Network(item) for item in found]
 
 
 def _address(word: str) -> ipaddress.IPv4Address:
-    # The kernel prints the four bytes as one number in this computer's byte order.
+    # The kernel prints the four bytes as one number in this host's byte order.
     return ipaddress.IPv4Address(int(word, 16).to_bytes(4, sys.byteorder))
 
 
@@ -335,9 +335,9 @@ def _pod_can_reach(word: str) -> bool:
     return not (address.is_loopback or address.is_unspecified or address.is_link_local)
 
 
-def _reachable(folder: Path) -> bool:
+def _reachable(directory: Path) -> bool:
     try:
-        return folder.exists()
+        return directory.exists()
     except PermissionError:
         return False
 
@@ -357,9 +357,9 @@ def free_port() -> int:
 
 
 def mebibytes(path: Path) -> int:
-    """Return the disk usage of a file or folder in MiB. 0 if it is missing.
+    """Return the disk usage of a file or directory in MiB. 0 if it is missing.
 
-    Folders that this user cannot read do not count.
+    Directories that this user cannot read do not count.
     """
     result = shell.run(["du", "-sk", str(path)], check=False)
     return -(-int(result.stdout.split()[0]) // 1024) if result.stdout else 0

@@ -1,4 +1,4 @@
-"""Get a Go toolchain from conda-forge, for computers without one. It fetches the release that builds need itself."""
+"""Get a Go toolchain from conda-forge, for hosts without one. It fetches the release that builds need itself."""
 
 from __future__ import annotations
 
@@ -30,32 +30,32 @@ def ensure(say: Callable[[str], None]) -> Path:
     """Return the path of a go command. Fetch its toolchain if the cache lacks it.
 
     Raises:
-        MissingPrerequisite: there is no toolchain for this computer.
+        MissingPrerequisite: there is no toolchain for this host.
         BuildFailed: the toolchain could not be fetched.
     """
     if (name := _platform()) is None:
         todo = ["install Go 1.21 or newer: https://go.dev/doc/install"]
         raise MissingPrerequisite("there is no Go toolchain for your machine", todo=todo)
     report = cache.timed(say, f"fetching Go from {_CHANNEL}: it compiles the nodes' binaries", "fetched Go")
-    return cache.ensure(_folder(name), lambda folder: _fetch(name, folder), report) / "bin" / "go"
+    return cache.ensure(_directory(name), lambda directory: _fetch(name, directory), report) / "bin" / "go"
 
 
 def is_cached() -> bool:
     """Return whether `ensure` fetches nothing."""
     name = _platform()
-    return name is not None and _folder(name).exists()
+    return name is not None and _directory(name).exists()
 
 
 def names() -> list[str]:
     """Return the names of what `ensure` leaves in the cache. Each contains a content address."""
-    return [_folder(name).name for name in _PLATFORMS.values()]
+    return [_directory(name).name for name in _PLATFORMS.values()]
 
 
 def _platform() -> str | None:
     return _PLATFORMS.get((platform.system(), facts.architecture()))
 
 
-def _folder(name: str) -> Path:
+def _directory(name: str) -> Path:
     return paths.cache() / "go" / f"{name}-{hashlib.sha256(f'{_CHANNEL} {name}'.encode()).hexdigest()[:16]}"
 
 

@@ -81,7 +81,7 @@ def name(version: Version) -> str:
 
 
 def installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
-    """Find the go commands of this computer: first the one on PATH, then those in the usual places."""
+    """Find the go commands of this host: first the one on PATH, then those in the usual places."""
     on_path = shutil.which("go")
     paths = [on_path] if on_path else []
     for place in places:
@@ -176,16 +176,16 @@ def fetched(path: str, release: str) -> str:
     here = f"{platform.system().lower()}-{facts.architecture()}"
     argv = [path, "mod", "download", "-json", f"golang.org/toolchain@v0.0.1-{release}.{here}"]
     told = shell.run(argv, env={"GOFLAGS": "", "GOWORK": "off"}, cwd=Path("/"), timeout=_FETCH).stdout
-    folder = Path(json.loads(told)["Dir"])
+    directory = Path(json.loads(told)["Dir"])
     # Files of a module are not executable. A newer go command sets the same modes after fetching a toolchain.
-    for program in [*folder.glob("bin/*"), *folder.glob("pkg/tool/**/*")]:
+    for program in [*directory.glob("bin/*"), *directory.glob("pkg/tool/**/*")]:
         if program.is_file() and not os.access(program, os.X_OK):
             program.chmod(0o755)
-    return str(folder / "bin" / "go")
+    return str(directory / "bin" / "go")
 
 
 def missing(choice: Choice, required: Version) -> MissingPrerequisite:
-    """Return the error for a computer without a usable Go toolchain."""
+    """Return the error for a host without a usable Go toolchain."""
     seen = f"{name(choice.found.version)} at {choice.found.path}" if choice.found else "no go command"
     install = [f"apt-get install {choice.package}, which `invoke setup` does"] if choice.package else []
     return MissingPrerequisite(
@@ -201,10 +201,10 @@ def missing(choice: Choice, required: Version) -> MissingPrerequisite:
 def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], dict[str, str]]:
     """Return the go command that builds components: the beginning of its argv, and the environment variables for it.
 
-    A computer without a usable Go toolchain gets one in kubedrill's cache.
+    A host without a usable Go toolchain gets one in kubedrill's cache.
 
     Raises:
-        MissingPrerequisite: there is no such release for this computer.
+        MissingPrerequisite: there is no such release for this host.
         BuildFailed: the Go toolchain could not be fetched.
         CommandFailed: the installed toolchain could not fetch the required release.
     """
@@ -222,7 +222,7 @@ def compiler() -> str:
     """Return the `go version` of `go_command`, such as 'go version go1.26.8 linux/amd64'.
 
     Raises:
-        MissingPrerequisite: there is no Go toolchain for this computer.
+        MissingPrerequisite: there is no Go toolchain for this host.
         BuildFailed: the required release could not be fetched.
         CommandFailed: `go version` failed.
     """
@@ -263,6 +263,6 @@ def answer(path: str, toolchain: str = _LOCAL) -> str:
 
 @functools.cache
 def _answer(path: str, toolchain: str, *_of_file: int) -> str:
-    # Run in '/': in another folder, a go.mod nearby could make the go command name or fetch another release.
+    # Run in '/': in another directory, a go.mod nearby could make the go command name or fetch another release.
     limit = 30 if toolchain == _LOCAL else _FETCH
     return shell.run([path, "version"], env={"GOTOOLCHAIN": toolchain}, cwd=Path("/"), timeout=limit).stdout.strip()

@@ -111,7 +111,7 @@ def features_in_copy(proc: Path) -> tuple[Feature, ...]:
 
 @dataclass(frozen=True)
 class _Modules:
-    """Kernel modules that are loaded, built in, and on disk. None if this computer has no such list."""
+    """Kernel modules that are loaded, built in, and on disk. None if this host has no such list."""
 
     loaded: frozenset[str]
     builtin: frozenset[str] | None

@@ -1,4 +1,4 @@
-"""Run kubectl on this computer, with a context of the user's kubeconfigs."""
+"""Run kubectl on this host, with a context of the user's kubeconfigs."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ _ELF_MACHINES = {b"\x3e\0": "amd64", b"\xb7\0": "arm64"}
 
 
 def program() -> str:
-    """Return the path of this computer's kubectl, or of the newest that kubedrill has built or fetched.
+    """Return the path of this host's kubectl, or of the newest that kubedrill has built or fetched.
 
     Raises:
         MissingPrerequisite: there is none.
     """
     if found := shutil.which("kubectl"):
         return found
-    # Nodes may have another processor or system than this computer.
+    # Nodes may have another processor or system than this host.
     built = [found for pattern in _BUILT for found in paths.cache().glob(pattern)] if processor.is_the_same() else []
     # The cache may also hold a build for the nodes of another Docker host.
     built = [path for path in built if _architecture(path) in (None, facts.architecture())]
@@ -52,7 +52,7 @@ def _architecture(binary: Path) -> str | None:
 
 
 def offer(prefix: Path = Path(sys.prefix)) -> None:
-    """Link the kubectl that came with the nodes into this virtual environment, if the computer has none."""
+    """Link the kubectl that came with the nodes into this virtual environment, if the host has none."""
     if sys.prefix == sys.base_prefix or shutil.which("kubectl"):
         return
     link = prefix / "bin" / "kubectl"

@@ -1,6 +1,6 @@
 """Test KVM by running two tiny programs in a VM.
 
-/dev/kvm alone proves little. On a computer without svm or vmx the file can exist, KVM can create a virtual processor,
+/dev/kvm alone proves little. On a host without svm or vmx the file can exist, KVM can create a virtual processor,
 and real mode works, because KVM interprets each instruction in software. A stock kernel does not boot there. So this
 module runs one program in real mode, and one in 64-bit mode that adds with SSE2. Every x86-64 processor has SSE2, but
 KVM's interpreter does not know it: only hardware can run the second program.

@@ -78,7 +78,7 @@ def ensure(
 
 
 def with_settings(text: str) -> str:
-    """Return the text of qemu.conf with the settings for a computer without systemd, exactly once."""
+    """Return the text of qemu.conf with the settings for a host without systemd, exactly once."""
     before, found, rest = text.partition(_BEGIN)
     after = rest.partition(_END)[2].lstrip("\n") if found else ""
     return f"{before.rstrip()}\n{_BY_HAND}{after}".lstrip("\n")

@@ -55,7 +55,7 @@ class Prerequisite:
     def installed(
         self, which: Callable[[str], object] = program_path, exists: Callable[[str], bool] = path_exists
     ) -> bool:
-        """Return whether this computer has the package, or its programs and files from elsewhere."""
+        """Return whether this host has the package, or its programs and files from elsewhere."""
         return all(map(which, self.programs)) and (not self.files or any(map(exists, self.files)))
 
 
@@ -63,7 +63,7 @@ CLIENT = "docker-cli"
 ENGINE = "docker.io"
 FOR_CONTAINERS = (
     Prerequisite(ENGINE, "runs the nodes, which are containers", programs=("dockerd",)),
-    # In Debian 13, Docker's client is not in the package of the engine.
+    # In Debian 13, Docker's client is not in the package of Docker.
     Prerequisite(CLIENT, "the commands shown to learners use it", programs=("docker",)),
     Prerequisite("mmdebstrap", "creates the files of a node if no base image works", programs=("mmdebstrap",)),
     Prerequisite("uidmap", "lets mmdebstrap work for a user who is not root", programs=("newuidmap",)),

@@ -10,9 +10,9 @@ from kubedrill.host import docker_socket, facts
 
 @functools.cache
 def of_nodes() -> str:
-    """Return the architecture of the container engine's computer, such as 'arm64'.
+    """Return the architecture of Docker's host, such as 'arm64'.
 
-    If the engine does not answer, the architecture of this computer is returned.
+    If Docker does not answer, the architecture of this host is returned.
     """
     try:
         status, told = docker_socket.call(docker_socket.local_socket(), "GET", "/version")
@@ -22,7 +22,7 @@ def of_nodes() -> str:
 
 
 def is_the_same() -> bool:
-    """Return whether this computer can run the nodes' programs."""
+    """Return whether this host can run the nodes' programs."""
     return facts.is_linux() and of_nodes() == facts.architecture()
 
 

@@ -1,4 +1,4 @@
-"""Find the HTTP proxy that this computer uses: HTTP_PROXY, HTTPS_PROXY and NO_PROXY, in upper or lower case."""
+"""Find the HTTP proxy that this host uses: HTTP_PROXY, HTTPS_PROXY and NO_PROXY, in upper or lower case."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ _SCHEMES = ("http", "https")
 
 
 def of_engine(info: Mapping[str, Any]) -> dict[str, str]:
-    """Return the proxy through which the container engine pulls images, in the form of `getproxies`.
+    """Return the proxy through which Docker pulls images, in the form of `getproxies`.
 
     Args:
-        info: what the engine says of itself. It hides the password of a proxy, which is then of no use. The proxy of
-            Docker Desktop's VM serves the engine alone.
+        info: what Docker says of itself. It hides the password of a proxy, which is then of no use. The proxy of
+            Docker Desktop's VM serves Docker alone.
     """
     told = {"http": info.get("HttpProxy"), "https": info.get("HttpsProxy"), "no": info.get("NoProxy")}
     return {key: str(value) for key, value in told.items() if value and not _USELESS.search(str(value))}
 
 
 def variables(direct: Sequence[str] = (), engine: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return the environment variables that make other programs use the proxy. Empty if this computer uses none.
+    """Return the environment variables that make other programs use the proxy. Empty if this host uses none.
 
     Args:
         direct: subnets that are reached without the proxy, in addition to those in NO_PROXY.
@@ -46,7 +46,7 @@ def as_variables(found: Mapping[str, str], direct: Sequence[str] = ()) -> dict[s
 
 
 def of_url(url: str) -> str:
-    """Return the proxy that the environment names for a URL; '' for none, and always for this computer itself."""
+    """Return the proxy that the environment names for a URL; '' for none, and always for this host itself."""
     from requests.utils import get_environ_proxies, select_proxy
 
     host = urlsplit(url).hostname or ""
@@ -76,9 +76,9 @@ def is_loopback(found: Mapping[str, str]) -> bool:
     return any(host in ("localhost", "::1") or host.startswith("127.") for host in hosts)
 
 
-def _found(engine: Mapping[str, str] | None) -> Mapping[str, str]:
+def _found(docker: Mapping[str, str] | None) -> Mapping[str, str]:
     mine = getproxies()
-    return mine if engine is None or any(scheme in mine for scheme in _SCHEMES) else engine
+    return mine if docker is None or any(scheme in mine for scheme in _SCHEMES) else docker
 
 
 def _host(url: str) -> str:

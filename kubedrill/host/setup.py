@@ -1,6 +1,6 @@
-"""Install and start what this computer lacks: `invoke setup`.
+"""Install and start what this host lacks: `invoke setup`.
 
-Only a container engine is needed. Root on Debian and Ubuntu also gets the tools of drills, and
+Only Docker is needed. Root on Debian and Ubuntu also gets the tools of drills, and
 mmdebstrap, with which a build goes on if no base image works.
 """
 
@@ -41,13 +41,13 @@ Engine = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
 
 @dataclass(frozen=True)
 class Machine:
-    """Facts about this computer from which `plan` decides.
+    """Facts about this host from which `plan` decides.
 
     Args:
-        engine: whether Docker's engine answers, is forbidden to this user, is silent, is remote and silent, or is
+        engine: whether Docker daemon answers, is forbidden to this user, is silent, is remote and silent, or is
             silent while the docker command uses another one.
         load_bridge_filter: whether br_netfilter is available but not loaded.
-        in_group: whether this user is in the group that may use Docker's engine.
+        in_group: whether this user is in the group that may use Docker daemon.
     """
 
     distribution: facts.Distribution
@@ -83,7 +83,7 @@ def lacking(
     exists: Callable[[str], bool] = path_exists,
     offers: Callable[[str], bool] | None = None,
 ) -> tuple[str, ...]:
-    """Return the packages in PREREQUISITES that this computer lacks.
+    """Return the packages in PREREQUISITES that this host lacks.
 
     Args:
         unprivileged: whether a user other than root will use kubedrill.
@@ -97,10 +97,10 @@ def lacking(
 
 
 def look(answers: Callable[[], bool] = engine_answers) -> Machine:
-    """Find out what this computer has and lacks."""
-    root, distribution, engine = facts.is_root(), facts.distribution(), _engine(answers)
+    """Find out what this host has and lacks."""
+    root, distribution, docker = facts.is_root(), facts.distribution(), _docker(answers)
     installs = root and distribution.has_apt
-    packages = lacking(engine=engine, unprivileged="SUDO_UID" in os.environ)
+    packages = lacking(engine=docker, unprivileged="SUDO_UID" in os.environ)
     if not installs:
         packages = tuple(package for package in packages if package == ENGINE)
     required = go_toolchain.required_version()
@@ -109,7 +109,7 @@ def look(answers: Callable[[], bool] = engine_answers) -> Machine:
         root=root,
         systemd=facts.systemd_runs(),
         packages=packages,
-        engine=engine,
+        engine=docker,
         go=go_toolchain.choose(required, go_toolchain.installed(), {}, may_install=False),
         inotify=facts.inotify_limits(),
         load_bridge_filter=facts.is_linux() and _bridge_filter_waits(),
@@ -118,7 +118,7 @@ def look(answers: Callable[[], bool] = engine_answers) -> Machine:
 
 
 def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tuple[Step, ...]:
-    """Return the steps that install and start what this computer lacks, in their order. Empty if it lacks nothing.
+    """Return the steps that install and start what this host lacks, in their order. Empty if it lacks nothing.
 
     Args:
         required: makes no difference any more: the first build fetches Go. Older programs name it.
@@ -139,7 +139,7 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     if machine.engine == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
         steps.append(Step("engine", "nodes are containers of this Docker daemon", start))
-    # A user whose engine is silent is told everything at once, and not asked again when the engine runs.
+    # A user whose Docker daemon is silent is told everything at once, and not asked again when Docker runs.
     if machine.engine == "forbidden" or (machine.engine == "silent" and not machine.root and not machine.in_group):
         why = "this user may not use Docker; its group is as powerful as root (log in again afterwards)"
         steps.append(Step("group", why, ("usermod", "-aG", "docker", "$USER")))
@@ -153,12 +153,12 @@ def setup(
     run: Callable[..., shell.Result] = shell.run,
     start_engine: Callable[[Callable[[], bool]], str] = ensure_engine,
 ) -> list[str]:
-    """Install and start what this computer lacks. Return a line for each thing that was done or was right already.
+    """Install and start what this host lacks. Return a line for each thing that was done or was right already.
 
     Raises:
         MissingPrerequisite: this process may not install what is missing (it is not root, or there is no apt), or the
-            engine of another computer does not answer.
-        EngineUnavailable: Docker's engine does not start.
+            Docker daemon of another host does not answer.
+        EngineUnavailable: Docker daemon does not start.
         CommandFailed: apt failed.
     """
     machine = look(answers)
@@ -215,10 +215,10 @@ def _perform(
     step: Step,
     answers: Callable[[], bool],
     run: Callable[..., shell.Result],
-    start_engine: Callable[[Callable[[], bool]], str],
+    start_docker: Callable[[Callable[[], bool]], str],
 ) -> str:
     if step.kind == "engine":
-        return start_engine(answers)
+        return start_docker(answers)
     if step.kind == "inotify":
         facts.raise_inotify_limits(INOTIFY)
         facts.keep_inotify_limits(facts.inotify_limits())
@@ -248,7 +248,7 @@ def _right_already(machine: Machine, steps: Sequence[Step]) -> list[str]:
     return lines
 
 
-def _engine(answers: Callable[[], bool]) -> Engine:
+def _docker(answers: Callable[[], bool]) -> Engine:
     if answers():
         return "answers"
     path = docker_socket.socket_path()

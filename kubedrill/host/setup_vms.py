@@ -24,7 +24,7 @@ OF_ITS_MAKER = (
 def lacking(
     which: Callable[[str], object] = program_path, exists: Callable[[str], bool] = path_exists
 ) -> tuple[Prerequisite, ...]:
-    """Return the packages in PREREQUISITES that this computer lacks."""
+    """Return the packages in PREREQUISITES that this host lacks."""
     return tuple(item for item in PREREQUISITES if not item.installed(which, exists))
 
 
@@ -41,7 +41,7 @@ def unavailable(
     run: Callable[..., shell.Result] = shell.run,
     has_apt: bool | None = None,
 ) -> str:
-    """Return why this computer can have no VMs: its distribution lacks a package, as Ubuntu 24.04 lacks Vagrant.
+    """Return why this host can have no VMs: its distribution lacks a package, as Ubuntu 24.04 lacks Vagrant.
 
     Returns:
         The reason. Empty if nothing is missing, if apt can install everything, or if apt knows none of the packages:

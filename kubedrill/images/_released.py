@@ -14,7 +14,7 @@ from kubedrill.providers.docker.engine import Engine
 
 
 def ensure_store(
-    engine: Engine,
+    docker: Engine,
     kubernetes: str,
     suite: rootfs.Suite,
     compiler: str,
@@ -22,7 +22,7 @@ def ensure_store(
     say: Callable[[str], None],
 ) -> Store:
     """Return the image store of the source 'modules'. Build the store if it is missing."""
-    return OfSource(engine, kubernetes, suite, compiler, missing, say).image_store()
+    return OfSource(docker, kubernetes, suite, compiler, missing, say).image_store()
 
 
 def contents(
@@ -32,9 +32,9 @@ def contents(
     return OfSource(engine, kubernetes, suite, compiler, frozenset(), say).contents()
 
 
-def ensure_node_image(engine: Engine, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
+def ensure_node_image(docker: Engine, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
     """Return the name of the node image of the source 'modules'. Build the image if it is missing."""
     minor = versions.newest_minor()
     # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
     own = tuple(part for part in sources.usual(sources.MODULES, minor, suite) if part.name in (*BINARIES, CNI))
-    return builder.Builder(engine, minor, suite, own, frozenset(), say, compiler).node_image()
+    return builder.Builder(docker, minor, suite, own, frozenset(), say, compiler).node_image()

@@ -20,9 +20,9 @@ from kubedrill.terminal.console import Console
 
 def main(*names: str) -> None:
     """Write the requirements of components; without names, of all."""
-    folder = versions.components_dir()
-    wanted = built_of(folder / f"kubernetes-{versions.newest_minor()}")
-    for found in sorted(folder.iterdir()):
+    directory = versions.components_dir()
+    wanted = built_of(directory / f"kubernetes-{versions.newest_minor()}")
+    for found in sorted(directory.iterdir()):
         if not found.name.startswith("kubernetes-") and (not names or found.name in names):
             align(found, wanted)
 
@@ -34,7 +34,7 @@ def built_of(folder: Path) -> dict[str, str]:
     version = "{{with .Replace}}{{.Version}}{{else}}{{.Version}}{{end}}"
     form = f"{{{{with .Module}}}}{{{{if not .Main}}}}{{{{.Path}}}} {version}{{{{end}}}}{{{{end}}}}"
     lines = set(go(folder, "list", "-deps", "-f", form, *packages).splitlines())
-    # What is replaced by a folder has no version.
+    # What is replaced by a directory has no version.
     return dict(line.split() for line in lines if len(line.split()) == 2)
 
 
@@ -58,7 +58,7 @@ def align(folder: Path, wanted: dict[str, str]) -> None:
 
 
 def go(folder: Path, *arguments: str) -> str:
-    """Run Go in a component's folder."""
+    """Run Go in a component's directory."""
     argv, env = go_toolchain.go_command()
     settings = {**env, "CGO_ENABLED": "0", "GOFLAGS": "", "GOWORK": "off"}
     return shell.run([*argv, *arguments], cwd=folder, env=settings).stdout

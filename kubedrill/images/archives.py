@@ -77,7 +77,7 @@ def convert_with_digests(
     """Write the images of an archive or OCI layout to an OCI archive in which all have their full names.
 
     Args:
-        source: an archive of `docker save` or OCI, perhaps compressed, or the folder of an OCI layout.
+        source: an archive of `docker save` or OCI, perhaps compressed, or the directory of an OCI layout.
         platform: of several platforms, only this one is taken: 'linux/amd64'.
         name: replaces the name of the only image; '' keeps all names.
         trusted: whether Docker has just written the source, and so has checked its layers. They are not hashed again.
@@ -109,15 +109,15 @@ def convert_with_digests(
 
 
 @contextlib.contextmanager
-def _opened(source: Path, folder: Path) -> Iterator[_Open]:
-    """Open a tar or a folder. A compressed tar is unpacked first, since its files are not read in their order."""
+def _opened(source: Path, directory: Path) -> Iterator[_Open]:
+    """Open a tar or a directory. A compressed tar is unpacked first, since its files are not read in their order."""
     if source.is_dir():
         yield lambda name: (source / name).open("rb")
         return
     with contextlib.ExitStack() as stack:
         tar = stack.enter_context(tarfile.open(source))
         if tar.fileobj and not isinstance(tar.fileobj, io.BufferedReader):
-            plain = stack.enter_context(tempfile.TemporaryFile(dir=folder))
+            plain = stack.enter_context(tempfile.TemporaryFile(dir=directory))
             tar.fileobj.seek(0)
             plain.writelines(iter(partial(tar.fileobj.read, 1 << 20), b""))
             plain.seek(0)
@@ -227,7 +227,7 @@ def _of_oci(read: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image
             return [replace(fitting[0], names=names or fitting[0].names, digests=digests)]
         config = json.loads(read(_path(manifest["config"]["digest"])).read())
     except (LookupError, OSError):
-        # An engine that stores images in containerd saves the index of all platforms, but the blobs of only one.
+        # A Docker daemon that stores images in containerd saves the index of all platforms, but the blobs of only one.
         return [_Image((), f"{_platform(entry.get('platform') or {})} without its files", "", b"", {})]
     parts = [manifest["config"], *manifest.get("layers", ())]
     files = {part["digest"]: _path(part["digest"]) for part in parts}

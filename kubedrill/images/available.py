@@ -1,4 +1,4 @@
-"""List the Kubernetes versions that this computer can have: `invoke build --list`."""
+"""List the Kubernetes versions that this host can have: `invoke build --list`."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ def _listed(found: Iterable[str]) -> str:
     return ", ".join(sorted(found, key=versions.number, reverse=True))
 
 
-def _takes(engine: Engine, source: str, found: Iterable[str]) -> str:
-    built = [release for release in found if build.is_built(engine, versions.parse(release), source)]
+def _takes(docker: Engine, source: str, found: Iterable[str]) -> str:
+    built = [release for release in found if build.is_built(docker, versions.parse(release), source)]
     if built:
         return f"{_listed(built)} is built already"
     return f"about {build.compiling_minutes()} min: it is compiled" if source == build.MODULES else "a few minutes"

@@ -190,7 +190,7 @@ def _built(name: str, source: Source) -> Built:
 
 
 def wanted(engine: Engine, compiler: str | None) -> list[str]:
-    """Return the names of everything that this checkout makes or would make on this computer.
+    """Return the names of everything that this checkout makes or would make on this host.
 
     Each name contains a content address.
 

@@ -46,7 +46,7 @@ class Builder:
 
     def __init__(
         self,
-        engine: Engine,
+        docker: Engine,
         kubernetes: str,
         suite: rootfs.Suite,
         listed: Parts,
@@ -54,11 +54,11 @@ class Builder:
         say: Callable[[str], None],
         compiler: str | None = None,
     ) -> None:
-        self.engine, self.kubernetes, self.suite, self.parts = engine, kubernetes, suite, listed
+        self.engine, self.kubernetes, self.suite, self.parts = docker, kubernetes, suite, listed
         self.missing, self.say, self.compiler = missing, say, compiler
         # The parts that were not available, after a method has raised one of FAILURES.
         self.failed: dict[NodePart, Exception] = {}
-        self._folders: dict[str, Path] = {}
+        self._directories: dict[str, Path] = {}
         self._base_layers: Mapping[str, bytes] = {}
 
     @property
@@ -103,32 +103,32 @@ class Builder:
 
     def contents(self) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
         """Return the store's record, the images that are made here, and the binaries of nodes."""
-        base, folders = self._gather()
+        base, directories = self._gather()
         version = versions.kubernetes_version(self.kubernetes)
         bases = self._base_layers or store.collect_bases(self.engine, base)
         kubernetes, etcd = parts.origin(self.parts, parts.KUBERNETES), parts.find(self.parts, parts.ETCD)
         if kubernetes == OFFICIAL:
-            return self._official_contents(version, folders, bases)
+            return self._official_contents(version, directories, bases)
         assert etcd is not None
         order = (parts.KUBERNETES, parts.ETCD, parts.COREDNS, parts.FLANNEL, parts.OWN, *essentials.PARTS)
         static = kubernetes == etcd.origin == COMPILED
-        programs = store.Programs(etcd.version, *(folders[name] for name in order), is_static=static)
+        programs = store.Programs(etcd.version, *(directories[name] for name in order), is_static=static)
         made, images = store.plan(self.store_name, version, programs, bases)
         return replace(made, parts=self.parts), images, programs.of_nodes()
 
     def _official_contents(
-        self, version: str, folders: Mapping[str, Path], bases: Mapping[str, bytes]
+        self, version: str, directories: Mapping[str, Path], bases: Mapping[str, bytes]
     ) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
-        kube = folders[parts.KUBERNETES]
+        kube = directories[parts.KUBERNETES]
         of_kubeadm = (kube.parent / "images").read_text().split()
         flannel = store.flannel_image()
         images: list[oci.Image] = []
-        if parts.OWN in folders:
-            images += store.own_images(folders[parts.OWN], kube / "kubectl", bases)
-        if parts.VOLUMES in folders:
-            images.append(essentials.of_volumes(folders[parts.VOLUMES]))
-        if parts.POLICIES in folders:
-            images.append(essentials.of_policies(folders[parts.POLICIES], bases["firewall"]))
+        if parts.OWN in directories:
+            images += store.own_images(directories[parts.OWN], kube / "kubectl", bases)
+        if parts.VOLUMES in directories:
+            images.append(essentials.of_volumes(directories[parts.VOLUMES]))
+        if parts.POLICIES in directories:
+            images.append(essentials.of_policies(directories[parts.POLICIES], bases["firewall"]))
         tags = dict(image.rpartition("/")[2].split(":") for image in of_kubeadm)
         listed = tuple(
             replace(part, version=part.version or tags.get(part.name, "").lstrip("v")) for part in self.parts
@@ -141,14 +141,14 @@ class Builder:
 
     def _fill(self, node_image: str) -> store.Store:
         made, images, binaries = self.contents()
-        if parts.POLICIES in self._folders:
-            binaries[store.DELAY] = self._folders[parts.POLICIES] / store.DELAY
+        if parts.POLICIES in self._directories:
+            binaries[store.DELAY] = self._directories[parts.POLICIES] / store.DELAY
         own = {image.name for image in images}
         pulled = [name for name in made.images if name not in own]
         needed = set(pulled) - set(self._official_volumes())
         pull = official_downloads.pull_lines(pulled)
         compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
-        objects = bootstrap_objects.print_objects(self._folders[parts.KUBERNETES]) if compiled else ""
+        objects = bootstrap_objects.print_objects(self._directories[parts.KUBERNETES]) if compiled else ""
         try:
             return store.fill(self.engine, made, images, binaries, node_image, self.missing, self.say, pull, objects)
         except BuildFailed as error:
@@ -171,7 +171,7 @@ class Builder:
         The compiler uses all cores, and all other steps run beside it. It begins with the parts of
         the node image, so that this image, too, is built meanwhile if `assemble` asks for it.
         """
-        todo = [part for part in self.parts if part.name not in (*self._folders, parts.BASE)]
+        todo = [part for part in self.parts if part.name not in (*self._directories, parts.BASE)]
         compiled = [part for part in todo if part.origin == COMPILED]
         prebuilt = [part for part in todo if part.origin != COMPILED]
         with background.workers(len(todo) + 3) as beside:
@@ -187,7 +187,7 @@ class Builder:
             raise next(self.failed[part] for part in self.parts if part in self.failed)
         for step in steps:
             step.result()
-        return base.result(), self._folders
+        return base.result(), self._directories
 
     def _ensure_base(self) -> str:
         """Return the name of the base image; '' if it failed."""
@@ -206,8 +206,8 @@ class Builder:
         for fetch in fetches:
             fetch.result()
         if base.result() and not self.failed:
-            programs = [self._folders[name] for name in node.BINARIES if name in self._folders]
-            plugins = self._folders[parts.CNI]
+            programs = [self._directories[name] for name in node.BINARIES if name in self._directories]
+            plugins = self._directories[parts.CNI]
             node.assemble(self.engine, self.node_name, base.result(), programs, plugins, self.say)
 
     def _compile(self, compiled: Sequence[NodePart]) -> None:
@@ -215,8 +215,8 @@ class Builder:
             if self.failed:  # the next list may not need what is still to be compiled
                 return
             try:
-                folder = components.build(sources.component(part), self._go(), self.say)
-                self._folders[part.name] = folder
+                directory = components.build(sources.component(part), self._go(), self.say)
+                self._directories[part.name] = directory
             except FAILURES as error:
                 self.failed[part] = error
 
@@ -225,12 +225,12 @@ class Builder:
         is_official = part.origin == OFFICIAL and part.name in official_downloads.BINARIES
         try:
             if part.origin == parts.CONDA_FORGE:
-                self._folders[part.name] = conda_forge.binaries(part.name, part.version, self.say)
+                self._directories[part.name] = conda_forge.binaries(part.name, part.version, self.say)
             elif part.origin == DEBIAN:
-                self._folders[part.name] = debian_programs.binaries(part.name, self.say)
+                self._directories[part.name] = debian_programs.binaries(part.name, self.say)
             elif is_official and base.result():
-                folder = official_downloads.binaries(self.engine, base.result(), part, self.say)
-                self._folders[part.name] = folder
+                directory = official_downloads.binaries(self.engine, base.result(), part, self.say)
+                self._directories[part.name] = directory
         except FAILURES as error:
             self.failed[part] = error
 
@@ -260,7 +260,7 @@ class OfSource(Builder):
 
     def __init__(
         self,
-        engine: Engine,
+        docker: Engine,
         kubernetes: str,
         suite: rootfs.Suite,
         compiler: str | None,
@@ -271,4 +271,4 @@ class OfSource(Builder):
         lists = sources.lists(self.SOURCE, kubernetes, suite)
         without = compiler is None and self.SOURCE == sources.PACKAGES
         listed = next(parts for parts in lists if sources.is_complete(parts) != without)
-        super().__init__(engine, kubernetes, suite, listed, missing, say, compiler)
+        super().__init__(docker, kubernetes, suite, listed, missing, say, compiler)

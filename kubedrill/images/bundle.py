@@ -21,7 +21,7 @@ class Bundle:
 
     Args:
         version: the exact version, such as v1.37.2.
-        programs: kubeadm, kubelet and kubectl: {name: file on this computer}.
+        programs: kubeadm, kubelet and kubectl: {name: file on this host}.
         pulled: names of the images that nodes pull from registries.
     """
 
@@ -42,7 +42,7 @@ class Bundle:
             node.run(["sh", "-c", f"chmod 755 {new} && mv -f {new} /usr/bin/{program}"], timeout=60)
 
     def archive(self, name: str, folder: Path) -> Path:
-        """Return an image from `images` as an OCI archive in a folder. Write the archive if it is missing."""
+        """Return an image from `images` as an OCI archive in a directory. Write the archive if it is missing."""
         target = folder / f"{list(self.images).index(name)}.tar"
         if not target.exists():
             oci.archive(self.images[name], processor.of_nodes(), target)

@@ -32,14 +32,15 @@ _FOR_OTHER_STEPS = 512
 def with_changes(
     folder: Path, changed: Mapping[str, Sequence[str]], place: Path, go: Sequence[str], environment: Mapping[str, str]
 ) -> Path:
-    """Copy a component and the modules that it changes. Return the folder to compile in.
+    """Copy a component and the modules that it changes. Return the directory to compile in.
 
-    Files in the component's folder `changed` are added to the copies. Go's option -overlay would do the same without
+    Files in the component's directory `changed` are added to the copies. Go's option -overlay would do the same without
     copies, but it refuses files of the module cache.
 
     Args:
-        changed: the modules to change, each with the files and folders to leave out. Without any, nothing is copied.
-        place: an empty folder for the copies.
+        changed: the modules to change, each with the files and directories to leave out. Without any, nothing is
+            copied.
+        place: an empty directory for the copies.
 
     Raises:
         CommandFailed: a module could not be fetched, or lacks a file to leave out.
@@ -51,7 +52,7 @@ def with_changes(
         told = shell.run([*go, "mod", "download", "-json", module], cwd=folder, env=environment).stdout
         copy = place / module
         copy.parent.mkdir(parents=True, exist_ok=True)
-        # Files and folders of the module cache are read-only.
+        # Files and directories of the module cache are read-only.
         shell.run(["cp", "-R", json.loads(told)["Dir"], str(copy)])
         shell.run(["chmod", "-R", "u+w", str(copy)])
         if without:

@@ -23,7 +23,7 @@ _BUSY = (PREFIX, "etcd", "containerd")
 
 @dataclass(frozen=True)
 class Component:
-    """Folder in images/components with a go.mod, its go.sum and build.toml."""
+    """Directory in images/components with a go.mod, its go.sum and build.toml."""
 
     name: str
     folder: Path
@@ -36,7 +36,7 @@ class Component:
     changed: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def command(self, go: list[str], target: Path) -> list[str]:
-        """Return the command that builds the component. It must run in the component's folder."""
+        """Return the command that builds the component. It must run in the component's directory."""
         linker = f"-s -w {self.ldflags}" + (" -extldflags -static" if self.cgo else "")
         return [*go, "build", "-v", *self._compiled(), "-ldflags", linker.strip(), "-o", f"{target}/", *self.packages]
 
@@ -58,25 +58,25 @@ class Component:
 
 
 def load(name: str) -> Component:
-    """Read a component's folder.
+    """Read a component's directory.
 
     Args:
-        name: the folder's name. 'FOLDER+PART' names a program in the folder that few need, and that is built
+        name: the directory's name. 'FOLDER+PART' names a program in the directory that few need, and that is built
             separately.
     """
-    of_folder, _, part = name.partition("+")
-    folder = versions.components_dir() / of_folder
+    of_directory, _, part = name.partition("+")
+    directory = versions.components_dir() / of_directory
     if kubernetes := _kubernetes(name):
-        folder = kubernetes_modules.folder(kubernetes)
-    settings = tomllib.loads((folder / "build.toml").read_text())
+        directory = kubernetes_modules.folder(kubernetes)
+    settings = tomllib.loads((directory / "build.toml").read_text())
     version = ""
     if "version-of" in settings:
-        version = versions.required_version(folder / "go.mod", settings["version-of"])
+        version = versions.required_version(directory / "go.mod", settings["version-of"])
     major, _, rest = version.removeprefix("v").partition(".")
     ldflags = settings.get("ldflags", "").format(version=version, major=major, minor=rest.partition(".")[0])
     return Component(
         name=name,
-        folder=folder,
+        folder=directory,
         # 'tool' is Go's pattern for all tools that the go.mod lists.
         packages=(settings["apart"][part],) if part else tuple(settings.get("packages", ["tool"])),
         version=version,
@@ -90,8 +90,8 @@ def load(name: str) -> Component:
 
 def _kubernetes(name: str) -> str:
     """Return the Kubernetes version in a component's name: 'kubernetes-1.37+agnhost' gives '1.37'. Others have none."""
-    folder = name.partition("+")[0]
-    return folder.removeprefix(PREFIX) if folder.startswith(PREFIX) else ""
+    directory = name.partition("+")[0]
+    return directory.removeprefix(PREFIX) if directory.startswith(PREFIX) else ""
 
 
 def key(component: Component, go_version: str) -> str:
@@ -110,7 +110,7 @@ def go_version() -> str:
 
 
 def go_version_here() -> str:
-    """Return the same for programs that run on this computer."""
+    """Return the same for programs that run on this host."""
     return go_toolchain.compiler()
 
 
@@ -120,7 +120,7 @@ def cached(name: str, compiler: str) -> Path:
 
 
 def build(name: str, compiler: str, say: Say) -> Path:
-    """Return the folder with a component's programs. Build them if the cache lacks them.
+    """Return the directory with a component's programs. Build them if the cache lacks them.
 
     Args:
         compiler: the result of `go_version`, whose end names the platform that the programs are for.
@@ -134,7 +134,7 @@ def build(name: str, compiler: str, say: Say) -> Path:
     target = cached(name, compiler)
     title = component.title()
     report = cache.timed(say, f"building {title} {component.version}".rstrip(), f"built {title}")
-    return cache.ensure(target, lambda folder: _compile(component, compiler, folder, say), report)
+    return cache.ensure(target, lambda directory: _compile(component, compiler, directory, say), report)
 
 
 def _compile(component: Component, compiler: str, target: Path, say: Say) -> None:
@@ -150,11 +150,11 @@ def _compile(component: Component, compiler: str, target: Path, say: Say) -> Non
     say(Passing(f"fetching the modules of {component.title()}"))
     try:
         with tempfile.TemporaryDirectory(dir=target.parent) as copies:
-            folder = compiling.with_changes(component.folder, component.changed, Path(copies), argv, environment)
+            directory = compiling.with_changes(component.folder, component.changed, Path(copies), argv, environment)
             # If this command fails, the build fails too, and its error gives the reason.
-            listed = shell.run(component.listing(argv), cwd=folder, env=environment, check=False)
+            listed = shell.run(component.listing(argv), cwd=directory, env=environment, check=False)
             with compiling.shown(component.title(), compiling.parts(listed.stdout), log, say):
-                shell.run(command, cwd=folder, env=environment | compiling.one_thread_each(), log=log)
+                shell.run(command, cwd=directory, env=environment | compiling.one_thread_each(), log=log)
     except CommandFailed as error:
         raise BuildFailed(
             f"{component.title()} {component.version} could not be built".replace("  ", " "),

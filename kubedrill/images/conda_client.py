@@ -25,8 +25,8 @@ from rattler.package_streaming import download_to_path, extract
 
 async def packages(channel: str, platform: str, *names: str) -> str:
     """Return the packages of these names as a list in JSON, the oldest build of each version first."""
-    with tempfile.TemporaryDirectory(prefix="kubedrill-index-") as folder:
-        gateway = Gateway(cache_dir=Path(folder))
+    with tempfile.TemporaryDirectory(prefix="kubedrill-index-") as directory:
+        gateway = Gateway(cache_dir=Path(directory))
         found = await gateway.query([channel], [Subdir(platform)], names, recursive=False)
     return json.dumps(
         [
@@ -39,7 +39,7 @@ async def packages(channel: str, platform: str, *names: str) -> str:
 
 
 async def fetch(folder: str, *wanted: str) -> str:
-    """Fetch packages, compare each with its SHA-256, and unpack all into one folder.
+    """Fetch packages, compare each with its SHA-256, and unpack all into one directory.
 
     A package is named by its URL, or as CHANNEL/PLATFORM/FILE.
     """

@@ -27,7 +27,7 @@ PROGRAMS = {
 
 
 def sources(etc: Path = Path("/etc")) -> str:
-    """Return this computer's apt source of its distribution, but for RELEASE. Empty if this is not Debian."""
+    """Return this host's apt source of its distribution, but for RELEASE. Empty if this is not Debian."""
     system = facts.distribution(os_release=etc / "os-release")
     if system.id != "debian" or not system.codename or not processor.is_the_same():
         return ""
@@ -58,7 +58,7 @@ def binaries(part: str, say: Callable[[str], None]) -> Path:
     target = paths.cache() / "packages" / f"debian-{part}-{pin.version}-{key(part)}"
     report = cache.timed(say, f"fetching {what} from Debian's archive", f"fetched {what}")
     try:
-        return cache.ensure(target, lambda folder: _fetch(part, pin, folder, say), report)
+        return cache.ensure(target, lambda directory: _fetch(part, pin, directory, say), report)
     except CommandFailed as error:
         raise BuildFailed(
             f"{what} could not be fetched from Debian's archive",
@@ -70,10 +70,10 @@ def binaries(part: str, say: Callable[[str], None]) -> Path:
 def programs(say: Callable[[str], None]) -> Path:
     """Return a directory with a link to the `binaries` of each part."""
 
-    def link(folder: Path) -> None:
-        folder.mkdir()
+    def link(directory: Path) -> None:
+        directory.mkdir()
         for part in PROGRAMS:
-            (folder / part).symlink_to(binaries(part, say))
+            (directory / part).symlink_to(binaries(part, say))
 
     return cache.ensure(paths.cache() / "packages" / f"debian-{key()}", link)
 

@@ -19,7 +19,7 @@ def content_address(*parts: str | bytes) -> str:
 
 
 def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
-    """Return the content address of a folder: the names, executable bits and contents of all its files.
+    """Return the content address of a directory: the names, executable bits and contents of all its files.
 
     Args:
         without: patterns of file names that do not count.
@@ -28,8 +28,8 @@ def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
     return content_address(*_described(sorted(files), folder))
 
 
-def _described(paths: Iterable[Path], folder: Path) -> Iterable[str | bytes]:
+def _described(paths: Iterable[Path], directory: Path) -> Iterable[str | bytes]:
     for path in paths:
-        yield str(path.relative_to(folder))
+        yield str(path.relative_to(directory))
         yield "x" if path.stat().st_mode & 0o100 else "-"
         yield path.read_bytes()

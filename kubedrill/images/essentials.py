@@ -34,8 +34,8 @@ def images(volumes: Path, policies: Path, firewall: bytes) -> list[oci.Image]:
     """Return both images.
 
     Args:
-        volumes: the folder with the programs of local-path-provisioner.
-        policies: the folder with the program of network-policies.
+        volumes: the directory with the programs of local-path-provisioner.
+        policies: the directory with the program of network-policies.
         firewall: a tar with iptables.
     """
     return [of_volumes(volumes), of_policies(policies, firewall)]

@@ -39,7 +39,7 @@ def releases() -> tuple[str, ...]:
 
 
 def folder(kubernetes: str) -> Path:
-    """Return the folder with the go.mod of a Kubernetes version. It may not exist yet: see `ensure`.
+    """Return the directory with the go.mod of a Kubernetes version. It may not exist yet: see `ensure`.
 
     Args:
         kubernetes: '1.37', or an exact version such as '1.35.4'.
@@ -50,7 +50,7 @@ def folder(kubernetes: str) -> Path:
 
 
 def ensure(kubernetes: str) -> Path:
-    """Return the folder with the go.mod of a Kubernetes version. Write it if it is missing.
+    """Return the directory with the go.mod of a Kubernetes version. Write it if it is missing.
 
     Raises:
         BuildFailed: Go cannot find the version, or one of its modules.
@@ -78,9 +78,10 @@ def key(kubernetes: str) -> str:
 
 
 def _write(target: Path, version: str) -> None:
-    """Write a folder like those in images/components.
+    """Write a directory like those in images/components.
 
-    Kubernetes' own go.mod replaces its libraries by folders that its module lacks. They are modules of their own, too.
+    Kubernetes' own go.mod replaces its libraries by directories that its module lacks. They are modules of their own,
+    too.
     """
     argv, env = go_toolchain.go_command()
     settings = {**env, "CGO_ENABLED": "0", "GOFLAGS": "", "GOWORK": "off"}

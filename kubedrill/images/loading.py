@@ -105,13 +105,13 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
     yield from files.tar_stream(layer, NODE)
 
 
-def _pull(engine: Engine, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
-    exact = origin.digest or engine.digest_in_registry(origin.image())
+def _pull(docker: Engine, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
+    exact = origin.digest or docker.digest_in_registry(origin.image())
     image = f"{origin.repository}@{exact}"  # a pull by tag would move that tag away from the user's own image
     say(f"pulling {image}")
-    with engine.pulled(image), file.open("wb") as sink:
+    with docker.pulled(image), file.open("wb") as sink:
         try:
-            engine.copy_from_image(image, f"/{saved_build.DIRECTORY}", sink, {BUILDER: "load"})
+            docker.copy_from_image(image, f"/{saved_build.DIRECTORY}", sink, {BUILDER: "load"})
         except NotFound as error:
             raise saved_build.foreign(str(origin)) from error
     return file
@@ -142,25 +142,25 @@ def _named_here(description: Description, sums: Mapping[str, str], name: str) ->
     return replace(built, node_image=image, store=replace(built.store, volume=volume))
 
 
-def _unpack_store(engine: Engine, built: Built, packed: Path) -> None:
+def _unpack_store(docker: Engine, built: Built, packed: Path) -> None:
     volume, build = built.store.volume, uuid.uuid4().hex
-    if any(item["Name"] == volume and store.LABEL not in (item["Labels"] or {}) for item in engine.volumes()):
+    if any(item["Name"] == volume and store.LABEL not in (item["Labels"] or {}) for item in docker.volumes()):
         raise KubedrillError(
             f"Docker has a volume {volume} that is not an image store",
             todo=[f"see it: docker volume inspect {volume}", "remove it if you do not need it, and load again"],
         )
-    engine.remove_builders(volume)
-    engine.remove_volume(volume)  # an interrupted load left it; Docker refuses if a node uses it
-    engine.create_volume(volume, {store.LABEL: build})
-    result, _ = engine.run_once(
+    docker.remove_builders(volume)
+    docker.remove_volume(volume)  # an interrupted load left it; Docker refuses if a node uses it
+    docker.create_volume(volume, {store.LABEL: build})
+    result, _ = docker.run_once(
         built.node_image,
         ["bash", "-c", _UNPACK, "bash", json.dumps({"build": build, "store": asdict(built.store)}, indent=1)],
         host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
         labels={BUILDER: "load"},
         archives=[("/", files.tar_stream(packed, STORE))],
     )
-    if result.status != 0 or not store.is_finished(engine, volume, built.node_image):
-        engine.remove_volume(volume)
+    if result.status != 0 or not store.is_finished(docker, volume, built.node_image):
+        docker.remove_volume(volume)
         raise BuildFailed(
             f"could not unpack the image store of Kubernetes {built.store.kubernetes}",
             evidence=result.output.splitlines()[-10:],
@@ -168,13 +168,13 @@ def _unpack_store(engine: Engine, built: Built, packed: Path) -> None:
         )
 
 
-def _record(engine: Engine, description: Description, directory: Path, target: Path) -> None:
+def _record(docker: Engine, description: Description, directory: Path, target: Path) -> None:
     """Fill the directory of a loaded build: its programs, kubectl for this machine, and its description."""
     target.mkdir()
     with tarfile.open(directory / PROGRAMS, "r:gz") as tar:
         files.extract(tar, target)
     built = loaded.built_of(description)
-    engine.run_once(
+    docker.run_once(
         built.node_image,
         ["true"],
         host={"binds": [f"{built.store.volume}:/store:ro"]},

@@ -33,8 +33,8 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
         MissingPrerequisite: no Go toolchain is usable.
         BuildFailed: a program does not compile.
     """
-    folder = loaded.program(COMPONENT, say)
-    image = oci.Image(image_name(), {f"/{name}": folder / name for name in ("controller", "speaker")})
+    directory = loaded.program(COMPONENT, say)
+    image = oci.Image(image_name(), {f"/{name}": directory / name for name in ("controller", "speaker")})
     with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=f".{COMPONENT}-") as place:
         archive = Path(place) / "image.tar"
         oci.archive(image, processor.of_nodes(), archive)
@@ -46,6 +46,6 @@ def published_manifest() -> str:
     if brought := loaded.programs_of(COMPONENT):
         return (brought / MANIFEST).read_text()
     argv, env = go_toolchain.go_command()
-    folder = components.load(COMPONENT).folder
-    told = shell.run([*argv, "mod", "download", "-json", "go.universe.tf/metallb"], cwd=folder, env=env).stdout
+    directory = components.load(COMPONENT).folder
+    told = shell.run([*argv, "mod", "download", "-json", "go.universe.tf/metallb"], cwd=directory, env=env).stdout
     return (Path(json.loads(told)["Dir"]) / "config/manifests/metallb-native.yaml").read_text()

@@ -17,7 +17,7 @@ from kubedrill.system import paths
 # Components whose programs go to /usr/local/bin (RUNTIME) and /opt/cni/bin (CNI) in every node.
 RUNTIME = ("containerd", "cri-tools")
 CNI = "cni-plugins"
-# The proxy through which a computer that does not reach the nodes' network gets there. It runs from the same image.
+# The proxy through which a host that does not reach the nodes' network gets there. It runs from the same image.
 ENTRANCE = "entrance"
 # Components whose programs go to /usr/local/bin in a container.
 PROGRAMS = (*RUNTIME, ENTRANCE)
@@ -65,9 +65,9 @@ def assemble(
     """Build the node image from a rootfs and programs of any source.
 
     Args:
-        programs: folders with the programs for /usr/local/bin: containerd, its shim, ctr, crictl. runc goes to
+        programs: directories with the programs for /usr/local/bin: containerd, its shim, ctr, crictl. runc goes to
             /usr/local/sbin.
-        plugins: the folder with the plugins for /opt/cni/bin.
+        plugins: the directory with the plugins for /opt/cni/bin.
 
     Raises:
         BuildFailed: the build failed. The evidence is the end of its output.
@@ -82,9 +82,9 @@ def _context(programs: Sequence[Path], plugins: Path) -> bytes:
     with tarfile.open(fileobj=buffer, mode="w") as tar:
         tar.add(images / "Dockerfile", "Dockerfile", filter=_owned_by_root)
         tar.add(images / "files", "files", filter=_owned_by_root)
-        for folder in programs:
-            tar.add(folder, "bin", recursive=False, filter=_owned_by_root)
-            for file in sorted(folder.iterdir()):
+        for directory in programs:
+            tar.add(directory, "bin", recursive=False, filter=_owned_by_root)
+            for file in sorted(directory.iterdir()):
                 tar.add(file, f"{_PLACES.get(file.name, 'bin')}/{file.name}", filter=_owned_by_root)
         tar.add(plugins, "cni", filter=_owned_by_root)
     return buffer.getvalue()
@@ -93,7 +93,7 @@ def _context(programs: Sequence[Path], plugins: Path) -> bytes:
 def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     entry.uid = entry.gid = 0
     entry.uname = entry.gname = "root"
-    if not entry.issym():  # folders in the node get these modes, which must not depend on the umask of the checkout
+    if not entry.issym():  # directories in the node get these modes, which must not depend on the umask of the checkout
         entry.mode = 0o755 if entry.isdir() or entry.mode & 0o100 else 0o644
     return entry
 

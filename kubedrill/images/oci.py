@@ -31,7 +31,7 @@ class Image:
 
     Args:
         name: the full name with its tag.
-        files: {path in the image: file on this computer}. All files become executable.
+        files: {path in the image: file on this host}. All files become executable.
         base: a tar for the first layer. None: an image from scratch.
     """
 
@@ -131,14 +131,14 @@ def descriptor(media_type: str, blob: bytes) -> dict[str, object]:
 
 def _layer(files: Mapping[str, Path]) -> _Pieces:
     pieces: _Pieces = []
-    folders: set[str] = set()
+    directories: set[str] = set()
     for path, source in sorted(files.items()):
         parts = path.strip("/").split("/")
         for depth in range(1, len(parts)):
-            folder = "/".join(parts[:depth])
-            if folder not in folders:
-                folders.add(folder)
-                entry = tarfile.TarInfo(folder)
+            directory = "/".join(parts[:depth])
+            if directory not in directories:
+                directories.add(directory)
+                entry = tarfile.TarInfo(directory)
                 entry.type, entry.mode = tarfile.DIRTYPE, 0o755
                 pieces.append(entry.tobuf())
         pieces += _member("/".join(parts), [_mapped(source)], 0o755)

@@ -36,7 +36,7 @@ _URL = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]+)?(/[A-Za-z0-9._~-]+)*")
 
 
 def mirror() -> str:
-    """Return the URL of the mirror, which has a folder for each official site. Empty if no mirror is set.
+    """Return the URL of the mirror, which has a directory for each official site. Empty if no mirror is set.
 
     Raises:
         InvalidSpec: KUBEDRILL_MIRROR is not a URL.
@@ -58,7 +58,7 @@ def key(name: str, version: str) -> str:
     return digest.content_address(name, version, _script(), *processor.mark())
 
 
-def binaries(engine: Engine, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
+def binaries(docker: Engine, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
     """Return the directory with the binaries of a part. Fetch them in a container of `base` if the cache lacks them.
 
     Beside the directory of Kubernetes lies the file `images`, with the names of the images that its kubeadm uses.
@@ -68,8 +68,8 @@ def binaries(engine: Engine, base: str, part: NodePart, say: Callable[[str], Non
     """
     what = f"{part.name} {part.version}"
 
-    def fetch(folder: Path) -> None:
-        result, fetched = engine.run_once(
+    def fetch(directory: Path) -> None:
+        result, fetched = docker.run_once(
             base,
             ["/bin/sh", "/fetch.sh", "/fetched", mirror(), part.name, f"v{part.version}"],
             host=isolation.ONLINE,
@@ -88,7 +88,7 @@ def binaries(engine: Engine, base: str, part: NodePart, say: Callable[[str], Non
                     "or use another source: invoke build --source conda-forge",
                 ],
             )
-        unpack(fetched, folder)
+        unpack(fetched, directory)
 
     target = paths.cache() / "packages" / f"official-{part.name}-{part.version}-{part.digest}"
     return cache.ensure(target, fetch, cache.timed(say, f"fetching {what}", f"fetched {what}")) / "bin"

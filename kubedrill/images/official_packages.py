@@ -25,7 +25,7 @@ _GATEWAY_ERRORS = (502, 503, 504)
 
 
 def reachable() -> bool:
-    """Return whether all `sites` answer, through this computer's HTTP proxy if it uses one."""
+    """Return whether all `sites` answer, through this host's HTTP proxy if it uses one."""
     return not unreachable()
 
 

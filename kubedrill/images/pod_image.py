@@ -1,7 +1,7 @@
 """Build the image of nodes that are pods: the node image with an image store in it.
 
-Containers mount the store from a volume of their engine. Hosts of pods have no such volume, but each keeps one copy of
-an image, however many pods run from it.
+Containers mount the store from a volume of their Docker daemon. Hosts of pods have no such volume, but each keeps one
+copy of an image, however many pods run from it.
 """
 
 from __future__ import annotations

@@ -28,9 +28,9 @@ MIB = 2**20
 _ADDRESS = re.compile(r"(?<![0-9a-f])[0-9a-f]{16}(?![0-9a-f])")
 _OWN = tuple(f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "kind-balancer"))
 _IMAGES = (*_OWN, pod_image.IMAGE, workshop.IMAGE)
-# Folders of the cache. Each entry in them is a complete file or folder.
-_FOLDERS = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
-# Earlier releases did not lock their working folders. No build takes a day, so a killed one left what is older.
+# Directories of the cache. Each entry in them is a complete file or directory.
+_DIRECTORIES = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
+# Earlier releases did not lock their working directories. No build takes a day, so a killed one left what is older.
 _DAY = 24 * 3600
 
 
@@ -83,7 +83,7 @@ def in_use(engine: Engine, vms: Path) -> frozenset[str]:
     """Return the content addresses that existing containers, checkpoints and VMs refer to.
 
     Args:
-        vms: the folder with kubedrill's files about clusters of VMs.
+        vms: the directory with kubedrill's files about clusters of VMs.
     """
     texts = [
         f"{container['Image']} {[mount.get('Name', '') for mount in container['Mounts']]}"
@@ -97,7 +97,7 @@ def in_use(engine: Engine, vms: Path) -> frozenset[str]:
 
 @dataclass(frozen=True)
 class Images:
-    """Images in Docker's engine."""
+    """Images in Docker daemon."""
 
     engine: Engine
 
@@ -117,7 +117,7 @@ class Images:
 
 @dataclass(frozen=True)
 class Stores:
-    """Image stores, which are volumes in Docker's engine."""
+    """Image stores, which are volumes in Docker daemon."""
 
     engine: Engine
 
@@ -142,7 +142,7 @@ class Stores:
 
 @dataclass(frozen=True)
 class Files:
-    """Builds that are files or folders in one folder."""
+    """Builds that are files or directories in one directory."""
 
     folder: Path
     kind: str
@@ -155,7 +155,7 @@ class Files:
         return [Build(self.kind, path.name, facts.mebibytes(path)) for path in found]
 
     def remove(self, build: Build) -> None:
-        """Remove a file or folder."""
+        """Remove a file or directory."""
         path = self.folder / build.name
         if path.is_dir():
             shutil.rmtree(path)
@@ -166,35 +166,35 @@ class Files:
 
 @dataclass(frozen=True)
 class Unfinished(Files):
-    """Working folders that killed builds left in one folder."""
+    """Working directories that killed builds left in one directory."""
 
     def builds(self) -> Sequence[Build]:
-        """Return the working folders whose process has ended, or that nobody has written to for a day."""
+        """Return the working directories whose process has ended, or that nobody has written to for a day."""
         before = time.time() - _DAY
         places = [path for path in self.folder.glob(".*") if path.is_dir()]
         found = [path for path in places if cache.is_abandoned(path) or _written(path) < before]
         return [Build(self.kind, path.name, facts.mebibytes(path), finished=False) for path in found]
 
 
-def _written(folder: Path) -> float:
-    """Return when something in a folder was last written to, in seconds since 1970."""
+def _written(directory: Path) -> float:
+    """Return when something in a directory was last written to, in seconds since 1970."""
     try:
-        return max(path.lstat().st_mtime for path in (folder, *folder.rglob("*")))
+        return max(path.lstat().st_mtime for path in (directory, *directory.rglob("*")))
     except FileNotFoundError:  # something was moved meanwhile, so a build is still working there
         return time.time()
 
 
 def shelves(engine: Engine, *, vagrant: Path, disks: Path, refresh: Callable[[], None]) -> list[Shelf]:
-    """Return all places on this computer where builds are stored.
+    """Return all places on this host where builds are stored.
 
     Args:
-        vagrant: Vagrant's own folder.
-        disks: the folder of libvirt's pool.
-        refresh: lets libvirt see changes in that folder.
+        vagrant: Vagrant's own directory.
+        disks: the directory of libvirt's pool.
+        refresh: lets libvirt see changes in that directory.
     """
     found: list[Shelf] = [Images(engine), Stores(engine)]
-    found += [Files(paths.cache() / folder, f"{folder} in the cache") for folder in _FOLDERS]
-    found += [Unfinished(paths.cache() / folder, "left by a killed build") for folder in (*_FOLDERS, ".")]
+    found += [Files(paths.cache() / directory, f"{directory} in the cache") for directory in _DIRECTORIES]
+    found += [Unfinished(paths.cache() / directory, "left by a killed build") for directory in (*_DIRECTORIES, ".")]
     if disks.is_dir():
         found.append(Files(disks, "disk of VMs", "kubedrill-*", lambda _build: refresh()))
     return [*found, Files(vagrant / "boxes", "Vagrant's copy of a box", "kubedrill-*")]

@@ -20,7 +20,7 @@ from kubedrill.system import paths, shell
 
 # Component in images/components with the programs `registry` and `crane`.
 COMPONENT = "registry"
-# This one runs on this computer, and the other one in nodes.
+# This one runs on this host, and the other one in nodes.
 CRANE = "crane"
 _TIMEOUT = 300
 # Grammar of image names (https://pkg.go.dev/github.com/distribution/reference): the path, the registry and the tag.
@@ -101,7 +101,7 @@ def push(archive: Path, url: str, path: str, tag: str, say: Callable[[str], None
         archive: an OCI archive, or one that `docker save` wrote, with one image.
         url: the registry, as http://ADDRESS:PORT, or https:// for one whose certificate must be right.
         path: the image's path in the registry, without the tag.
-        proxy: URL of the HTTP proxy on the way; '' for the one that this computer uses.
+        proxy: URL of the HTTP proxy on the way; '' for the one that this host uses.
 
     Raises:
         CommandFailed: the registry does not answer or refuses the image.
@@ -130,8 +130,8 @@ def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], Non
             write(file)
         return None
     name = Reference.of(target)
-    with cache.workplace(paths.cache()) as folder:
-        archive = folder / "image.tar"
+    with cache.workplace(paths.cache()) as directory:
+        archive = directory / "image.tar"
         write(archive)
         push(archive, f"https://{name.host}", name.path, name.tag, say)
     return name
@@ -169,9 +169,9 @@ def _as_crane_reads(archive: Path) -> Iterator[Path]:
         if "manifest.json" in {name.removeprefix("./") for name in tar.getnames()}:
             yield archive
             return
-        with tempfile.TemporaryDirectory(prefix="kubedrill-") as folder:
-            files.extract(tar, Path(folder))
-            yield Path(folder)
+        with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+            files.extract(tar, Path(directory))
+            yield Path(directory)
 
 
 def _read(tar: tarfile.TarFile, name: str) -> Any:

@@ -93,7 +93,7 @@ def can_compile(wanted: str) -> bool:
 
 
 def has_next(kubernetes: str) -> bool:
-    """Return whether a source is known to have the next minor version. Nothing outside this computer is asked."""
+    """Return whether a source is known to have the next minor version. Nothing outside this host is asked."""
     following = versions.next_minor(versions.minor_of(f"{kubernetes}.0"))
     exact = (versions.FIXED[DEFAULT], *ready_made(ask=False))
     return following in (*versions.kubernetes_minors(), *map(versions.minor_of, exact))

@@ -143,7 +143,7 @@ def of_mmdebstrap(
     rootfs that was built already stays the choice.
     """
     own, codename = _own_release(etc)
-    # This computer's own sources have no packages for other processors.
+    # This host's own sources have no packages for other processors.
     if own == "ubuntu" and codename and processor.is_the_same():
         return Suite("ubuntu", codename, own_sources(etc, codename), "this machine's own apt sources")
     keyring = next((path for path in UBUNTU_KEYRINGS if Path(path).exists()), None)
@@ -155,8 +155,8 @@ def of_mmdebstrap(
 
     if keyring and (has("ubuntu", UBUNTU_SUITE) or (not has(own, codename) and answers())):
         host = _ubuntu_host()
-        folder = "ubuntu-ports" if host == _UBUNTU_PORTS else "ubuntu"
-        source = f"deb [signed-by={keyring}] http://{host}/{folder} {{}} main universe"
+        directory = "ubuntu-ports" if host == _UBUNTU_PORTS else "ubuntu"
+        source = f"deb [signed-by={keyring}] http://{host}/{directory} {{}} main universe"
         lines = [
             source.format(suite) for suite in (UBUNTU_SUITE, f"{UBUNTU_SUITE}-updates", f"{UBUNTU_SUITE}-security")
         ]
@@ -172,15 +172,15 @@ def _file(suite: Suite, extra: Sequence[str] = ()) -> Path:
 
 
 def own_sources(etc: Path, codename: str) -> str:
-    """Return this computer's apt sources for its distribution, either in deb822 or in one-line form.
+    """Return this host's apt sources for its distribution, either in deb822 or in one-line form.
 
     Raises:
         MissingPrerequisite: no such sources are configured.
     """
-    folder = etc / "apt" / "sources.list.d"
+    directory = etc / "apt" / "sources.list.d"
     suites = {codename, f"{codename}-updates", f"{codename}-security"}
     stanzas: list[str] = []
-    for file in sorted(folder.glob("*.sources")):
+    for file in sorted(directory.glob("*.sources")):
         # A comment can be inside a stanza. Only an empty line ends a stanza.
         text = "\n".join(line for line in file.read_text().splitlines() if not line.startswith("#"))
         for stanza in re.split(r"\n\s*\n", text):
@@ -192,7 +192,7 @@ def own_sources(etc: Path, codename: str) -> str:
     if stanzas:
         return "\n\n".join(_official(stanzas)) + "\n"
     lines = []
-    for file in [etc / "apt" / "sources.list", *sorted(folder.glob("*.list"))]:
+    for file in [etc / "apt" / "sources.list", *sorted(directory.glob("*.list"))]:
         for line in file.read_text().splitlines() if file.exists() else []:
             words = re.sub(r"\[.*?\]", "", line).split()
             if len(words) > 2 and words[0] == "deb" and words[2] in suites and _COMPONENTS & set(words[3:]):
@@ -200,7 +200,7 @@ def own_sources(etc: Path, codename: str) -> str:
     if not lines:
         raise MissingPrerequisite(
             f"this machine has no apt sources for {codename}",
-            evidence=[f"looked in {etc}/apt/sources.list and {folder}"],
+            evidence=[f"looked in {etc}/apt/sources.list and {directory}"],
             todo=["configure the distribution's archive for apt"],
         )
     return "\n".join(_official(lines)) + "\n"

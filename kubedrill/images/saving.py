@@ -56,17 +56,17 @@ mkdir /packed
 """
 
 
-def require_free(engine: Engine, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
+def require_free(docker: Engine, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
     """Raise if `save` would refuse a target. This check is quick, so it comes before the build."""
     if isinstance(target, BuildFile):
         new_file.require_free(target.path, overwrite=overwrite)
         return
-    if engine.has_image(target.image()) and LABEL not in engine.image_labels(target.image()):
+    if docker.has_image(target.image()) and LABEL not in docker.image_labels(target.image()):
         raise KubedrillError(
             f"Docker has another image named {target.image()}; nothing was changed", todo=["give another tag"]
         )
     try:
-        engine.digest_in_registry(target.image())
+        docker.digest_in_registry(target.image())
     except NotFound:
         return
     if not overwrite:
@@ -105,7 +105,7 @@ def save(
         return str(InRegistry(target.repository, target.tag, digest)), description
 
 
-def _pack(engine: Engine, built: build.Built, directory: Path) -> saved_build.Description:
+def _pack(docker: Engine, built: build.Built, directory: Path) -> saved_build.Description:
     programs, fields = _compiled(), TypeAdapter(build.Built).dump_python(built, mode="json")
     if re.search(_LOGIN_IN_URL, json.dumps(fields)):
         raise KubedrillError(
@@ -113,8 +113,8 @@ def _pack(engine: Engine, built: build.Built, directory: Path) -> saved_build.De
             todo=["build from a mirror whose address contains no login"],
         )
     mounted = {**TRUSTED_ATTRIBUTES, "binds": [f"{built.store.volume}:/store:ro"]}
-    _pack_in_container(engine, built.node_image, _PACK_STORE, mounted, directory / saved_build.STORE)
-    _pack_in_container(engine, built.node_image, _PACK_NODE, {}, directory / saved_build.NODE)
+    _pack_in_container(docker, built.node_image, _PACK_STORE, mounted, directory / saved_build.STORE)
+    _pack_in_container(docker, built.node_image, _PACK_NODE, {}, directory / saved_build.NODE)
     _pack_programs(programs, directory)
     with gzip.open(directory / saved_build.NODE) as layer:
         return saved_build.Description(
@@ -128,8 +128,8 @@ def _pack(engine: Engine, built: build.Built, directory: Path) -> saved_build.De
         )
 
 
-def _pack_in_container(engine: Engine, image: str, script: str, host: Mapping[str, Any], into: Path) -> None:
-    result, _ = engine.run_once(
+def _pack_in_container(docker: Engine, image: str, script: str, host: Mapping[str, Any], into: Path) -> None:
+    result, _ = docker.run_once(
         image, ["bash", "-c", script], host=host, labels={BUILDER: "save"}, fetch="/packed/tar", into=into
     )
     if result.status != 0:

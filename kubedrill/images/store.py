@@ -29,14 +29,14 @@ from kubedrill.system import paths
 
 LABEL = "kubedrill.store"
 # File in a finished store with a copy of its record. The record is in the cache of the user who filled the store, and
-# other users of the engine read this copy.
+# other users of Docker read this copy.
 FINISHED = "finished.json"
 FLANNEL = "ghcr.io/flannel-io/flannel"
 KUBERNETES = "k8s.io/kubernetes"
 HELLO = "kubedrill.local/hello:1"
 ADDON_MANAGER = "kubedrill.local/addon-manager:1"
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-# Programs that kube-proxy and flannel call. The folder holds iptables' matches and targets.
+# Programs that kube-proxy and flannel call. The directory holds iptables' matches and targets.
 FIREWALL = (
     "iptables",
     "ip6tables",
@@ -84,7 +84,7 @@ class Store:
 
 @dataclass(frozen=True)
 class Programs:
-    """Folders with the programs that the images of a store are made of.
+    """Directories with the programs that the images of a store are made of.
 
     Args:
         etcd_tag: the version of etcd, by which kubeadm chooses its flags.
@@ -102,7 +102,7 @@ class Programs:
     is_static: bool = field(default=True, kw_only=True)
 
     def of_nodes(self) -> dict[str, Path]:
-        """Return kubeadm, kubelet and kubectl: {name: file on this computer}."""
+        """Return kubeadm, kubelet and kubectl: {name: file on this host}."""
         return {program: self.kubernetes / program for program in NODE_BINARIES}
 
 
@@ -127,13 +127,13 @@ def find(engine: Engine, volume: str) -> Store | None:
         return None
 
 
-def _recorded(engine: Engine, volume: str, text: str) -> Store | None:
+def _recorded(docker: Engine, volume: str, text: str) -> Store | None:
     """Return the store that a record describes. None if the volume was replaced, or if the record was cut off."""
     try:
         saved = json.loads(text)
     except ValueError:
         return None
-    there = [found for found in engine.volumes(f"{LABEL}={saved['build']}") if found["Name"] == volume]
+    there = [found for found in docker.volumes(f"{LABEL}={saved['build']}") if found["Name"] == volume]
     if not there:
         return None
     fields = saved["store"]
@@ -142,7 +142,7 @@ def _recorded(engine: Engine, volume: str, text: str) -> Store | None:
 
 
 def is_finished(engine: Engine, volume: str, node_image: str) -> bool:
-    """Return whether this user or another one of this engine has finished the store and the node image."""
+    """Return whether this user or another one of this Docker daemon has finished the store and the node image."""
     return engine.has_image(node_image) and (
         find(engine, volume) is not None or adopt(engine, volume, node_image) is not None
     )
@@ -158,7 +158,10 @@ class Built:
 
 
 def find_or_fill(engine: Engine, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]) -> Store:
-    """Return the store in a volume. If no user of this engine has finished one, fill it with the node image's help."""
+    """Return the store in a volume.
+
+    If no user of this Docker daemon has finished one, fill it with the node image's help.
+    """
     if found := find(engine, volume):
         return found
     with FileLock(paths.cache() / f"{volume}.lock"):
@@ -196,14 +199,14 @@ def fill(
     engine.remove_builders(store.volume)
     engine.remove_volume(store.volume)
     engine.create_volume(store.volume, {LABEL: build})
-    with cache.workplace(paths.cache()) as folder:
-        load = folder / "load.tar"
+    with cache.workplace(paths.cache()) as directory:
+        load = directory / "load.tar"
         texts = {
             "sandbox-image": store.sandbox_image,
             "pull": "".join(f"{image}\n" for image in pull),
             "bootstrap-objects": objects,
         }
-        _pack(load, images, binaries, texts, folder)
+        _pack(load, images, binaries, texts, directory)
         online = isolation.ONLINE if pull else {}
         host = {**engine_host.rights(engine, missing), **online, "binds": [f"{store.volume}:/store"]}
         with load.open("rb") as opened:
@@ -235,7 +238,7 @@ def fill(
 
 
 def adopt(engine: Engine, volume: str, node_image: str) -> Store | None:
-    """Return a store that another user of this engine has finished. None if there is no such store.
+    """Return a store that another user of this Docker daemon has finished. None if there is no such store.
 
     The store is recorded in the cache, so that `find` finds it from now on.
     """
@@ -249,7 +252,7 @@ def adopt(engine: Engine, volume: str, node_image: str) -> Store | None:
     )
     if read.status != 0:
         return None
-    with contextlib.suppress(OSError):  # without the record, the next command asks the engine again
+    with contextlib.suppress(OSError):  # without the record, the next command asks Docker again
         paths.write_whole(_record(volume), read.stdout)
     return _recorded(engine, volume, read.stdout)
 
@@ -322,8 +325,8 @@ def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, byte
     # The base of the firewall's programs has the C library, too.
     library = None if programs.is_static else firewall
 
-    def program(image: str, folder: Path, *names: str, base: bytes | None = None) -> oci.Image:
-        return oci.Image(image, {f"/usr/local/bin/{name}": folder / name for name in names}, [names[0]], base)
+    def program(image: str, directory: Path, *names: str, base: bytes | None = None) -> oci.Image:
+        return oci.Image(image, {f"/usr/local/bin/{name}": directory / name for name in names}, [names[0]], base)
 
     images = [
         *(program(f"{registry}/{name}:{version}", programs.kubernetes, name, base=library) for name in CONTROL_PLANE),
@@ -351,7 +354,7 @@ def collect(engine: Engine, image: str, wanted: Sequence[str]) -> bytes:
     """Return a base layer for images: a tar of programs from another image, with all files that they need to run.
 
     Args:
-        wanted: names of programs, and patterns of folders.
+        wanted: names of programs, and patterns of directories.
 
     Raises:
         BuildFailed: a program could not be collected. The evidence is the end of the output.
@@ -373,7 +376,7 @@ def collect(engine: Engine, image: str, wanted: Sequence[str]) -> bytes:
         )
     with tarfile.open(fileobj=io.BytesIO(fetched)) as outer:
         member = outer.extractfile("collected.tar")
-        assert member is not None  # the engine either sends the requested file or fails
+        assert member is not None  # Docker either sends the requested file or fails
         return member.read()
 
 
@@ -382,7 +385,7 @@ def _pack(
     images: Sequence[oci.Image | Path],
     binaries: Mapping[str, Path],
     texts: Mapping[str, str],
-    folder: Path,
+    directory: Path,
 ) -> None:
     """Write one tar with all inputs of store.sh and pull.sh. An empty text gets no file."""
     with tarfile.TarFile(target, "w", copybufsize=2**20) as tar:
@@ -392,10 +395,10 @@ def _pack(
             tar.add(path, f"build/bin/{name}")
         for name, text in texts.items():
             if text:
-                (folder / name).write_text(text)
-                tar.add(folder / name, f"build/{name}")
+                (directory / name).write_text(text)
+                tar.add(directory / name, f"build/{name}")
         for number, image in enumerate(images):
-            archive = image if isinstance(image, Path) else folder / "image.tar"
+            archive = image if isinstance(image, Path) else directory / "image.tar"
             if isinstance(image, oci.Image):
                 oci.archive(image, processor.of_nodes(), archive)
             tar.add(archive, f"build/{number:02d}.tar")

@@ -46,7 +46,7 @@ def ensure(
 
     Raises:
         MissingPrerequisite: this user is not root, and cannot read volumes.
-        KubedrillError: the volume is not on this computer.
+        KubedrillError: the volume is not on this host.
         CommandFailed: mke2fs failed.
     """
     target = _of_virtualbox(store) if virtualbox else path(store)

@@ -117,8 +117,8 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
 def find(suite: rootfs.Suite, compiler: str, machine: str | None = None, kind: Kind = "libvirt") -> Box | None:
     """Return the box for these inputs. None if it is not built."""
     name = f"kubedrill-{key(suite, compiler, machine or platform.machine(), kind)}"
-    folder = paths.cache() / "boxes"
-    found = Box(name, folder / f"{name}.box", folder / f"{name}.key")
+    directory = paths.cache() / "boxes"
+    found = Box(name, directory / f"{name}.box", directory / f"{name}.key")
     return found if found.file.exists() and found.key.exists() else None
 
 
@@ -126,21 +126,21 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
     """Return the box. Build the box if it is missing.
 
     Raises:
-        MissingPrerequisite: this user is not root, or this computer lacks a program or has the wrong architecture.
+        MissingPrerequisite: this user is not root, or this host lacks a program or has the wrong architecture.
         BuildFailed: a build failed. The evidence is the end of its output.
     """
     machine = platform.machine()
     suite = _for_vms(suite, machine)
     name = f"kubedrill-{key(suite, compiler, machine, kind)}"
-    folder = paths.cache() / "boxes"
-    folder.mkdir(parents=True, exist_ok=True)
-    with FileLock(folder / f"{name}.lock"):
+    directory = paths.cache() / "boxes"
+    directory.mkdir(parents=True, exist_ok=True)
+    with FileLock(directory / f"{name}.lock"):
         found = find(suite, compiler, machine, kind)
         if found:
             return found
         _check(kind)
         base = rootfs.build(suite, say, extra=packages(suite, machine), hooks=_initramfs_hooks())
-        with cache.workplace(folder) as place:
+        with cache.workplace(directory) as place:
             try:
                 kernel = _unpack(base, place / "root")
                 programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
@@ -152,11 +152,11 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
                 raise BuildFailed(
                     "the box could not be built", evidence=error.evidence, todo=["see images/box.sh and images/box/"]
                 ) from error
-            (place / "key").rename(folder / f"{name}.key")
-            (place / "box").rename(folder / f"{name}.box")
-        size = (folder / f"{name}.box").stat().st_size >> 20
+            (place / "key").rename(directory / f"{name}.key")
+            (place / "box").rename(directory / f"{name}.box")
+        size = (directory / f"{name}.box").stat().st_size >> 20
         say(f"built the box ({size} MiB) in {time.monotonic() - began:.0f} s")
-    return Box(name, folder / f"{name}.box", folder / f"{name}.key")
+    return Box(name, directory / f"{name}.box", directory / f"{name}.key")
 
 
 def boot_sectors(boot: bytes, core: bytes) -> bytes:

@@ -1,4 +1,4 @@
-"""Run Debian's own tools and the nodes' programs: on this computer, or in a container if it cannot run them."""
+"""Run Debian's own tools and the nodes' programs: on this host, or in a container if it cannot run them."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ timeout 10 /usr/lib/apt/apt-helper download-file "$url" /tmp/release"""
 
 
 def has(*programs: str) -> bool:
-    """Return whether this computer has Debian's tools, and packages of its architecture suit the nodes."""
+    """Return whether this host has Debian's tools, and packages of its architecture suit the nodes."""
     return processor.is_the_same() and all(map(shutil.which, programs))
 
 
 def has_mmdebstrap() -> bool:
-    """Return whether this user can run mmdebstrap on this computer."""
+    """Return whether this user can run mmdebstrap on this host."""
     return has("mmdebstrap") and (facts.is_root() or has("newuidmap"))
 
 
@@ -97,7 +97,7 @@ def run(
     Args:
         files: {path in the container: content}.
         fetch: the path of what the command makes.
-        into: a file of this computer that receives the file at `fetch`.
+        into: a file of this host that receives the file at `fetch`.
         base: a result of `image`. Default: Debian's image.
 
     Returns:
@@ -150,10 +150,10 @@ def output(program: Path, *arguments: str) -> str:
     """
     if processor.is_the_same():
         return shell.run([str(program), *arguments]).stdout
-    engine = Engine()
-    tags = [tag for image in engine.images() for tag in image.get("RepoTags") or ()]
-    result, _ = engine.run_once(
-        next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "") or image(engine, lambda _: None),
+    docker = Engine()
+    tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
+    result, _ = docker.run_once(
+        next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "") or image(docker, lambda _: None),
         [f"/{program.name}", *arguments],
         host={},
         labels={BUILDER: "workshop"},

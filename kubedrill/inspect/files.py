@@ -121,5 +121,5 @@ def _logs(found: Found, node: NodeFacts) -> Iterator[File]:
     if found.kind.unit:
         yield File(f"journalctl -u {found.kind.unit}", "log", "node", bool(node.files.get("/var/log/journal")))
     elif found.pod:
-        folder = f"/var/log/pods/{found.pod.namespace}_{found.pod.name}_{found.pod.uid}/{found.kind.container}"
-        yield File(folder, "log", "node", folder in node.files)
+        directory = f"/var/log/pods/{found.pod.namespace}_{found.pod.name}_{found.pod.uid}/{found.kind.container}"
+        yield File(directory, "log", "node", directory in node.files)

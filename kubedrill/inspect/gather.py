@@ -59,8 +59,8 @@ def _api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFacts:
 def _run(node: Node, script: str, *arguments: str) -> dict[str, str]:
     # Each part begins with a random word, which no output contains by chance.
     mark = f"part-{secrets.token_hex(8)}"
-    folder = resources.files(__package__)
-    text = "\n".join([f"mark={mark}", (folder / "lib.sh").read_text(), (folder / script).read_text()])
+    directory = resources.files(__package__)
+    text = "\n".join([f"mark={mark}", (directory / "lib.sh").read_text(), (directory / script).read_text()])
     result = node.run(["bash", "-c", text, "anatomy", *arguments], check=False, timeout=_LIMIT, show=False)
     sections = parse.sections(result.stdout, mark)
     if "end" not in sections:

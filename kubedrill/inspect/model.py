@@ -36,7 +36,7 @@ class Flag:
 
 @dataclass(frozen=True)
 class File:
-    """A file or folder that the component uses.
+    """A file or directory that the component uses.
 
     Args:
         purpose: unit, drop-in, environment, manifest, configuration, kubeconfig, certificate, private key, data, log,

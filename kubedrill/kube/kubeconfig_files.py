@@ -29,8 +29,8 @@ _CHOOSE = "choose another file: export KUBECONFIG=/path/of/a/file"
 def listed() -> list[Path]:
     """Return the files that $KUBECONFIG lists, or ~/.kube/config. Of two entries with one name, the first file's wins.
 
-    Empty items of the list are ignored. A `~` that no shell expanded is the user's home. kubectl takes it as a folder
-    of that name, so such a folder wins if the file exists there.
+    Empty items of the list are ignored. A `~` that no shell expanded is the user's home. kubectl takes it as a
+    directory of that name, so such a directory wins if the file exists there.
     """
     items = dict.fromkeys(item for item in os.environ.get("KUBECONFIG", "").split(os.pathsep) if item)
     return [
@@ -84,8 +84,8 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
     real = Path(os.path.realpath(path))  # a linked kubeconfig stays a link
     try:
         _require_changeable(path)
-        for folder in (path.parent, real.parent):
-            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for directory in (path.parent, real.parent):
+            directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         with held(path):
             with _named(path):
                 after = change(_read(path))
@@ -98,7 +98,7 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
 
 
 def _exists(path: Path) -> bool:
-    # Path.exists raises an error if a folder of the path may not be searched.
+    # Path.exists raises an error if a directory of the path may not be searched.
     return os.access(path, os.F_OK)
 
 
@@ -109,7 +109,7 @@ def _require_changeable(path: Path) -> None:
     except FileNotFoundError:
         return
     if stat.S_ISDIR(found.st_mode):
-        return  # `_read` refuses a folder
+        return  # `_read` refuses a directory
     if not stat.S_ISREG(found.st_mode):
         raise KubedrillError(f"the kubeconfig {path} is not a regular file; it was not changed", todo=[_CHOOSE])
     if not os.access(path, os.W_OK):
@@ -155,11 +155,11 @@ def _replace(real: Path, text: str) -> None:
             _overwrite(real, text)  # a file that is mounted into a container cannot be replaced
     finally:
         Path(name).unlink(missing_ok=True)
-    folder = os.open(real.parent, os.O_RDONLY)
+    directory = os.open(real.parent, os.O_RDONLY)
     try:
-        os.fsync(folder)  # a rename is on disk only when its folder is synced
+        os.fsync(directory)  # a rename is on disk only when its directory is synced
     finally:
-        os.close(folder)
+        os.close(directory)
 
 
 def _overwrite(real: Path, text: str) -> None:

@@ -28,20 +28,20 @@ def temporary_prefix(path: Path) -> str:
 def lock_of(path: Path) -> Path:
     """Return the path of a kubeconfig's lock: `<file>.lock` (client-go, tools/clientcmd/loader.go, lockFile).
 
-    Links in the folder's path are resolved, so that two paths to the same lock are equal.
+    Links in the directory's path are resolved, so that two paths to the same lock are equal.
     """
     return Path(os.path.realpath(path.parent)) / f"{path.name}.lock"
 
 
 @contextlib.contextmanager
 def held(path: Path) -> Iterator[None]:
-    """Hold the lock of a kubeconfig, so that no other program writes the file. Its folder must exist.
+    """Hold the lock of a kubeconfig, so that no other program writes the file. Its directory must exist.
 
     A SoftFileLock is a file as kubectl's lock is, and names its process, so the lock of a killed process is taken over.
 
     Raises:
         Busy: another program still held the lock after PATIENCE seconds.
-        OSError: a lock cannot be created in that folder.
+        OSError: a lock cannot be created in that directory.
     """
     import filelock
 

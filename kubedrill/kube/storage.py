@@ -1,4 +1,4 @@
-"""Volumes for applications: local-path-provisioner creates a folder on a node for each claim."""
+"""Volumes for applications: local-path-provisioner creates a directory on a node for each claim."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _K3S_CLASS = "local-path"
 CLASSES = (STORAGE_CLASS, _K3S_CLASS)
 PROVISIONER = "rancher.io/local-path"
 NAMESPACE = "local-path-storage"
-# /var is a volume of the node, so folders outlive its container.
+# /var is a volume of the node, so directories outlive its container.
 FOLDER = "/var/local-path"
 _NAME = "local-path-provisioner"
 _CONFIG = "local-path-config"
@@ -90,8 +90,8 @@ def storage_class(name: str, *, default: bool) -> dict[str, object]:
             "name": name,
             "annotations": {
                 "storageclass.kubernetes.io/is-default-class": str(default).lower(),
-                # If a node lost its disk, a volume of the type hostPath would be a new, empty folder.
-                # The pod of a local volume does not start, and its events name the missing folder.
+                # If a node lost its disk, a volume of the type hostPath would be a new, empty directory.
+                # The pod of a local volume does not start, and its events name the missing directory.
                 "defaultVolumeType": "local",
             },
         },

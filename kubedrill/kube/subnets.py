@@ -1,4 +1,4 @@
-"""Choose subnets for nodes, pods and Services that hide no address which this computer uses."""
+"""Choose subnets for nodes, pods and Services that hide no address which this host uses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 
 # Private addresses (RFC 1918) that home routers, Docker itself (172.17 to 172.27 first) and VPNs (10.x) seldom use.
 POOL = IPv4Network("172.28.0.0/14")
-# Used if this computer uses the usual ones: the other private addresses, and those for benchmarks (RFC 2544).
+# Used if this host uses the usual ones: the other private addresses, and those for benchmarks (RFC 2544).
 _RESERVES = tuple(map(IPv4Network, ("10.0.0.0/8", "198.18.0.0/15", "192.168.0.0/16", "172.16.0.0/12")))
 # VPNs that take all traffic create routes to parts of the Internet that are larger than any private network.
 _WIDEST = 8
@@ -21,7 +21,7 @@ _KINDS = {"podSubnet": "pods", "serviceSubnet": "Services"}
 
 @dataclass(frozen=True)
 class Change:
-    """A subnet that this computer uses, and what follows.
+    """A subnet that this host uses, and what follows.
 
     Args:
         key: podSubnet or serviceSubnet.
@@ -43,10 +43,10 @@ class Change:
 
 
 def changes(spec: ClusterSpec, routes: Sequence[IPv4Network], servers: Iterable[str]) -> list[Change]:
-    """Return the subnets of pods and Services that overlap routes or name servers of this computer.
+    """Return the subnets of pods and Services that overlap routes or name servers of this host.
 
     Args:
-        routes: networks to which this computer has routes, without default routes.
+        routes: networks to which this host has routes, without default routes.
     """
     near = [route for route in routes if route.prefixlen >= _WIDEST]
     names = [IPv4Address(server) for server in servers]
@@ -65,10 +65,10 @@ def changes(spec: ClusterSpec, routes: Sequence[IPv4Network], servers: Iterable[
 
 
 def settled(spec: ClusterSpec, found: Iterable[Change]) -> ClusterSpec:
-    """Return the spec with other subnets in place of those that this computer uses.
+    """Return the spec with other subnets in place of those that this host uses.
 
     Raises:
-        InvalidSpec: the user chose a subnet that has a name server of this computer.
+        InvalidSpec: the user chose a subnet that has a name server of this host.
     """
     found = list(found)
     if hidden := [change for change in found if change.server and not change.instead]:
@@ -83,7 +83,7 @@ def settled(spec: ClusterSpec, found: Iterable[Change]) -> ClusterSpec:
 
 
 def engine_pools(info: Mapping[str, Any]) -> list[IPv4Network]:
-    """Return the subnets from which the engine was told to take its networks (default-address-pools in daemon.json)."""
+    """Return the subnets from which Docker was told to take its networks (default-address-pools in daemon.json)."""
     bases = [str(pool.get("Base", "")) for pool in info.get("DefaultAddressPools") or []]
     return [IPv4Network(base, strict=False) for base in bases if base and ":" not in base]
 
@@ -94,8 +94,8 @@ def free_subnet(
     """Return a /24 for nodes that overlaps no other network.
 
     Args:
-        taken: the engine's networks, pod and service subnets, name servers.
-        pools: the subnets from which the engine was told to take its networks. Empty: POOL, or other private addresses
+        taken: Docker's networks, pod and service subnets, name servers.
+        pools: the subnets from which Docker was told to take its networks. Empty: POOL, or other private addresses
             if a route leads to all of POOL.
 
     Raises:

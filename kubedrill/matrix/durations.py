@@ -1,4 +1,4 @@
-"""Find out from the history how long drills took on this kind of computer."""
+"""Find out from the history how long drills took on this kind of host."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ class Group:
 
 @dataclass(frozen=True)
 class Job:
-    """Drills for one computer, within the time limit of a job.
+    """Drills for one host, within the time limit of a job.
 
     Args:
         name: unique, and valid as a file name: '1.37-docker-3-iptables-1'.
@@ -123,7 +123,7 @@ def name_of(cell: Cell) -> str:
 def from_data(data: Any) -> tuple[Job, ...]:
     """Return the jobs of a plan that was printed as JSON.
 
-    A computer that runs one of these jobs must not make its own plan: its history may be longer, and lead to other
+    A host that runs one of these jobs must not make its own plan: its history may be longer, and lead to other
     jobs.
 
     Raises:

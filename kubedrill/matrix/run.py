@@ -1,4 +1,4 @@
-"""Run jobs on this computer, one after another. The results come from pytest's JUnit file."""
+"""Run jobs on this host, one after another. The results come from pytest's JUnit file."""
 
 from __future__ import annotations
 
@@ -64,10 +64,10 @@ def exit_status(results: Sequence[Result]) -> int:
 
 def command(group: Group, junit: Path) -> list[str]:
     """Return the pytest command that runs a group's drills on a new cluster, which they share."""
-    folder = paths.repository()
+    directory = paths.repository()
     return [
         *(sys.executable, "-m", "pytest", "--capture=no", "--show-capture=no", "-q", "-p", "no:cacheprovider"),
-        *(f"--rootdir={folder}", f"--junitxml={junit}", "--drill-fresh", str(folder / "scenarios")),
+        *(f"--rootdir={directory}", f"--junitxml={junit}", "--drill-fresh", str(directory / "scenarios")),
         *(f"--drill={name}" for name in group.drills),
         *(f"--drill-with={word}" for word in settings.words(group.settings)),
     ]
@@ -106,14 +106,14 @@ def _interrupted(ending: Ending) -> bool:
 
 
 def _group(job: Job, group: Group, attended: Run) -> tuple[Ending, list[Result]]:
-    with tempfile.TemporaryDirectory(prefix="kubedrill-matrix-") as folder:
-        junit = Path(folder) / "junit.xml"
+    with tempfile.TemporaryDirectory(prefix="kubedrill-matrix-") as directory:
+        junit = Path(directory) / "junit.xml"
         ending = attended(command(group, junit))
         return ending, read(job.name, group.drills, junit, ending)
 
 
 def _provider(job: Job) -> list[str]:
-    # `setup` prepares this computer for containers unless VMs are asked for.
+    # `setup` prepares this host for containers unless VMs are asked for.
     provider = job.cell.get("provider", CONTAINERS)
     return ["--provider", provider] if KINDS[provider].virtual else []
 

@@ -8,7 +8,7 @@ from kubedrill.results.run import Lane
 
 
 class Cores(Probe):
-    """A probe that notes what this computer's cores do. The sampler calls it each second."""
+    """A probe that notes what this host's cores do. The sampler calls it each second."""
 
     lane = Lane("cores", "the host's CPU", 1.0, "read", "kept")
 

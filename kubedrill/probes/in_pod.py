@@ -32,14 +32,14 @@ LOGS = "/var/log/pods"
 SECRET = "probe-requests"
 # Name of the service account, and of its role, with which the probe pod uses the API.
 ACCOUNT = "kubedrill-probe"
-# The program's name for each kind of lane that uses the API.
+# The program's name for each kind of probe that uses the API.
 _OF_API = {"read": "api", "watch": "watches"}
 _QUOTED = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
 @dataclass(frozen=True)
 class PodLane:
-    """A lane that a pod samples.
+    """A probe that a pod samples.
 
     Args:
         lane: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query, any other for the API.
@@ -57,7 +57,7 @@ class PodLane:
     reads_endpoints: bool = False
 
     def argument(self) -> str:
-        """Return the lane as an argument of the program `probe`."""
+        """Return the probe as an argument of the program `probe`."""
         kind = "own" if self.own else {**_OF_API, "dns": "dns"}.get(self.lane.kind, "http")
         # The kubelet expands $(NAME) in a command, and turns $$ into $.
         target = f"$({self.variable})" if self.confidential else self.target.replace("$", "$$")
@@ -65,7 +65,7 @@ class PodLane:
 
     @property
     def uses_api(self) -> bool:
-        """Whether the pod needs its service account for this lane."""
+        """Whether the pod needs its service account for this probe."""
         return self.lane.kind in _OF_API
 
     @property
@@ -92,8 +92,8 @@ class PodSamples:
     """The content of the probe pod's log.
 
     Args:
-        overhead: share of one core that the program used for each lane, 0 to 1.
-        noise: lines that are not samples: errors of the program, or a panic. If there are any, the lanes are
+        overhead: share of one core that the program used for each probe, 0 to 1.
+        noise: lines that are not samples: errors of the program, or a panic. If there are any, the probes are
             inconclusive.
         version: of the program, which comes with the nodes. 1 has modes, and 2 sends methods and bodies.
     """
@@ -105,28 +105,28 @@ class PodSamples:
 
 
 def arguments(lanes: Sequence[PodLane], timeout: float) -> list[str]:
-    """Return the arguments with which the program `probe` samples lanes.
+    """Return the arguments with which the program `probe` samples probes.
 
     Args:
         timeout: seconds for each request.
     """
-    return ["-timeout", f"{timeout:g}s", *(lane.argument() for lane in lanes if not lane.uses_api)]
+    return ["-timeout", f"{timeout:g}s", *(probe.argument() for probe in lanes if not probe.uses_api)]
 
 
-def secret(lanes: Sequence[PodLane]) -> dict[str, Any] | None:
-    """Return the Secret with the targets of confidential lanes; None if there are none."""
-    data = {probe.variable: base64.b64encode(probe.target.encode()).decode() for probe in lanes if probe.confidential}
+def secret(probes: Sequence[PodLane]) -> dict[str, Any] | None:
+    """Return the Secret with the targets of confidential probes; None if there are none."""
+    data = {probe.variable: base64.b64encode(probe.target.encode()).decode() for probe in probes if probe.confidential}
     about = {"name": SECRET, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": about, "data": data} if data else None
 
 
 def environment(lanes: Sequence[PodLane]) -> dict[str, Any]:
-    """Return the fields by which a container gets the Secret of `secret`, and the lanes that use the API.
+    """Return the fields by which a container gets the Secret of `secret`, and the probes that use the API.
 
-    The program of an older cluster ignores these lanes. As arguments, they would end it.
+    The program of an older cluster ignores these probes. As arguments, they would end it.
     """
     fields: dict[str, Any] = {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(lanes) else {}
-    if of_api := [lane.argument() for lane in lanes if lane.uses_api]:
+    if of_api := [probe.argument() for probe in lanes if probe.uses_api]:
         fields["env"] = [{"name": "PROBE_LANES", "value": "\n".join(of_api)}]
     return fields
 
@@ -142,7 +142,7 @@ def pod_manifest(
     namespace: str = NAMESPACE,
     comfort: ProbePodTuning | None = None,
 ) -> str:
-    """Return the manifest of a pod that samples lanes.
+    """Return the manifest of a pod that samples probes.
 
     The pod is bound to its node without the scheduler, tolerates all taints, and restarts when it ends.
 
@@ -152,7 +152,7 @@ def pod_manifest(
     """
     comfort = comfort or ProbePodTuning()
     aliases = [{"ip": address, "hostnames": [host]} for host, address in comfort.addresses.items()]
-    uses_api = any(lane.uses_api or lane.reads_endpoints for lane in lanes)
+    uses_api = any(probe.uses_api or probe.reads_endpoints for probe in lanes)
     return to_yaml(
         [
             {
@@ -213,7 +213,7 @@ def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list
 
 
 def tail_command(pod: str) -> list[str]:
-    """Return the command for a pod's node that prints the newest samples of kubedrill's own lanes."""
+    """Return the command for a pod's node that prints the newest samples of kubedrill's own probes."""
     newest = f"$(ls -t {LOGS}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
     return ["sh", "-c", f"""tail -n 5000 "{newest}" | grep -F '":"pod-' | tail -n 150"""]
 
@@ -252,7 +252,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     Args:
         started_wall: time.time() at second 0 of the run.
     """
-    lanes: dict[str, list[Sample]] = {}
+    probes: dict[str, list[Sample]] = {}
     noise: list[str] = []
     costs: dict[float, float] = {}
     version = 0
@@ -265,7 +265,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
                 detail = stored_words.current(without_url(told["detail"]))
                 start, end = told["start"] - started_wall, told["end"] - started_wall
                 sample = Sample(start, end, told["outcome"], detail, told.get("failure", ""))
-                lanes.setdefault(told["lane"], []).append(sample)
+                probes.setdefault(told["lane"], []).append(sample)
                 version = max(version, told.get("version", 1 if "mode" in told else 0))
             elif text:
                 noise.append(text)
@@ -274,7 +274,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     # The probe quotes an argument that it cannot use.
     noise = [_QUOTED.sub("", without_url(text)) for text in noise]
     return PodSamples(
-        lanes={name: tuple(sorted(samples, key=lambda sample: sample.start)) for name, samples in lanes.items()},
+        lanes={name: tuple(sorted(samples, key=lambda sample: sample.start)) for name, samples in probes.items()},
         overhead=max(costs.values(), default=0.0),
         noise=tuple(noise),
         version=version,
@@ -300,8 +300,8 @@ def placed(samples: PodSamples, place: Callable[[float], float]) -> PodSamples:
     return replace(
         samples,
         lanes={
-            name: tuple(replace(sample, start=place(sample.start), end=place(sample.end)) for sample in lane)
-            for name, lane in samples.lanes.items()
+            name: tuple(replace(sample, start=place(sample.start), end=place(sample.end)) for sample in probe)
+            for name, probe in samples.lanes.items()
         },
     )
 

@@ -29,7 +29,7 @@ _CODES = re.compile(r"([1-5]\d\d)(?:-([1-5]\d\d))?")
 _HEADER = re.compile(r"([A-Za-z0-9!#$%&'*+.^_`|~-]+):\s*([\x20-\x7e\x80-\xff]*)")
 # Ports of Services that speak TLS, unless the Service itself says so.
 _SECURE = (443, 8443)
-# Characters of a lane's name, which is also a file name.
+# Characters of a probe's name, which is also a file name.
 _LONGEST = 60
 # Seconds in which a URL must answer well before a run begins, and that one request may take.
 _FIRST, _REQUEST = 10.0, 5.0
@@ -44,7 +44,7 @@ class OwnService:
     Args:
         text: how the user names it: https://shop.example/health, or shop/cart:8080/ready for a Service of the cluster.
         url: what is asked. With the scheme tcp, a connection is enough; grpc is a health check.
-        inside: whether pods of the cluster ask. Otherwise this computer does.
+        inside: whether pods of the cluster ask. Otherwise this host does.
         good: ranges of status codes, with both ends.
         host: name in TLS and in the header Host; '' for that of the URL.
         secure: whether a Service of the cluster speaks TLS; None if its port tells.
@@ -89,13 +89,13 @@ class OwnService:
 
     @property
     def lane(self) -> str:
-        """Name of the lane with its samples."""
+        """Name of the probe with its samples."""
         name = OWN + re.sub(r"[^a-z0-9]+", "-", self.name.lower()).strip("-")
         return name if len(name) <= _LONGEST else f"{name[:_LONGEST]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
 
     @property
     def title(self) -> str:
-        """Title of the lane."""
+        """Title of the probe."""
         return f"{self.name} from {'pods' if self.inside else 'your machine'}"
 
     def is_called(self, name: str) -> bool:
@@ -123,7 +123,7 @@ class OwnService:
 
 
 def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
-    """Return a service with a number by which its lane differs from those of others."""
+    """Return a service with a number by which its probe differs from those of others."""
     taken = {other.lane for other in others}
     while service.lane in taken:
         service = replace(service, number=service.number + 1)
@@ -131,7 +131,7 @@ def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
 
 
 def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "") -> OwnService:
-    """Return the service at a URL that this computer can open.
+    """Return the service at a URL that this host can open.
 
     Args:
         good: status codes, such as '200-299,401'; '' for 200 to 299.
@@ -243,7 +243,7 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
 
 
 class OwnUrl(Probe):
-    """A probe that asks a URL from this computer, over a new connection each time."""
+    """A probe that asks a URL from this host, over a new connection each time."""
 
     def __init__(self, lane: Lane, service: OwnService) -> None:
         self.lane, self._service = lane, service

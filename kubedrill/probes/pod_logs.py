@@ -27,13 +27,13 @@ class _Log:
     lines: list[str] = field(default_factory=list)
     newest: str = ""
     newest_at: float = 0.0
-    # The smallest difference between this computer's time and the probe's in a line that had just arrived, in seconds.
+    # The smallest difference between this host's time and the probe's in a line that had just arrived, in seconds.
     # The probe's time does not jump, unlike the node's wall clock, which gives the lines their times.
     lag: float = float("inf")
 
     @property
     def ahead(self) -> float:
-        """How many seconds the node's clock is ahead of this computer's; 0 if both agree, as far as logs can tell."""
+        """How many seconds the node's clock is ahead of this host's; 0 if both agree, as far as logs can tell."""
         return -self.lag if self.lines and not -_AHEAD <= self.lag <= _BEHIND else 0.0
 
 
@@ -51,7 +51,7 @@ class PodLogs:
     ) -> None:
         self._pods, self._read, self._clock = pods, read, clock
         self._logs: dict[str, _Log] = {}
-        # For each lane, the end of its last sample, and of its last good one or the start of its first one.
+        # For each probe, the end of its last sample, and of its last good one or the start of its first one.
         self._newest: dict[str, tuple[float, float]] = {}
         self._stop = threading.Event()
         self._turn = threading.Lock()
@@ -81,7 +81,7 @@ class PodLogs:
 
         Args:
             started: start of the run, in seconds since 1970.
-            run: the clock of the run. Pods of a cluster on this computer sleep when it sleeps.
+            run: the clock of the run. Pods of a cluster on this host sleep when it sleeps.
         """
         with self._turn:
             found = []
@@ -92,7 +92,7 @@ class PodLogs:
             return found
 
     def silent_for(self, lane: str) -> float:
-        """Return the seconds from the last good answer on a lane to its last sample. Both are known a little late."""
+        """Return the seconds from the last good answer on a probe to its last sample. Both are known a little late."""
         with self._turn:
             last, good = self._newest.get(lane, (0.0, 0.0))
         return last - good

@@ -21,7 +21,7 @@ class ApiRead(Probe):
 
     The read has no resourceVersion, so the API server asks a quorum of etcd.
 
-    If the lane's connection is 'new', each request opens its own connection. If it is 'kept', all requests share one,
+    If the probe's connection is 'new', each request opens its own connection. If it is 'kept', all requests share one,
     as those of a real client do. Then a request waits for the one before it, and the wait counts toward its timeout. If
     the connection breaks, the request is not repeated, and the next one opens a new connection.
 

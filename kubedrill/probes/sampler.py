@@ -25,7 +25,7 @@ from kubedrill.probes.base import Probe
 from kubedrill.results.run import Sample
 
 FLUSH_EVERY = 1.0
-# Seconds that a request may exceed its timeout before the probe counts as broken: a busy computer is slow.
+# Seconds that a request may exceed its timeout before the probe counts as broken: a busy host is slow.
 _GRACE = 2.0
 
 
@@ -91,7 +91,7 @@ class Sampler:
     """A thread that calls one probe until it is stopped.
 
     Args:
-        file: gets new samples each second, as JSON lines. Its folder is created. None for no file.
+        file: gets new samples each second, as JSON lines. Its directory is created. None for no file.
         timeout: seconds for each request.
     """
 
@@ -237,7 +237,7 @@ def stop_all(samplers: Sequence[Sampler]) -> dict[str, Recording]:
     """Stop all samplers at the same moment. A watch must not outlive the writes that it is measured by.
 
     Returns:
-        {lane: its recording}.
+        {probe: its recording}.
 
     Raises:
         KubedrillError: one of the samplers was never started.

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from kubedrill.host import proxy as proxies
 
 # Seconds for which the addresses of a name are used without asking again. Ten requests a second are no reason for ten
-# queries, and the measured API is not the resolver of this computer.
+# queries, and the measured API is not the resolver of this host.
 _KEPT = 5.0
 # Bytes of a proxy's answer that are read, to find out why it does not connect.
 _REASON = 1000

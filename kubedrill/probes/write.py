@@ -264,10 +264,10 @@ def _outcome(status: int) -> Outcome:
 
 
 def ledger(samples: Iterable[Sample]) -> tuple[Write, ...]:
-    """Return the writes that the samples of an ApiWrite lane describe, for `availability.lost_writes`.
+    """Return the writes that the samples of an ApiWrite probe describe, for `availability.lost_writes`.
 
     Raises:
-        ValueError: the samples belong to another lane.
+        ValueError: the samples belong to another probe.
     """
     writes = []
     for sample in samples:

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from kubedrill.config.spec import ClusterSpec
 
 Role = Literal["control-plane", "worker", "etcd", "load-balancer"]
-# Roles of the nodes that Kubernetes knows. It does not know the other computers.
+# Roles of the nodes that Kubernetes knows. It does not know the other hosts.
 KUBERNETES: tuple[Role, ...] = ("control-plane", "worker")
-# Order in which computers are listed. The first one has the API endpoint.
+# Order in which machines are listed. The first one has the API endpoint.
 ROLES: tuple[Role, ...] = ("load-balancer", "control-plane", "etcd", "worker")
 State = Literal["running", "paused", "stopped"]
 # Called with the name of a node, a command that runs in it, and the command's standard input.
@@ -70,7 +70,7 @@ class File:
 
 
 class Node(Protocol):
-    """One computer of a cluster."""
+    """One machine of a cluster."""
 
     @property
     def name(self) -> str:
@@ -117,7 +117,7 @@ class Node(Protocol):
         ...
 
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing folders."""
+        """Write files that root owns, and create missing directories."""
         ...
 
     def send(self, source: Path, path: str) -> None:
@@ -133,7 +133,7 @@ class Node(Protocol):
         ...
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or folder in the node. Works on a stopped node too.
+        """Return a tar of a file or directory in the node. Works on a stopped node too.
 
         Raises:
             NotFound: the path is missing.
@@ -219,7 +219,7 @@ class Provider(Protocol):
         """Raise if this provider cannot be used.
 
         Raises:
-            EngineUnavailable: the engine does not answer. The error suggests what to do.
+            EngineUnavailable: Docker does not answer. The error suggests what to do.
         """
         ...
 
@@ -279,7 +279,7 @@ class ProviderHooks(Protocol):
     """Provider that says itself what its nodes need, and what it stores with a cluster."""
 
     def check_for(self, spec: ClusterSpec) -> None:
-        """Raise if this machine lacks something that the nodes of a cluster need besides the container engine."""
+        """Raise if this machine lacks something that the nodes of a cluster need besides Docker."""
         ...
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:

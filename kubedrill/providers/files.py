@@ -41,10 +41,10 @@ def tar_stream(source: Path, path: str) -> Iterator[bytes]:
 
 
 def unpack(archive: bytes, target: Path) -> None:
-    """Unpack the regular files of a folder that the engine sent. Links and special files are left out.
+    """Unpack the regular files of a directory that Docker sent. Links and special files are left out.
 
     Args:
-        archive: a tar in which everything is below one folder.
+        archive: a tar in which everything is below one directory.
     """
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         for member in tar:
@@ -54,12 +54,12 @@ def unpack(archive: bytes, target: Path) -> None:
 
 
 def extract(tar: tarfile.TarFile, folder: Path) -> None:
-    """Unpack the files and folders of a tar, without links and devices.
+    """Unpack the files and directories of a tar, without links and devices.
 
     Python's own filters for this are missing in the Python of Debian 12.
 
     Raises:
-        KubedrillError: a file would end up outside the folder.
+        KubedrillError: a file would end up outside the directory.
     """
     for member in tar:
         parts = PurePosixPath(member.name.lstrip("/")).parts

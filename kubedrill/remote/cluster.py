@@ -67,7 +67,7 @@ class ForeignNode:
     address: str
 
     def state(self) -> State:
-        """Return 'running': the API does not tell whether a computer is off."""
+        """Return 'running': the API does not tell whether a machine is off."""
         return "running"
 
     def refusal(self) -> KubedrillError:
@@ -159,7 +159,7 @@ def _contexts() -> Path:
 
 
 def short_name(login: Login) -> str:
-    """Return the name under which this computer keeps locks and faults of a cluster: a DNS label."""
+    """Return the name under which this host keeps locks and faults of a cluster: a DNS label."""
     word = re.sub("[^a-z0-9]+", "-", login.context.lower()).strip("-")
     mark = hashlib.sha256(f"{login.context} {login.server}".encode()).hexdigest()[:6]
     return f"{word[: MAX_NAME - 11].strip('-')}-at-{mark}".strip("-")

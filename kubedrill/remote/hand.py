@@ -25,8 +25,8 @@ POD = "hand"
 _LIFE = 3600
 # Seconds until the pod runs. The node may have to pull its image.
 _STARTED = 180
-# Annotation of the pod: the computer whose drill created it.
-_COMPUTER = "kubedrill/computer"
+# Annotation of the pod: the machine whose drill created it.
+_MACHINE = "kubedrill/computer"
 # What kubectl says if the pod was deleted or has ended.
 _GONE = (f'pods "{POD}" not found', f'container not found ("{POD}")', "cannot exec into a deleted pod", "completed pod")
 # What the API says if the next try may succeed: the controller manager gives a new namespace its ServiceAccount.
@@ -149,7 +149,7 @@ class NodeShell:
 
 
 def remove(kubectl: Kubectl) -> None:
-    """Remove the pod of this computer's drills, and the namespace if kubedrill created it.
+    """Remove the pod of this host's drills, and the namespace if kubedrill created it.
 
     The pod undoes whatever is still armed on its node.
 
@@ -171,7 +171,7 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": POD, "namespace": rights.NODES, "annotations": {_COMPUTER: Owner.me().boot}},
+        "metadata": {"name": POD, "namespace": rights.NODES, "annotations": {_MACHINE: Owner.me().boot}},
         "spec": {
             "nodeName": node,
             "hostPID": True,
@@ -195,7 +195,7 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
 
 
 def _is_mine(found: dict[str, Any]) -> bool:
-    return bool(found["metadata"].get("annotations", {}).get(_COMPUTER) == Owner.me().boot)
+    return bool(found["metadata"].get("annotations", {}).get(_MACHINE) == Owner.me().boot)
 
 
 def _runs(found: dict[str, Any]) -> CheckResult:

@@ -66,7 +66,7 @@ def judge(
 
     Args:
         nodes: all Node objects; empty if the user may not list them.
-        answering: addresses of nodes that this computer reaches.
+        answering: addresses of nodes that this host reaches.
         refusal: why the cluster refuses the namespace of a lab; '' if it does not.
     """
     ask = "print them for an administrator: the same command with --rbac"

@@ -22,7 +22,7 @@ from kubedrill.kube import kubeconfig, kubeconfig_files, kubeconfig_yaml
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
-# Keys whose value is a path. A relative path begins in the folder of its kubeconfig.
+# Keys whose value is a path. A relative path begins in the directory of its kubeconfig.
 _PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 # All other single values of a kubeconfig are strings, even if they look like numbers, dates or booleans.
 _NO_STRINGS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo", "extensions")
@@ -34,7 +34,7 @@ class Login:
     """A user's access to a cluster.
 
     Args:
-        kubeconfig: text of a kubeconfig that has this context alone and works in any folder. It may hold secrets.
+        kubeconfig: text of a kubeconfig that has this context alone and works in any directory. It may hold secrets.
         files: the user's kubeconfigs, in kubectl's order.
     """
 
@@ -70,9 +70,9 @@ class Login:
             raise _no_context(name, roots, files)
         entries = {"contexts": chosen}
         for key, of in (("clusters", "cluster"), ("users", "user")):
-            folder, found = _find(roots, key, kubeconfig_yaml.scalar(kubeconfig_yaml.get(chosen, of)) or "")
+            directory, found = _find(roots, key, kubeconfig_yaml.scalar(kubeconfig_yaml.get(chosen, of)) or "")
             if found is not None:
-                _make_absolute(found, folder)
+                _make_absolute(found, directory)
                 entries[key] = found
         server = kubeconfig_yaml.scalar(kubeconfig_yaml.get(entries.get("clusters"), "server"))
         if not server:
@@ -108,7 +108,7 @@ class Login:
         return any((user.get("user") or {}).get("exec") for user in users)
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
-        """Run kubectl on this computer, with the user's own kubeconfigs.
+        """Run kubectl on this host, with the user's own kubeconfigs.
 
         Raises:
             CommandFailed: kubectl's exit status was not 0 (only with `check`), or it ran out of time.
@@ -128,21 +128,21 @@ program = kubectl.program
 
 
 def _find(roots: Sequence[tuple[Path, MappingNode]], key: str, name: str) -> tuple[Path, MappingNode | None]:
-    """Return an entry, and the folder of its kubeconfig. Of several entries with one name, the first one counts."""
-    for folder, root in roots:
+    """Return an entry, and the directory of its kubeconfig. Of several entries with one name, the first one counts."""
+    for directory, root in roots:
         if (found := kubeconfig.entry(root, key, name)) is not None:
-            return folder, found
+            return directory, found
     return Path(), None
 
 
-def _make_absolute(entry: MappingNode, folder: Path) -> None:
+def _make_absolute(entry: MappingNode, directory: Path) -> None:
     for key in _PATHS:
         if path := kubeconfig_yaml.scalar(kubeconfig_yaml.get(entry, key)):
-            kubeconfig_yaml.put(entry, key, kubeconfig_yaml.text(str(folder / path)))
+            kubeconfig_yaml.put(entry, key, kubeconfig_yaml.text(str(directory / path)))
     plugin = kubeconfig_yaml.get(entry, "exec")
     command = kubeconfig_yaml.scalar(kubeconfig_yaml.get(plugin, "command")) or ""
     if isinstance(plugin, MappingNode) and os.sep in command:  # other commands are searched in $PATH
-        kubeconfig_yaml.put(plugin, "command", kubeconfig_yaml.text(str(folder / command)))
+        kubeconfig_yaml.put(plugin, "command", kubeconfig_yaml.text(str(directory / command)))
 
 
 def _write(name: str, entries: dict[str, MappingNode]) -> str:

@@ -31,7 +31,7 @@ class RemoteNode(ForeignNode):
         return self.hand.run(argv, **given)
 
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing folders."""
+        """Write files that root owns, and create missing directories."""
         for file in files:
             self._put(file.path, file.content.encode(), file.mode)
 
@@ -44,7 +44,7 @@ class RemoteNode(ForeignNode):
         return self.run(["journalctl", "--no-pager"], show=False).stdout
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or folder in the node.
+        """Return a tar of a file or directory in the node.
 
         Raises:
             NotFound: the path is missing.
@@ -60,8 +60,8 @@ class RemoteNode(ForeignNode):
         yield self.read_tree(path)
 
     def _put(self, path: str, content: bytes, mode: int) -> None:
-        folder, file = shlex.quote(str(PurePosixPath(path).parent)), shlex.quote(path)
-        line = f"mkdir -p {folder} && base64 -d >{file} && chmod {mode:o} {file}"
+        directory, file = shlex.quote(str(PurePosixPath(path).parent)), shlex.quote(path)
+        line = f"mkdir -p {directory} && base64 -d >{file} && chmod {mode:o} {file}"
         self.run(["sh", "-c", line], stdin=base64.b64encode(content).decode())
 
     def refusal(self) -> KubedrillError:
@@ -74,7 +74,7 @@ class RemoteNode(ForeignNode):
 
 @dataclass(frozen=True)
 class LocalKubectl(ForeignNode):
-    """This computer, in the role of a control plane: `kubectl` uses the user's login."""
+    """This host, in the role of a control plane: `kubectl` uses the user's login."""
 
     login: Login
 
@@ -122,7 +122,7 @@ class SparedNode(ForeignNode):
 class RemoteComputers:
     """The nodes of a foreign cluster for faults. See `kubedrill.providers.base.Computers`.
 
-    Faults that call the API do so on a control plane. Here that is this computer alone, so all nodes are workers.
+    Faults that call the API do so on a control plane. Here that is this host alone, so all nodes are workers.
     """
 
     nodes: tuple[Node, ...]

@@ -81,7 +81,7 @@ def _own(made: dict[str, Any]) -> None:
 
 def _restrict(pod: dict[str, Any], cluster: ForeignCluster) -> None:
     pod["securityContext"] = _POD if cluster.chooses_users else {**_POD, **_USER}
-    # The image was built for this computer's processor.
+    # The image was built for this host's processor.
     pod["nodeSelector"] = {"kubernetes.io/os": "linux", "kubernetes.io/arch": facts.architecture()}
     pod["automountServiceAccountToken"] = False
     if cluster.pull_secret:

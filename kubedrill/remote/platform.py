@@ -19,7 +19,7 @@ class Platform:
     Args:
         refuses: why kubedrill injects no fault on such a node; '' if faults are possible.
         kubelet: the systemd unit that runs the kubelet.
-        static_pods: whether kubelets are configured as kubeadm does, so that the folder of static pods is known.
+        static_pods: whether kubelets are configured as kubeadm does, so that the directory of static pods is known.
         besides: what users of node faults must know.
     """
 

@@ -52,7 +52,7 @@ def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> lis
 
 
 def runs_image(machine: str) -> bool:
-    """Return whether a machine runs kubedrill's image, which was built for this computer's processor."""
+    """Return whether a machine runs kubedrill's image, which was built for this host's processor."""
     return machine in ("", f"linux/{facts.architecture()}")
 
 

@@ -23,8 +23,8 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
     """Write junit.xml and index.html of a finished run, and return the path of index.html.
 
     Args:
-        samples: the samples of each lane, by the lane's name; a lane may be missing.
-        folder: the run's own folder; created if it is missing.
+        samples: the samples of each probe, by the probe's name; a probe may be missing.
+        folder: the run's own directory; created if it is missing.
     """
     folder.mkdir(parents=True, exist_ok=True)
     if not any(figures.recoveries for figures in run.figures):  # older versions measured none

@@ -26,7 +26,7 @@ COLUMNS = (
 
 @dataclass(frozen=True)
 class Row:
-    """Figures of one lane as text. A lane is one kind of request that is sent to the cluster again and again.
+    """Figures of one probe as text. A probe is one kind of request that is sent to the cluster again and again.
 
     Args:
         note: how often the request was sent, and over which kind of connection.
@@ -45,20 +45,20 @@ class Row:
 
 
 def table(run: Run) -> tuple[Row, ...]:
-    """Return a row for each lane, even if it has no figures, and for all figures, even if they have no lane."""
-    return tuple(_row(name, lane, figures) for name, lane, figures in paired(run))
+    """Return a row for each probe, even if it has no figures, and for all figures, even if they have no probe."""
+    return tuple(_row(name, probe, figures) for name, probe, figures in paired(run))
 
 
 def paired(run: Run) -> Iterator[tuple[str, Lane | None, LaneFigures | None]]:
-    """Yield each lane's name, description and figures, in the order of the run's lanes."""
-    lanes = {lane.name: lane for lane in run.lanes}
+    """Yield each probe's name, description and figures, in the order of the run's probes."""
+    probes = {probe.name: probe for probe in run.lanes}
     figures = {item.lane: item for item in run.figures}
-    for name in dict.fromkeys([*lanes, *figures]):
-        yield name, lanes.get(name), figures.get(name)
+    for name in dict.fromkeys([*probes, *figures]):
+        yield name, probes.get(name), figures.get(name)
 
 
 def worst(run: Run) -> LaneFigures | None:
-    """Return the figures of the lane with the longest downtime in total; None if nothing was sampled."""
+    """Return the figures of the probe with the longest downtime in total; None if nothing was sampled."""
     return max((item for item in run.figures if item.samples), key=lambda item: item.downtime, default=None)
 
 
@@ -66,7 +66,7 @@ def headline(run: Run) -> str:
     """Return the most important figure of a run.
 
     That is the first requirement of the drill that is not met, else the first that is undecided, else the first that is
-    met. Without requirements it is the lane that was down longest: only the drill can say which lanes matter.
+    met. Without requirements it is the probe that was down longest: only the drill can say which probes matter.
     """
     required = min(run.requirements, key=lambda item: STATES.index(item.state), default=None)
     if required:
@@ -80,13 +80,13 @@ def headline(run: Run) -> str:
 
 
 def titles(run: Run) -> dict[str, str]:
-    """Return each lane's title by its name."""
-    return {lane.name: lane.title for lane in run.lanes}
+    """Return each probe's title by its name."""
+    return {probe.name: probe.title for probe in run.lanes}
 
 
-def _row(name: str, lane: Lane | None, figures: LaneFigures | None) -> Row:
-    note = f"every {seconds(lane.interval)}, {lane.connection} connection" if lane else ""
-    title = lane.title if lane else name
+def _row(name: str, probe: Lane | None, figures: LaneFigures | None) -> Row:
+    note = f"every {seconds(probe.interval)}, {probe.connection} connection" if probe else ""
+    title = probe.title if probe else name
     if figures is None:
         return Row(name, title, note, (NOTHING,) * len(COLUMNS), (), False)
     cells = (

@@ -19,7 +19,7 @@ from kubedrill.results import sentences
 
 @dataclass(frozen=True)
 class Entry:
-    """Run in the index. If its report is broken, only the folder and the problem are known.
+    """Run in the index. If its report is broken, only the directory and the problem are known.
 
     Args:
         when: the start of the run; if the report is broken, the time when it was written.
@@ -42,10 +42,10 @@ class Entry:
 
 
 def index(folder: Path) -> Path:
-    """Write index.html, a list of all runs below a folder, and return its path.
+    """Write index.html, a list of all runs below a directory, and return its path.
 
     Raises:
-        KubedrillError: the folder belongs to one run, whose page would be overwritten.
+        KubedrillError: the directory belongs to one run, whose page would be overwritten.
     """
     if (folder / "report.json").exists():
         raise KubedrillError(

@@ -110,7 +110,7 @@ def _properties(run: Run) -> Iterator[tuple[str, str]]:
 
 
 def _recoveries(figures: LaneFigures) -> Iterator[tuple[str, str]]:
-    """Yield the recoveries of a lane, such as `api-read.recovery.fault.1`, with their bounds."""
+    """Yield the recoveries of a probe, such as `api-read.recovery.fault.1`, with their bounds."""
     for number, recovery in enumerate(figures.recoveries, 1):
         name = f"{figures.lane}.recovery.{recovery.after}.{recovery.fault or number}"
         if recovery.samples:

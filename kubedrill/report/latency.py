@@ -22,7 +22,7 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
     """Return the figure, with the time axis and the faults of the timeline. None if no request succeeded."""
     shared = timeline.figure["layout"]
     # A watch gets its events without a request.
-    asked = {lane.name for lane in run.lanes if lane.kind != "watch"}
+    asked = {probe.name for probe in run.lanes if probe.kind != "watch"}
     lines = {name: points(its, shared["xaxis"]["range"][1]) for name, its in samples.items() if name in asked}
     drawn = sorted((name for name in lines if lines[name]), key=lambda name: not _is_first(name))
     if not drawn:

@@ -31,7 +31,7 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
     The page has about 5 MB. Nearly all of it is the library that draws the timeline.
 
     Args:
-        samples: the samples of each lane, by the lane's name; a lane may be missing.
+        samples: the samples of each probe, by the probe's name; a probe may be missing.
     """
     # A run lists its faults as they ended. The page numbers them as they began.
     run = replace(run, faults=tuple(sorted(run.faults, key=lambda fault: fault.injected)))

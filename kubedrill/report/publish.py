@@ -10,7 +10,7 @@ LIBRARY = "plotly.min.js"
 
 
 def share(runs: Path) -> int:
-    """Move the library that draws timelines from all pages below a folder into one file.
+    """Move the library that draws timelines from all pages below a directory into one file.
 
     The content security policy of these pages then also allows scripts from their own server. A second call does no
     harm.

@@ -1,6 +1,6 @@
 """Merge thousands of samples into a few bars. Pure functions.
 
-A lane that is sampled ten times a second has 2400 samples in four minutes, but on a good day only three stretches with
+A probe that is sampled ten times a second has 2400 samples in four minutes, but on a good day only three stretches with
 the same outcome. The page draws these stretches.
 """
 
@@ -12,17 +12,17 @@ from dataclasses import dataclass
 
 from kubedrill.results.run import Outcome, Sample
 
-# Number of stretches that a lane may have before neighbours are merged. More could not be told apart on a screen, and
+# Number of stretches that a probe may have before neighbours are merged. More could not be told apart on a screen, and
 # would slow it down.
 LIMIT = 400
 WORST: tuple[Outcome, ...] = ("failed", "unknown", "ok")
-# Number of a lane's intervals that may pass without a request before that shows as a gap.
+# Number of a probe's intervals that may pass without a request before that shows as a gap.
 PATIENCE = 1.5
 
 
 @dataclass(frozen=True)
 class Segment:
-    """Stretch of time in which a lane's answers had the same outcome.
+    """Stretch of time in which a probe's answers had the same outcome.
 
     Args:
         start: when the first request was sent (seconds).
@@ -43,10 +43,10 @@ class Segment:
 
 
 def segments(samples: Sequence[Sample], interval: float, limit: int = LIMIT) -> tuple[Segment, ...]:
-    """Return the stretches of a lane, in order and without overlap.
+    """Return the stretches of a probe, in order and without overlap.
 
     Args:
-        samples: of one lane, in any order.
+        samples: of one probe, in any order.
         interval: seconds between two requests. If much more time passed, a gap is left.
         limit: the approximate maximum of stretches. Beyond it, neighbours are merged, and the worst outcome wins.
     """

@@ -46,7 +46,7 @@ class Timeline:
     Args:
         figure: data and layout for Plotly.
         narrow: the parts of the layout that a narrow screen replaces.
-        merged: the titles of lanes that changed so often that neighbouring stretches are drawn as one.
+        merged: the titles of probes that changed so often that neighbouring stretches are drawn as one.
     """
 
     figure: Part
@@ -64,7 +64,7 @@ class _Row:
 
 
 def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
-    """Draw a run: phases, faults (also shaded across all rows), lanes, and the cluster's events."""
+    """Draw a run: phases, faults (also shaded across all rows), probes, and the cluster's events."""
     end = extent(run, samples)
     rows = [_phases(run)]
     if run.cells and run.faults:
@@ -82,10 +82,10 @@ def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
         rows.append(_holder(run, node, len(rows)))
 
     merged = []
-    for name, lane, figures in sorted(paired(run), key=lambda entry: not entry[0].startswith(OWN)):
-        stretches = segments(samples.get(name, ()), lane.interval if lane else 0.0)
-        title = stored_words.current(lane.title) if lane else name
-        bars = [_lane(title, lane, stretches, outcome, len(rows)) for outcome in WORST]
+    for name, probe, figures in sorted(paired(run), key=lambda entry: not entry[0].startswith(OWN)):
+        stretches = segments(samples.get(name, ()), probe.interval if probe else 0.0)
+        title = stored_words.current(probe.title) if probe else name
+        bars = [_probe(title, probe, stretches, outcome, len(rows)) for outcome in WORST]
         rows.append(_Row(title, _said(stretches, figures), bars))
         if any(len(stretch.counts) > 1 for stretch in stretches):
             merged.append(title)
@@ -118,7 +118,7 @@ def rehearsed_events(run: Run) -> list[Phase]:
 
 def extent(run: Run, samples: Mapping[str, Sequence[Sample]]) -> float:
     """Return the end of the timeline in seconds: the end of the run, or of the last thing that was seen after it."""
-    ends = [sample.end for lane in samples.values() for sample in lane]
+    ends = [sample.end for probe in samples.values() for sample in probe]
     ends += [event.time for event in run.events] + [phase.end for phase in run.phases]
     return max([run.duration, *ends]) or 1.0
 
@@ -185,10 +185,10 @@ def _lasted(fault: FaultSpan) -> str:
     return "NOT HEALED" if fault.healed is None else seconds(fault.healed - fault.injected)
 
 
-def _lane(title: str, lane: Lane | None, stretches: Sequence[Segment], outcome: Outcome, row: int) -> Part:
+def _probe(title: str, probe: Lane | None, stretches: Sequence[Segment], outcome: Outcome, row: int) -> Part:
     mine = [stretch for stretch in stretches if stretch.outcome == outcome]
     spans = [(stretch.start, stretch.end) for stretch in mine]
-    name = f"{lane.name if lane else title} {outcome}"
+    name = f"{probe.name if probe else title} {outcome}"
     part = _bars(name, spans, [_hover(title, stretch) for stretch in mine], row, HEIGHT[outcome], f"${outcome}")
     # The outline keeps trouble of 0.1 s visible in a run of 4 minutes.
     part["marker"]["line"] = {"color": f"${outcome}", "width": 1 if outcome == "ok" else 2}

@@ -49,12 +49,12 @@ _TOLD = 120
 def figures(
     lane: Lane, samples: Iterable[Sample], faults: Sequence[Window], run_end: float, *, overhead: float = 0.0
 ) -> LaneFigures:
-    """Compute the figures of a lane from its samples.
+    """Compute the figures of a probe from its samples.
 
     Args:
         samples: in any order; they may overlap.
         faults: (start, end) of each fault, in seconds of the run. A fault that was never healed ends with the run.
-        run_end: when sampling ended, in seconds of the run. If the lane ended earlier, its own end counts.
+        run_end: when sampling ended, in seconds of the run. If the probe ended earlier, its own end counts.
         overhead: share of one core that the sampler used, 0 to 1.
     """
     run_end = run_end if lane.ended is None else lane.ended
@@ -105,7 +105,7 @@ def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
 
 
 def together(one: Sequence[Window], other: Sequence[Window]) -> float:
-    """Return the longest overlap of a window of one lane with one of the other, in seconds; 0 without an overlap."""
+    """Return the longest overlap of a window of one probe with one of the other, in seconds; 0 without an overlap."""
     overlaps = (min(first[1], second[1]) - max(first[0], second[0]) for first in one for second in other)
     return max([0.0, *overlaps])
 
@@ -144,7 +144,7 @@ def _answers(ordered: Sequence[Sample]) -> Callable[[float], float]:
 
 
 def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: float = math.inf) -> tuple[Gap, ...]:
-    """Return the outages of a lane with their bounds, and the times in which one could have gone unseen, in order.
+    """Return the outages of a probe with their bounds, and the times in which one could have gone unseen, in order.
 
     Args:
         samples: in any order; they may overlap.
@@ -209,7 +209,7 @@ def error_share(figures: LaneFigures) -> float:
 
 
 def judgeable(figures: LaneFigures, lane: Lane, minimum_samples: int, max_stall: float, max_overhead: float) -> Verdict:
-    """Return whether a lane has enough samples, and whether its sampler used little enough processor time.
+    """Return whether a probe has enough samples, and whether its sampler used little enough processor time.
 
     Nothing uses this function. Programs that were written for released versions may call it.
 
@@ -404,7 +404,7 @@ def _stalled(ordered: Sequence[Sample], interval: float, run_end: float) -> floa
 
 
 def counted(figures: LaneFigures, between: tuple[float, float] | None) -> tuple[Gap, ...]:
-    """Return the gaps of a lane that count for a part of the run.
+    """Return the gaps of a probe that count for a part of the run.
 
     An outage counts as a whole if it began in this part, or may have begun in it: its first request without success was
     still open in this part. Of any other gap, only the time within this part counts, and only as a time in which an

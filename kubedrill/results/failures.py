@@ -66,12 +66,12 @@ def kind_of(sample: Sample) -> str:
     return CUT_OFF if sample.outcome == "unknown" else WRONG
 
 
-def is_of_control_plane(lane: Lane) -> bool:
+def is_of_control_plane(probe: Lane) -> bool:
     """Return whether a probe calls the Kubernetes API."""
-    return lane.kind in ("read", "write", "watch")
+    return probe.kind in ("read", "write", "watch")
 
 
-def is_timeout(lane: Lane, sample: Sample) -> bool:
+def is_timeout(probe: Lane, sample: Sample) -> bool:
     """Return whether a request failed because something took too long.
 
     The control plane has timeouts of its own: a load balancer closes the connections to a server
@@ -80,9 +80,9 @@ def is_timeout(lane: Lane, sample: Sample) -> bool:
     if sample.outcome == "ok":
         return False
     kind = kind_of(sample)
-    if lane.kind == "watch":
+    if probe.kind == "watch":
         return kind != REFUSED
-    return kind == TIMEOUT or (is_of_control_plane(lane) and kind in (CUT_OFF, "504"))
+    return kind == TIMEOUT or (is_of_control_plane(probe) and kind in (CUT_OFF, "504"))
 
 
 def describe(counts: Mapping[str, int]) -> str:

@@ -20,7 +20,7 @@ from kubedrill.results.run import LaneFigures, Run, Step
 from kubedrill.system import paths
 
 SCHEMA = 1
-# If a lane was not sampled for more seconds, its longest gap is not known. Busy computers delay requests by less.
+# If a probe was not sampled for more seconds, its longest gap is not known. Busy hosts delay requests by less.
 _UNMEASURED = 5.0
 BRING_UP, HOLLOW = "bring-up", "hollow nodes"
 # Properties of nodes that no spec tells: VMs without KVM, and nodes from official packages instead of Go modules.
@@ -54,11 +54,11 @@ class Record:
         name: 'bring-up', 'hollow nodes' (added to a new cluster), or the name of a drill.
         kubernetes: the exact version.
         cluster: kind of cluster: '3+2 docker iptables'.
-        machine: kind of computer: '2 cores, 24 GiB, cgroup v1'.
+        machine: kind of host: '2 cores, 24 GiB, cgroup v1'.
         verdict: verdict of a drill. Only bring-ups that passed are recorded.
         figures: {what was measured: seconds}.
         busy: share (0 to 1) of the cores' time in which they were not idle; None if unknown.
-        stolen: share (0 to 1) that the host of this computer took; None if unknown.
+        stolen: share (0 to 1) that the host of this host took; None if unknown.
     """
 
     at: str
@@ -118,21 +118,21 @@ def kept(source: Path | None = None) -> Kept:
 
 
 def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
-    """Return the record of a drill: its duration, each recovery that it waited for, and the figures of each lane.
+    """Return the record of a drill: its duration, each recovery that it waited for, and the figures of each probe.
 
     These are the longest gap, and the recovery from each fault. What had not ended is left out.
 
     Args:
         made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
     """
-    titles = {lane.name: lane.title for lane in run.lanes}
+    titles = {probe.name: probe.title for probe in run.lanes}
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
     gaps: dict[str, float] = {}
     for figures in run.figures:
-        # Each control plane has a lane of its own. Of lanes of the same kind, the longest gap counts.
+        # Each control plane has a probe of its own. Of probes of the same kind, the longest gap counts.
         title = _lasting(titles.get(figures.lane, figures.lane), spec.name)
         if figures.samples and not any(gap.silent > _UNMEASURED for gap in figures.gaps):
-            for name, seconds in _of_lane(figures):
+            for name, seconds in _of_probe(figures):
                 gaps[name + title] = max(seconds, gaps.get(name + title, 0.0))
     gaps = {name: seconds for name, seconds in gaps.items() if math.isfinite(seconds)}
     return Record(
@@ -147,8 +147,8 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
     )
 
 
-def _of_lane(figures: LaneFigures) -> Iterator[tuple[str, float]]:
-    """Yield the figures of a lane, each with the beginning of its name. One that had not ended is infinite."""
+def _of_probe(figures: LaneFigures) -> Iterator[tuple[str, float]]:
+    """Yield the figures of a probe, each with the beginning of its name. One that had not ended is infinite."""
     _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     yield "longest gap: ", math.inf if figures.windows and is_unfinished(figures, end) else figures.longest
     for recovery in figures.recoveries:
@@ -221,9 +221,9 @@ def _shares(taken: Taken | None) -> dict[str, float]:
 
 
 def kind_of_machine(text: str) -> str:
-    """Return the kind of a computer: '2 cores, 24105 MiB, ...' gives '2 cores, 24 GiB, cgroup v1'.
+    """Return the kind of a host: '2 cores, 24105 MiB, ...' gives '2 cores, 24 GiB, cgroup v1'.
 
-    Figures can be compared between computers of the same kind.
+    Figures can be compared between hosts of the same kind.
     """
     cores, memory, cgroup = (re.search(pattern, text) for pattern in (r"\d+ cores", r"(\d+) MiB", r"cgroup v\d"))
     size = f"{round(int(memory[1]) / 1024)} GiB" if memory else ""

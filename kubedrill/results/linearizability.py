@@ -34,7 +34,7 @@ class Operation:
     """A read or a write of one object.
 
     Args:
-        client: the lane that sent the request.
+        client: the probe that sent the request.
         kind: 'read', 'cas' (a compare-and-set write), or 'restore' (the store was restored on purpose).
         start: when the operation began, in seconds of the run.
         end: when the operation was answered or given up.
@@ -169,7 +169,7 @@ def _shown(state: str) -> str:
 
 
 def save(operations: Iterable[Operation], folder: Path) -> None:
-    """Write operations to a run's folder, one JSON line each, so that the run can be judged again."""
+    """Write operations to a run's directory, one JSON line each, so that the run can be judged again."""
     (folder / FILE).write_text("".join(f"{json.dumps(asdict(operation))}\n" for operation in operations))
 
 
@@ -177,7 +177,7 @@ def load(folder: Path) -> tuple[Operation, ...]:
     """Return the operations that `save` wrote.
 
     Raises:
-        OSError: the folder has no operations.
+        OSError: the directory has no operations.
         ValueError: a line is not valid JSON.
         TypeError: a line is not an operation.
     """

@@ -32,7 +32,7 @@ class Live:
         phase: one of run.PHASES.
         steps: the newest lines of the story, oldest first.
         waiting: what the drill waits for, and what it saw last; empty if it does not wait.
-        lanes: lanes that are sampled. Their samples are in samples/, beside live.json.
+        lanes: probes that are sampled. Their samples are in samples/, beside live.json.
     """
 
     cluster: str
@@ -94,12 +94,12 @@ def going_on(folder: Path, about: Live, present: Callable[[], Present]) -> Itera
 
 
 def read(folder: Path) -> Live | None:
-    """Return the running drill of a folder; None if the drill has ended, or if another version wrote the file."""
+    """Return the running drill of a directory; None if the drill has ended, or if another version wrote the file."""
     try:
         content = json.loads((folder / FILE).read_text())
         content["owner"] = Owner(**content["owner"])
         content["steps"] = tuple(Step(**step) for step in content["steps"])
-        content["lanes"] = tuple(Lane(**lane) for lane in content["lanes"])
+        content["lanes"] = tuple(Lane(**probe) for probe in content["lanes"])
         return Live(**content)
     except (OSError, ValueError, TypeError, KeyError):
         return None

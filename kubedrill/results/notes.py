@@ -11,12 +11,12 @@ from dataclasses import replace
 
 from kubedrill.results.run import OWN, LaneFigures, Run
 
-# The drill that only measures: all its lanes are its result.
+# The drill that only measures: all its probes are its result.
 MEASURE = "measure"
 
 
 def failed(figures: LaneFigures) -> str:
-    """Return how many requests of a lane had no good response, and its longest outage."""
+    """Return how many requests of a probe had no good response, and its longest outage."""
     bad = figures.failed + figures.unknown
     return f"{bad} of {figures.samples}, longest outage {figures.longest:.2f} s"
 
@@ -65,19 +65,19 @@ def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
 def _describe_failed_requests(run: Run) -> str:
     """Return the note on failed requests; '' if none failed that the user cares about.
 
-    The note names the user's services, and lanes with a limit, unless the reason names them.
+    The note names the user's services, and probes with a limit, unless the reason names them.
     """
-    titles = {lane.name: lane.title for lane in run.lanes}
+    titles = {probe.name: probe.title for probe in run.lanes}
     limited = {requirement.rule.get("lane") for requirement in run.requirements}
     parts = []
     for figures in run.figures:
-        lane = figures.lane
-        if lane in run.lanes_in_reason or not (figures.failed or figures.unknown):
+        probe = figures.lane
+        if probe in run.lanes_in_reason or not (figures.failed or figures.unknown):
             continue
-        if lane.startswith(OWN):
-            parts.append(f"{titles.get(lane, lane)} ({failed(figures)})")
-        elif lane in limited or run.drill == MEASURE:
-            parts.append(f"{lane} ({failed(figures)})")
+        if probe.startswith(OWN):
+            parts.append(f"{titles.get(probe, probe)} ({failed(figures)})")
+        elif probe in limited or run.drill == MEASURE:
+            parts.append(f"{probe} ({failed(figures)})")
     if not parts:
         return ""
     return f"failed requests in the whole run: {', '.join(parts)}"

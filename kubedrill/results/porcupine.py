@@ -73,7 +73,7 @@ def check(
     return replace(judged, measured=f"{judged.measured} (drawn in {PICTURE})")
 
 
-def _in_container(image: str, program: Path, history: str, folder: Path) -> shell.Result:
+def _in_container(image: str, program: Path, history: str, directory: Path) -> shell.Result:
     """Run the checker of a loaded build, which is for Linux. Otherwise a Mac would need Go for it."""
     from kubedrill.providers import files
     from kubedrill.providers.docker.engine import BUILDER, Engine
@@ -86,8 +86,8 @@ def _in_container(image: str, program: Path, history: str, folder: Path) -> shel
         labels={BUILDER: COMPONENT},
         archives=[("/", given)],
         fetch=f"/{PICTURE}",
-        into=folder / PICTURE,
+        into=directory / PICTURE,
     )
-    if result.status == 0 and not (folder / PICTURE).stat().st_size:
-        (folder / PICTURE).unlink()
+    if result.status == 0 and not (directory / PICTURE).stat().st_size:
+        (directory / PICTURE).unlink()
     return result

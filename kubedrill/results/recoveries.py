@@ -123,7 +123,7 @@ def measure(lane: Lane, samples: Sequence[Sample], period: Period, pauses: Seque
 
 
 def add_to_figures(
-    figures: LaneFigures, lane: Lane, samples: Sequence[Sample], periods: Sequence[Period]
+    figures: LaneFigures, probe: Lane, samples: Sequence[Sample], periods: Sequence[Period]
 ) -> LaneFigures:
     """Return the figures of a probe with its recovery in each period in which it was sampled."""
     if not samples:
@@ -133,20 +133,20 @@ def add_to_figures(
     found = []
     for period in periods:
         window = (period.start, period.end)
-        pauses = availability.list_pauses(samples, window, lane.interval + UNSEEN)
-        found.append(measure(lane, samples, period, pauses))
+        pauses = availability.list_pauses(samples, window, probe.interval + UNSEEN)
+        found.append(measure(probe, samples, period, pauses))
     return replace(figures, recoveries=tuple(found))
 
 
 def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
     """Return a run whose figures have their recoveries. Nothing else changes."""
     periods = list_periods(run.faults, run.steps, run.phases)
-    lanes = {lane.name: lane for lane in run.lanes}
+    probes = {probe.name: probe for probe in run.lanes}
     found = []
     for figures in run.figures:
         name = figures.lane
-        if name in lanes and name in samples:
-            figures = add_to_figures(figures, lanes[name], samples[name], periods)
+        if name in probes and name in samples:
+            figures = add_to_figures(figures, probes[name], samples[name], periods)
         found.append(figures)
     return replace(run, figures=tuple(found))
 
@@ -179,7 +179,7 @@ def _find_beginning(sent: Sequence[Sample], period: Period, pauses: Sequence[Win
     return min([period.in_place, unharmed, *(start for start, _ in pauses)]), began, latest
 
 
-def _without_strays(lane: Lane, sent: Sequence[Sample], calm: int) -> list[Sample]:
+def _without_strays(probe: Lane, sent: Sequence[Sample], calm: int) -> list[Sample]:
     """Return the failed requests, but for stray timeouts that follow `calm` good requests."""
     failed = [sample for sample in sent if sample.outcome != "ok"]
     seen = good = 0
@@ -187,20 +187,20 @@ def _without_strays(lane: Lane, sent: Sequence[Sample], calm: int) -> list[Sampl
         if sample.outcome == "ok":
             good += 1
             continue
-        if good >= calm and _are_stray(lane, failed[seen:]):
+        if good >= calm and _are_stray(probe, failed[seen:]):
             break
         seen, good = seen + 1, 0
     return failed[:seen]
 
 
-def _are_stray(lane: Lane, failed: Sequence[Sample]) -> bool:
+def _are_stray(probe: Lane, failed: Sequence[Sample]) -> bool:
     stalls = 0
     stall_end = -math.inf
     for sample in failed:
         if sample.start > stall_end:
             stalls += 1
             stall_end = sample.start + _STALL
-        if stalls > _STALLS or not failures.is_timeout(lane, sample):
+        if stalls > _STALLS or not failures.is_timeout(probe, sample):
             return False
     return True
 

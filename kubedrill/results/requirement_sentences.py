@@ -50,9 +50,9 @@ def subject(run: Run, lane: str) -> str:
     return _without_port(full) if is_only_one else full
 
 
-def is_users(run: Run, lane: str) -> bool:
+def is_users(run: Run, probe: str) -> bool:
     """Return whether a probe calls a service of the user's. Drills watch their own in `drill`."""
-    return lane.startswith(OWN) and not subject(run, lane).startswith("drill/")
+    return probe.startswith(OWN) and not subject(run, probe).startswith("drill/")
 
 
 def _without_port(name: str) -> str:
@@ -222,8 +222,8 @@ def without_limit(run: Run, figures: LaneFigures) -> str:
     return f"{who_was} {_length(figures, start, end)} (no limit was set){lasting}; {_failed(figures)}"
 
 
-def _who_was(run: Run, lane: str) -> str:
-    return f"{subject(run, lane)} {'were' if lane in _PLURAL else 'was'}"
+def _who_was(run: Run, probe: str) -> str:
+    return f"{subject(run, probe)} {'were' if probe in _PLURAL else 'was'}"
 
 
 def _failed(figures: LaneFigures) -> str:

@@ -35,7 +35,7 @@ _DOUBTS = {
 }
 
 
-def as_requirement(ruling: LimitVerdict, lane: str, title: str, when: str, more: Mapping[str, Any]) -> Requirement:
+def as_requirement(ruling: LimitVerdict, probe: str, title: str, when: str, more: Mapping[str, Any]) -> Requirement:
     """Return a ruling as a report lists it.
 
     Args:
@@ -47,7 +47,7 @@ def as_requirement(ruling: LimitVerdict, lane: str, title: str, when: str, more:
         when = f"from {limit.window[0]:.0f} s to {limit.window[1]:.0f} s of the run"
     rule = {
         "kind": {DOWNTIME: GAP, RECOVERY: FAILURES}.get(limit.kind, limit.kind),
-        "lane": lane,
+        "lane": probe,
         "at_most": 0 if limit.kind == RECOVERY else limit.at_most,
         "between": list(limit.window) if limit.window else None,
         "when": when,

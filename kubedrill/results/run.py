@@ -1,6 +1,6 @@
 """The data of a run: samples, steps, faults, events and the verdict. Saved as report.json and samples/.
 
-Times are seconds since the start of the run, on one clock that nobody sets and that runs on while the computer sleeps
+Times are seconds since the start of the run, on one clock that nobody sets and that runs on while the host sleeps
 (host/clock.py). `started` ties them to the calendar.
 """
 
@@ -23,7 +23,7 @@ CellState = Literal[
     "ok", "failed", "undecided", "known", "suffers", "no limit", "not hit", "not played", "not measured"
 ]
 Cause = Literal["", "busy", "other"]
-# The beginning of the name of each lane that samples a service of the user's.
+# The beginning of the name of each probe that samples a service of the user's.
 OWN = "own-"
 # Keys that only the report of a rehearsal has.
 _TABLES = ("cells", "with_fixes")
@@ -62,7 +62,7 @@ class Sample:
     failure: str = ""
 
     def to_line(self) -> str:
-        """Return the sample as a line of its lane's file."""
+        """Return the sample as a line of its probe's file."""
         # `asdict` would take a second for the samples of a long run.
         values = {key: value for key, value in vars(self).items() if value or key != "failure"}
         return json.dumps(values) + "\n"
@@ -76,7 +76,7 @@ class Lane:
         name: short name, which is also a file name: 'api-read'.
         interval: seconds between two requests.
         connection: whether each request opens a connection of its own.
-        ended: when this lane was no longer sampled; None if it was sampled until the end.
+        ended: when this probe was no longer sampled; None if it was sampled until the end.
     """
 
     name: str
@@ -152,7 +152,7 @@ class Requirement:
             empty if it does not follow from samples.
         undecided: if nobody can tell whether the requirement is met, the kind of reason, as in `Run.cause`.
         excuse: why something else than the cluster may have missed the limit.
-        proven: whether the requirement is certainly not met: no busy computer and no late samples can explain it.
+        proven: whether the requirement is certainly not met: no busy host and no late samples can explain it.
         found: the values that `measured` puts into words. Read them with `old_requirements.read_found`.
     """
 
@@ -180,7 +180,7 @@ class Requirement:
 
 @dataclass(frozen=True)
 class Gap:
-    """An outage of a lane with its bounds, or a time in which an outage could have gone unseen (availability.py).
+    """An outage of a probe with its bounds, or a time in which an outage could have gone unseen (availability.py).
 
     Args:
         since: the outage began no earlier (seconds of the run).
@@ -213,7 +213,7 @@ class Gap:
 
 @dataclass(frozen=True)
 class Recovery:
-    """How long the requests of a lane kept failing after a fault or its undo (recoveries.py).
+    """How long the requests of a probe kept failing after a fault or its undo (recoveries.py).
 
     Args:
         after: what the seconds count from; 'failure' is a failed request, in a run without faults.
@@ -247,7 +247,7 @@ class Recovery:
 
 @dataclass(frozen=True)
 class LaneFigures:
-    """Figures that follow from the samples of a lane, in seconds and counts.
+    """Figures that follow from the samples of a probe, in seconds and counts.
 
     Args:
         downtime: sum of all windows in which nothing succeeded.
@@ -389,7 +389,7 @@ class DrillFigure:
 
 @dataclass(frozen=True)
 class Run:
-    """A whole run, except for its samples, which have one file for each lane.
+    """A whole run, except for its samples, which have one file for each probe.
 
     Args:
         ended: why the drill broke off; empty if it ran to its end.
@@ -398,7 +398,7 @@ class Run:
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
         bare_reason: `reason` without the notes, if there are any. Read it with `notes.bare`.
         failed_requests: the note on failed requests, if `notes` has one.
-        lanes_in_reason: lanes whose missed or undecided requirements the reason names.
+        lanes_in_reason: probes whose missed or undecided requirements the reason names.
         parts: what the nodes were made of. Empty if an older release made the cluster or the report.
         cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
         by_cells: whether the cells explain the verdict. A drill or a broken probe may decide instead.
@@ -448,7 +448,7 @@ class Run:
 
 
 def save(run: Run, folder: Path) -> Path:
-    """Write a run to report.json in a folder, and return that file's path."""
+    """Write a run to report.json in a directory, and return that file's path."""
     file = folder / "report.json"
     content = {key: value for key, value in asdict(run).items() if value or key not in _OPTIONAL}
     if not run.cells:
@@ -458,7 +458,7 @@ def save(run: Run, folder: Path) -> Path:
 
 
 def load(folder: Path) -> Run:
-    """Return the run whose report.json is in a folder.
+    """Return the run whose report.json is in a directory.
 
     Raises:
         ValueError: the report has another schema.
@@ -507,10 +507,10 @@ def load(folder: Path) -> Run:
 def _migrate_sentences(run: Run) -> Run:
     """Add the values that reports of older versions have only in the words of reason and notes."""
     reason = run.reason.removesuffix("".join(f"; {note}" for note in run.notes))
-    lanes = []
+    probes = []
     for requirement in run.requirements:
         if not requirement.ok and "lane" in requirement.rule and requirement.text in reason:
-            lanes.append(requirement.rule["lane"])
+            probes.append(requirement.rule["lane"])
     failed_requests = ""
     for note in run.notes:
         if note.startswith("failed requests in the whole run: "):
@@ -519,7 +519,7 @@ def _migrate_sentences(run: Run) -> Run:
         run,
         bare_reason=reason if run.notes else "",
         failed_requests=failed_requests,
-        lanes_in_reason=tuple(lanes),
+        lanes_in_reason=tuple(probes),
     )
 
 
@@ -544,7 +544,7 @@ def _requirement(item: Mapping[str, Any]) -> Requirement:
 
 
 def write_samples(samples: Iterable[Sample], folder: Path, lane: str) -> Path:
-    """Write the samples of a lane to samples/LANE.jsonl, one JSON line each, and return that file's path."""
+    """Write the samples of a probe to samples/LANE.jsonl, one JSON line each, and return that file's path."""
     file = folder / "samples" / f"{lane}.jsonl"
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text("".join(sample.to_line() for sample in samples))
@@ -552,12 +552,12 @@ def write_samples(samples: Iterable[Sample], folder: Path, lane: str) -> Path:
 
 
 def samples_file(folder: Path, lane: str) -> Path:
-    """Return the path of a lane's samples in the folder of a run."""
+    """Return the path of a probe's samples in the directory of a run."""
     return folder / "samples" / f"{lane}.jsonl"
 
 
 def read_samples(folder: Path, lane: str) -> tuple[Sample, ...]:
-    """Return the samples of a lane that `write_samples` wrote, up to the first line that was cut off."""
+    """Return the samples of a probe that `write_samples` wrote, up to the first line that was cut off."""
     samples = []
     for line in samples_file(folder, lane).read_text().splitlines():
         try:

@@ -34,7 +34,7 @@ class Scenario:
         title: the first line of the function's docstring.
         text: the rest of that docstring.
         needs: keys of a cluster configuration. Node counts are minima.
-        builds: folders of images/components whose programs the drill uses. They are built before the drill begins.
+        builds: directories of images/components whose programs the drill uses. They are built before the drill begins.
         shared: whether the drill can run on a cluster that others use, too (see `Lab.shared`).
         prefers: keys of `needs` that a new cluster gets, and that a cluster with the user's application may lack.
         controllers: whether the drill tests controllers. A rehearsal then leaves them on workers, and Kubernetes'
@@ -137,8 +137,8 @@ def scenario(
         control_planes: minimum number of control planes.
         workers: minimum number of workers.
         slow: whether the drill takes so long that it runs only if the user asks for it.
-        builds: folders of images/components whose programs the drill uses. They are built before the drill begins, so
-            the build takes none of its time.
+        builds: directories of images/components whose programs the drill uses. They are built before the drill begins,
+            so the build takes none of its time.
         shared: whether the drill can run on a cluster that others use, too. It must leave their pods alone then.
         prefers: keys of `settings` that a new cluster gets, but that the drill can do without on the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.

@@ -23,7 +23,7 @@ def containers(node: Node, pod: str) -> list[Container]:
     """Return the running containers of a pod, the newest last."""
     line = ["crictl", "ps", "--label", f"io.kubernetes.pod.name={pod}", "-o", "json"]
     told = node.run(line, show=False).stdout
-    if not told.strip():  # seen once on a busy computer: the engine did not pass the output on
+    if not told.strip():  # seen once on a busy host: Docker did not pass the output on
         raise CommandFailed(shlex.join(line), 0, told, node.name)
     found = [
         Container(container["id"], container["labels"]["io.kubernetes.pod.uid"], int(container["createdAt"]))

@@ -45,10 +45,10 @@ class ControllerProbes:
         def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
             if _is_old_probe(samples):
                 return True, "this probe has no watches"
-            for lane in wanted:
-                works, detail = _newest(samples, lane)
-                if not works or (lane != READS and detail.split() != lab.monitor.api_servers):
-                    return False, f"{lane}: {detail}"
+            for probe in wanted:
+                works, detail = _newest(samples, probe)
+                if not works or (probe != READS and detail.split() != lab.monitor.api_servers):
+                    return False, f"{probe}: {detail}"
             return True, "all are open"
 
         with lab.folded(""):
@@ -123,11 +123,11 @@ class ControllerProbes:
         return since
 
 
-def _newest(samples: dict[str, Sequence[Sample]], lane: str) -> CheckResult:
+def _newest(samples: dict[str, Sequence[Sample]], probe: str) -> CheckResult:
     """Return whether the newest sample of a probe is good, and its detail."""
-    if lane not in samples:
+    if probe not in samples:
         return False, "no sample yet"
-    return samples[lane][-1].outcome == "ok", samples[lane][-1].detail
+    return samples[probe][-1].outcome == "ok", samples[probe][-1].detail
 
 
 def _is_old_probe(samples: dict[str, Sequence[Sample]]) -> bool:

@@ -1,4 +1,4 @@
-"""Find the drills in a folder, without pytest."""
+"""Find the drills in a directory, without pytest."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ T = TypeVar("T")
 
 
 def own() -> Path:
-    """Return the folder of the drills that kubedrill ships."""
+    """Return the directory of the drills that kubedrill ships."""
     return paths.repository() / "scenarios"
 
 
 def folders(here: Path | None = None) -> list[Path]:
-    """Return the folders that hold drills: kubedrill's own, and `scenarios` in the current directory.
+    """Return the directories that hold drills: kubedrill's own, and `scenarios` in the current directory.
 
     Args:
         here: replaces the current directory.
@@ -34,17 +34,17 @@ def folders(here: Path | None = None) -> list[Path]:
 
 def is_users(drill: Scenario) -> bool:
     """Return whether a drill is from the user's directory `scenarios`."""
-    folder = Path(getattr(inspect.getmodule(drill.body), "__file__", None) or "").parent
-    return folder.name == own().name and folder != own()
+    directory = Path(getattr(inspect.getmodule(drill.body), "__file__", None) or "").parent
+    return directory.name == own().name and directory != own()
 
 
-def allow_imports(folder: Path) -> None:
+def allow_imports(directory: Path) -> None:
     """Let the user's drills import the modules beside them.
 
     The directory comes last, since a file of drills may have the name of a library, such as dns.py.
     """
-    if folder != own() and str(folder) not in sys.path:
-        sys.path.append(str(folder))
+    if directory != own() and str(directory) not in sys.path:
+        sys.path.append(str(directory))
 
 
 def needs(drill: Scenario) -> str:
@@ -62,7 +62,7 @@ def _words(key: str, value: object) -> list[str]:
 
 
 def drills(folder: Path) -> list[Scenario]:
-    """Return the drills that the files of a folder declare, sorted by name.
+    """Return the drills that the files of a directory declare, sorted by name.
 
     Raises:
         KubedrillError: a file cannot be imported.

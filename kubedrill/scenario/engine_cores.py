@@ -19,7 +19,7 @@ _ANSWER = 2.0
 
 
 def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
-    """Return a log of the cores of this computer, or of the engine's if nodes are containers on another one."""
+    """Return a log of the cores of this host, or of Docker's if nodes are containers on another one."""
     if cluster.shares_kernel:
         return CpuLog(now, others.reader())
     if not cluster.spec.kind.shares_kernel:
@@ -28,7 +28,7 @@ def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
 
 
 def machine_of(cluster: Cluster) -> str:
-    """Describe the computer that a cluster's nodes run on, or this one if it is unknown."""
+    """Describe the host that a cluster's nodes run on, or this one if it is unknown."""
     away = cluster.spec.kind.shares_kernel and not cluster.shares_kernel
     return surroundings.computer(Engine(), cluster.spec).words() if away else facts.machine()
 
@@ -39,7 +39,7 @@ def _read(proxy: str) -> CpuTime | None:
 
 
 def _ask(proxy: str) -> str:
-    """Return the text of /proc/stat on the engine's computer, from the cluster's entrance. Empty without an answer."""
+    """Return the text of /proc/stat on Docker's host, from the cluster's entrance. Empty without an answer."""
     way = urlsplit(proxy)
     try:
         connection = http.client.HTTPConnection(way.hostname or "", way.port, timeout=_ANSWER)

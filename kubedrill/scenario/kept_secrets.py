@@ -23,13 +23,13 @@ def without(events: Sequence[ClusterEvent], services: Sequence[OwnService]) -> t
     return tuple(replace(event, message=url_secrets.hidden(event.message, words)) for event in events)
 
 
-def remove_from_logs(folder: Path, services: Sequence[OwnService]) -> None:
+def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
     """Remove the secrets of these services from the logs of nodes. The user's pods may log each request."""
     # Probes quote the URL of each failed request, and nodes keep the logs of an earlier run's probes for a while.
-    for logs in list(folder.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
+    for logs in list(directory.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
         shutil.rmtree(logs)
     words = _words(services)
-    for file in [path for path in folder.rglob("*") if path.is_file() and (words or path.name == "processes.txt")]:
+    for file in [path for path in directory.rglob("*") if path.is_file() and (words or path.name == "processes.txt")]:
         if file.suffix == ".gz":  # an older part of a pod's log
             file.unlink()
             continue

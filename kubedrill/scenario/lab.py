@@ -364,7 +364,7 @@ class Lab:
         Raises:
             Unmet: the check did not hold in time.
             Inconclusive: the check did not hold in time, but that says nothing about the cluster: nothing was broken
-                yet, the nodes are slow, or the host had taken this computer's cores. If the drill waits for pods that
+                yet, the nodes are slow, or the host had taken this host's cores. If the drill waits for pods that
                 the API refuses before anything is broken, the wait ends early.
         """
         began, early = self.now(), self._narrator.phase in ("assumptions", "baseline")
@@ -465,11 +465,11 @@ class Lab:
         self.add_requirement(Requirement(text, str(measured), ok))
 
     def has_lane(self, name: str) -> bool:
-        """Return whether a lane is sampled on this kind of cluster. If not, nothing can be required of it."""
+        """Return whether a probe is sampled on this kind of cluster. If not, nothing can be required of it."""
         return True
 
     def figures(self, lane: str) -> LaneFigures:
-        """Return the figures of a lane. They are available once sampling has ended."""
+        """Return the figures of a probe. They are available once sampling has ended."""
         figures = self.monitor.figures(lane, self.windows())
         samples = self.monitor.samples()[lane]
         return recoveries.add_to_figures(figures, self.monitor.lane(lane), samples, self._periods())
@@ -488,14 +488,14 @@ class Lab:
     def require_downtime(
         self, lane: str, at_most: float, *, between: _Part = None, when: str = "", by_chance: bool = False
     ) -> None:
-        """Require that a lane had no gap longer than a limit.
+        """Require that a probe had no gap longer than a limit.
 
         Args:
-            at_most: the limit in seconds; with 0, every request of the lane must have succeeded.
+            at_most: the limit in seconds; with 0, every request of the probe must have succeeded.
             between: count only gaps that began, or may have begun, in this part of the run.
             when: describes that part, for the report; '' names its start and end.
             by_chance: single requests fail by chance, as long as some of them still go to a dead pod. On a busy
-                computer requests are rare, and many in a row may fail without an outage.
+                host requests are rare, and many in a row may fail without an outage.
         """
         limit = RequestLimit(DOWNTIME, at_most, between)
         self.probe_limits.require(lane, limit, when, in_a_row=rules.IN_A_ROW if by_chance else 0)
@@ -508,7 +508,7 @@ class Lab:
         return self.probe_limits.require_recovery(lane, at_most, between, when)
 
     def require_no_failure(self, lane: str) -> None:
-        """Require that every request of a lane succeeded."""
+        """Require that every request of a probe succeeded."""
         self.probe_limits.require(lane, RequestLimit(DOWNTIME, 0), counts_failures=True)
 
     def require_failures(self, lane: str, percent: float, *, between: _Part = None, when: str = "") -> None:
@@ -531,7 +531,7 @@ class Lab:
 
         Only the order of events matters here, so a slow host is no excuse.
         """
-        self.add_requirement(rules.never_together(what, [self.figures(lane) for lane in lanes]))
+        self.add_requirement(rules.never_together(what, [self.figures(probe) for probe in lanes]))
 
     def require_writes(self, restored: Restored | None = None) -> None:
         """Require that every acknowledged write is stored, in order, but for those after a restored snapshot."""
@@ -555,7 +555,7 @@ class Lab:
         return True
 
     def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
-        """Add what the run itself lacks: the computer slept, or a lane never had a good answer."""
+        """Add what the run itself lacks: the host slept, or a probe never had a good answer."""
         if steps := [f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start" for jump in jumps if jump.stepped]:
             self.fact("the wall clock was set", "; ".join(steps))
             self.say(f"the wall clock was set {'; '.join(steps)}: the run has a clock of its own")
@@ -578,10 +578,10 @@ class Lab:
         self, one: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0
     ) -> None:
         """Record a requirement. A missed one is undecided if the host may have caused the delays at `moments`."""
-        lane = one.rule.get("lane", "")
-        if untested := self.services.untested.get(lane):
+        probe = one.rule.get("lane", "")
+        if untested := self.services.untested.get(probe):
             one = rules.excused(one, untested)
-        if one.state == "undecided" and (why := self.monitor.unasked(lane)):
+        if one.state == "undecided" and (why := self.monitor.unasked(probe)):
             one = rules.excused(one, why)
         if excuses.may_apply(one) and (
             excuse := self.excuse(moments, at_most)

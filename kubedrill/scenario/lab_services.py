@@ -115,11 +115,11 @@ class Services:
         self.watched.look(self._lab.api)
         for text in self.watched.spared(only_unknown=self.has_table) if self._lab.monitor.names() else ():
             self._lab.note(text)
-        for lane, samples in self._lab.monitor.samples().items():
+        for probe, samples in self._lab.monitor.samples().items():
             never = len(samples) >= rules.FEWEST and not any(sample.outcome == "ok" for sample in samples)
-            if never and lane in self._lab.monitor.inside_names() and self._diagnose(lane, samples[-1]).down:
+            if never and probe in self._lab.monitor.inside_names() and self._diagnose(probe, samples[-1]).down:
                 self._lab.add_requirement(
-                    Requirement(f"{self._lab.monitor.lane(lane).title}: a pod is ready", "never", False)
+                    Requirement(f"{self._lab.monitor.lane(probe).title}: a pod is ready", "never", False)
                 )
 
     def require_limit(self, lane: str, at_most: float, kind: str = "") -> None:
@@ -137,8 +137,8 @@ class Services:
         else:
             self._lab.probe_limits.require(lane, RequestLimit(kind or DOWNTIME, at_most))
 
-    def _ever(self, lane: str) -> bool:
-        return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[lane])
+    def _ever(self, probe: str) -> bool:
+        return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[probe])
 
     def times_without_pod(self, lane: str) -> list[tuple[float, float]]:
         """Return the times in which the Service of a probe is known to have had no ready pod."""
@@ -167,36 +167,36 @@ class Services:
                 for service in services
             }
             return {
-                lane: samples for lane, samples in heard.items() if all(sample.outcome != "ok" for sample in samples)
+                probe: samples for probe, samples in heard.items() if all(sample.outcome != "ok" for sample in samples)
             }
 
-        def known(lanes: dict[str, list[Sample]]) -> tuple[bool, str]:
+        def known(probes: dict[str, list[Sample]]) -> tuple[bool, str]:
             return all(
-                service and service[-1].end - service[0].start >= _SILENT for service in lanes.values()
+                service and service[-1].end - service[0].start >= _SILENT for service in probes.values()
             ), "too few requests"
 
         try:
-            lanes = self._lab.expect_quietly(silent, known, within=_FIRST)
+            probes = self._lab.expect_quietly(silent, known, within=_FIRST)
         except TimedOut:
-            lanes = self._lab.read(silent)
+            probes = self._lab.read(silent)
         found = {
-            service.name: self._diagnose(service.lane, lanes[service.lane][-1])
+            service.name: self._diagnose(service.lane, probes[service.lane][-1])
             for service in services
-            if lanes.get(service.lane)
+            if probes.get(service.lane)
         }
         if found:
             error = Unmet if any(samples.down for samples in found.values()) else Inconclusive
             raise error(f"before any fault, pods got no good response from {', '.join(found)}")
 
-    def _diagnose(self, lane: str, newest: Sample) -> Diagnosis:
-        """Find out and note why a lane of the pods has had no good response, unless that is known."""
-        if lane in self._diagnoses:
-            return self._diagnoses[lane]
+    def _diagnose(self, probe: str, newest: Sample) -> Diagnosis:
+        """Find out and note why a probe of the pods has had no good response, unless that is known."""
+        if probe in self._diagnoses:
+            return self._diagnoses[probe]
         search = Diagnoser(self._lab.api, self._lab.context())
-        if service := next((service for service in self._lab.monitor.own if service.lane == lane), None):
-            there = self.watched.found(lane)
+        if service := next((service for service in self._lab.monitor.own if service.lane == probe), None):
+            there = self.watched.found(probe)
             name, found = service.name, search.of_service(there, own_service.port(service, there), newest.detail)
-        elif lane == "pod-service":
+        elif probe == "pod-service":
             name = f"{self._lab.namespace}/hello"
             try:
                 # The drill's own Service says nothing about the user's.
@@ -208,5 +208,5 @@ class Services:
         else:
             name, found = "DNS", Diagnosis(search.of_egress() or "the cluster's domain may not be cluster.local")
         self._lab.note(f"{name} gave the probe pods no good response ({newest.detail}): {found.why}")
-        self._diagnoses[lane] = found
+        self._diagnoses[probe] = found
         return found

@@ -57,7 +57,7 @@ def measurement(seconds: float) -> Scenario:
 
 
 def _tell_outages(lab: Lab) -> None:
-    """Tell of each lane with failed requests. Pods report theirs too late for `_wait`."""
+    """Tell of each probe with failed requests. Pods report theirs too late for `_wait`."""
     for name in lab.monitor.samples():
         if (figures := lab.figures(name)).windows:
             began, _ = max(figures.windows, key=lambda window: window[1] - window[0])
@@ -65,7 +65,7 @@ def _tell_outages(lab: Lab) -> None:
 
 
 def _wait(lab: Lab, seconds: float) -> None:
-    """Let time pass, and tell when a lane falls silent and when it answers again."""
+    """Let time pass, and tell when a probe falls silent and when it answers again."""
     began, silent = lab.now(), dict[str, float]()
 
     def look() -> float:

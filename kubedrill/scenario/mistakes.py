@@ -13,7 +13,7 @@ def traced(error: BaseException, place: Path) -> list[str]:
     If no frame is in the user's code, return the whole traceback.
 
     Args:
-        place: the user's file, or the folder that contains it.
+        place: the user's file, or the directory that contains it.
     """
 
     def outside(frame: traceback.FrameSummary) -> bool:

@@ -1,6 +1,6 @@
 """Start and stop all samplers of a run.
 
-Each sampler fills one lane: the samples of one kind of request, such as reads of the API.
+Each sampler fills one probe: the samples of one kind of request, such as reads of the API.
 """
 
 from __future__ import annotations
@@ -37,17 +37,17 @@ from kubedrill.scenario.run_verdict import Inconclusive, busy
 from kubedrill.scenario.trial import REST, SHORTEST, Trial, come_to_rest, interval
 from kubedrill.system.wait import until
 
-# Seconds between two requests of a lane, unless there is a reason for fewer requests.
+# Seconds between two requests of a probe, unless there is a reason for fewer requests.
 INTERVAL = SHORTEST
 # Nothing uses these two. Programs that were written for released versions may import them.
 MINIMUM_SAMPLES, MAX_STALL = 30, 1.0
 # Seconds in which the API must answer after the end of a drill, so that the writes can be read back.
 READ_BACK = 60
 READ_ALL = 10  # for one attempt to read them; both limits are longer on slow nodes
-# Share of a core that a lane may use. The cluster that it measures might feel a larger share.
+# Share of a core that a probe may use. The cluster that it measures might feel a larger share.
 MAX_OVERHEAD = 0.10
 POD = "probe"
-# The lanes of pods without those of the user's own services. Programs for released versions may import them.
+# The probes of pods without those of the user's own services. Programs for released versions may import them.
 INSIDE = ("pod-service", "pod-dns")
 
 
@@ -84,7 +84,7 @@ class Monitor:
         clock: RunClock | None = None,
     ) -> None:
         self._cluster, self._run, self._now, self._started = cluster, run, now, started
-        self._folder, self._kubectl, self._clock = folder, kubectl, clock
+        self._directory, self._kubectl, self._clock = folder, kubectl, clock
         # Slow nodes get fewer requests, and more time to answer. Otherwise the requests would be most of their work.
         self._interval, self._timeout = INTERVAL * cluster.slow, cluster.limit(1.0)
         self.node_port, self.address = workload.NODE_PORT, ""
@@ -94,7 +94,7 @@ class Monitor:
         self.comfort = in_pod.ProbePodTuning()
         self._samplers: dict[str, Sampler] = {}
         self._recordings: dict[str, Recording] = {}
-        # Lanes that ended before the others: when, and what they recorded.
+        # Probes that ended before the others: when, and what they recorded.
         self._ended: dict[str, float] = {}
         self._early: dict[str, Recording] = {}
         self._inside = ""
@@ -111,50 +111,50 @@ class Monitor:
         self._noting: Sampler | None = None
 
     def names(self) -> list[str]:
-        """Return the names of the lanes that this process samples. The pod's lanes are known only at the end."""
+        """Return the names of the probes that this process samples. The pod's probes are known only at the end."""
         return list(self._samplers)
 
     def lanes(self) -> list[Lane]:
-        """Return all lanes, in the order of the report."""
+        """Return all probes, in the order of the report."""
         asked = [replace(sampler.lane, ended=self._ended.get(name)) for name, sampler in self._samplers.items()]
-        return asked + [probe.lane for probe in self._pod_lanes()]
+        return asked + [probe.lane for probe in self._pod_probes()]
 
     def lane(self, name: str) -> Lane:
-        """Return a lane by its name."""
+        """Return a probe by its name."""
         return next(lane for lane in self.lanes() if lane.name == name)
 
     def start(self, inside: str, every: float = INTERVAL) -> str:
         """Create the objects that the probes need in the cluster, and start sampling.
 
-        Sampling starts once this computer is at rest and each lane has answered.
+        Sampling starts once this host is at rest and each probe has answered.
 
         Args:
             inside: the node of the pod that samples from inside; '' for no such pod.
-            every: seconds between two requests of a lane, at least.
+            every: seconds between two requests of a probe, at least.
 
         Returns:
-            How often each lane is sampled, and why.
+            How often each probe is sampled, and why.
 
         Raises:
-            Inconclusive: a lane never answers.
+            Inconclusive: a probe never answers.
         """
         self._inside = inside
         way = access(self._cluster.admin_conf())
         why = self._fit(way, every)
-        self._create(service_lanes.pod(POD, inside, self._pod_lanes(), self._timeout, self.comfort) if inside else "")
+        self._create(service_lanes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else "")
         for probe in self._probes(way, self._run):
             self._sampler(probe)
         self._noting = Sampler(Cores(self.cores), RunPace(self._now))
         self._noting.start()
         self.waits = wait_log.of_containers(self._containers(), self._now)
         self.waits.start()
-        # Start the lanes one after another: simultaneous requests would wait for each other.
+        # Start the probes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
         return why
 
     def _containers(self) -> list[str]:
-        """Return the names of the nodes that are containers on this computer."""
+        """Return the names of the nodes that are containers on this host."""
         return [node.name for node in self._cluster.nodes] if self._cluster.shares_kernel else []
 
     def _create(self, pod: str = "") -> None:
@@ -164,9 +164,9 @@ class Monitor:
         self._kubectl("apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects)
 
     def _fit(self, way: Access, every: float) -> str:
-        """Choose the interval of the lanes, and return it with the reason, in words.
+        """Choose the interval of the probes, and return it with the reason, in words.
 
-        The interval is as short as the drill wants and this computer can bear, and always longer on slow nodes.
+        The interval is as short as the drill wants and this host can bear, and always longer on slow nodes.
         """
         slow = self._cluster.slow
         self._create()
@@ -178,8 +178,8 @@ class Monitor:
             except TimedOut as error:
                 why = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
                 raise Inconclusive(why, busy(self.cores.taken([(began, self._now())]))) from error
-            # A lane with kept connections or slow requests sends fewer of them, and costs little.
-            intervals = [pod_lane.lane.interval for pod_lane in self._pod_lanes()]
+            # A probe with kept connections or slow requests sends fewer of them, and costs little.
+            intervals = [pod_probe.lane.interval for pod_probe in self._pod_probes()]
             lanes = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
         # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear that.
         self._wanted = every * (slow / speed.patience(slow))
@@ -195,27 +195,27 @@ class Monitor:
         return self._wanted if self.dense else self._interval
 
     def _work(self, took: float) -> float:
-        """Return the seconds of one core of this computer that a request takes, from the time until its answer."""
+        """Return the seconds of one core of this host that a request takes, from the time until its answer."""
         return took
 
     def add(self, name: str, title: str, server: str) -> None:
         """Start to sample one more way to the API: reads, each over a new connection."""
-        lane = Lane(name, title, self._interval, "read", "new")
+        probe = Lane(name, title, self._interval, "read", "new")
         way = access(self._cluster.admin_conf())
         lists = self._writer.lists() if self._writer else ()
-        self._sampler(ApiRead(lane, way.endpoint(server), lists, self._history)).start()
+        self._sampler(ApiRead(probe, way.endpoint(server), lists, self._history)).start()
 
     def end(self, name: str) -> None:
-        """End a lane before the others, because its target is about to disappear.
+        """End a probe before the others, because its target is about to disappear.
 
-        This is harmless if the lane has ended or never began.
+        This is harmless if the probe has ended or never began.
         """
         if name in self._samplers and name not in self._ended and not self._recordings:
             self._ended[name] = self._now()
             self._early[name] = self._samplers[name].stop()
 
     def _sampler(self, probe: Probe) -> Sampler:
-        file = self._folder / "samples" / f"{probe.lane.name}.jsonl"
+        file = self._directory / "samples" / f"{probe.lane.name}.jsonl"
         made = Sampler(probe, RunPace(self._now), file, timeout=self._timeout)
         self._samplers[probe.lane.name] = made
         return made
@@ -256,12 +256,12 @@ class Monitor:
             )
         except KubedrillError as error:
             return [f"the writes could not be read back: {'; '.join([error.what, *error.evidence])}"]
-        save_found(self._found, self._folder / "writes-found.json")
-        linearizability.save(self._history.all(), self._folder)
+        save_found(self._found, self._directory / "writes-found.json")
+        linearizability.save(self._history.all(), self._directory)
         return []
 
     def works(self, name: str) -> bool:
-        """Return whether any of the newest samples of a lane succeeded."""
+        """Return whether any of the newest samples of a probe succeeded."""
         newest = self._samplers[name].samples()[-5:]
         return any(sample.outcome == "ok" for sample in newest)
 
@@ -279,14 +279,14 @@ class Monitor:
         probe.use(link)
 
     def has_worked(self, name: str) -> bool:
-        """Return whether any sample of a lane succeeded."""
+        """Return whether any sample of a probe succeeded."""
         return any(sample.outcome == "ok" for sample in self._samplers[name].samples())
 
     def silent_for(self, name: str) -> float:
-        """Return the seconds since the last successful answer on a lane.
+        """Return the seconds since the last successful answer on a probe.
 
-        If the lane's interval is longer than usual, the extra wait is subtracted. So a lane that always answers is not
-        silent for longer just because it is sampled less often.
+        If the probe's interval is longer than usual, the extra wait is subtracted. So a probe that always answers is
+        not silent for longer just because it is sampled less often.
         """
         last = next((sample.end for sample in reversed(self._samplers[name].samples()) if sample.outcome == "ok"), 0.0)
         return max(0.0, self._now() - last - (self._interval - INTERVAL))
@@ -308,19 +308,19 @@ class Monitor:
         return self._inside
 
     def unasked(self, name: str) -> str:
-        """Return why a lane has no samples for a part of the run; '' if nothing but a busy computer explains that."""
+        """Return why a probe has no samples for a part of the run; '' if nothing but a busy host explains that."""
         off = self._off and name in self.inside_names()
         return f"{self._inside}, whose pod samples this probe, was down" if off else ""
 
     def samples(self) -> dict[str, Sequence[Sample]]:
-        """Return all samples, by lane."""
+        """Return all samples, by probe."""
         return {name: recording.samples for name, recording in self._recordings.items()}
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> LaneFigures:
-        """Return the figures of a lane, calculated from its samples.
+        """Return the figures of a probe, calculated from its samples.
 
         Raises:
-            KubedrillError: the lane has no samples.
+            KubedrillError: the probe has no samples.
         """
         recording = self._recordings.get(name)
         if recording is None:
@@ -345,7 +345,7 @@ class Monitor:
         Raises:
             KubedrillError: the checker could not be built, or failed.
         """
-        return porcupine.check(self._history.all(), restored, self._folder, say)
+        return porcupine.check(self._history.all(), restored, self._directory, say)
 
     def doubts(self) -> list[str]:
         """Return the reasons why the measurements cannot carry a verdict."""
@@ -387,28 +387,28 @@ class Monitor:
         ]
         urls = [f"http://{host}:{self.node_port}/" for host in hosts]
         title = "Service from outside the cluster"
-        lane = Lane("service", title, self._hello_interval(), "service", "new")
-        probes: list[Probe] = [HttpService(lane, urls, self._cluster.proxy)]
+        probe = Lane("service", title, self._hello_interval(), "service", "new")
+        probes: list[Probe] = [HttpService(probe, urls, self._cluster.proxy)]
         if self.address:
-            lane = Lane("address", "Service at its load balancer's address", self._interval, "service", "new")
+            probe = Lane("address", "Service at its load balancer's address", self._interval, "service", "new")
             host = f"[{self.address}]" if ":" in self.address else self.address
-            probes.append(HttpService(lane, [f"http://{host}/"], self._cluster.proxy))
+            probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
         if len(control_planes) > 1:
             for node in control_planes:
                 short = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
-                lane = Lane(f"cp-{short}", f"API of {node.name} itself", self._interval, "read", "new")
-                probes.append(ApiRead(lane, way.endpoint(f"https://{node.address}:6443"), lists, self._history))
+                probe = Lane(f"cp-{short}", f"API of {node.name} itself", self._interval, "read", "new")
+                probes.append(ApiRead(probe, way.endpoint(f"https://{node.address}:6443"), lists, self._history))
         return probes
 
-    def _pod_lanes(self) -> list[in_pod.PodLane]:
+    def _pod_probes(self) -> list[in_pod.PodLane]:
         if not self._inside:
             return []
         of_api = api_from_pod.lanes(self.api_servers, self._run, self._interval) if self.api_servers else []
         return of_api + service_lanes.pod_lanes(self.namespace, self.own, self._interval, self._hello_interval())
 
     def inside_names(self) -> list[str]:
-        """Return the names of the lanes that pods sample."""
-        return [probe.lane.name for probe in self._pod_lanes()]
+        """Return the names of the probes that pods sample."""
+        return [probe.lane.name for probe in self._pod_probes()]
 
     def _take_from_the_pod(self) -> list[str]:
         if set(self.inside_names()) <= set(self._recordings):
@@ -427,7 +427,7 @@ class Monitor:
         return in_pod.process_logs(self._cluster.node(self._inside).read_tree(in_pod.LOGS), POD)
 
     def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
-        """Return the last few samples of the pod by lane, but for the user's. Times are those of its node."""
+        """Return the last few samples of the pod by probe, but for the user's. Times are those of its node."""
         tail = self._cluster.node(self._inside).run(
             in_pod.tail_command(POD), show=False, timeout=self._cluster.limit(30)
         )
@@ -445,7 +445,7 @@ class Monitor:
             samples = [sample for sample in heard if 0 <= sample.start <= self._end]
             mine = tuple(sorted(samples, key=lambda sample: sample.start))
             self._recordings[name] = Recording(mine, max((sample.overhead for sample in found), default=0.0), ())
-            write_samples(mine, self._folder, name)
+            write_samples(mine, self._directory, name)
         if not any(sample.lanes for sample in found):
             self._doubts.append(f"no pod has sampled{self._why_not()}")  # also for the next call, which reads nothing
 

@@ -21,7 +21,7 @@ def placing(
     """Return a function of a probe's log on a node. It returns what turns the probe's times into seconds of the run.
 
     Args:
-        shared: the clock of the run, if the node is a container, which shares this computer's clocks.
+        shared: the clock of the run, if the node is a container, which shares this host's clocks.
         started: start of the run, in seconds since 1970.
     """
     if shared is not None:

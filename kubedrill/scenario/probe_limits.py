@@ -94,12 +94,12 @@ class ProbeLimits:
         lab.add_requirement(requirement)
         return requirement
 
-    def require_recovery(self, lane: str, at_most: float, between: Window | None = None, when: str = "") -> float:
+    def require_recovery(self, probe: str, at_most: float, between: Window | None = None, when: str = "") -> float:
         """Do what `Lab.require_recovery` says."""
-        if not self._lab.has_lane(lane):
+        if not self._lab.has_lane(probe):
             return 0.0
         start, end = between or (0, float("inf"))
-        until = min(end, self._lab.figures(lane).until or end)
+        until = min(end, self._lab.figures(probe).until or end)
         periods = recoveries.list_sampled(self._periods(), until)
         faults = [period for period in periods if period.after == "fault" and period.start >= start]
         limits = []
@@ -111,7 +111,7 @@ class ProbeLimits:
             limits = [(RequestLimit(RECOVERY_TIME, at_most, between, between and start), when)]
         longest = 0.0
         for limit, words in limits:
-            requirement = self.require(lane, limit, words)
+            requirement = self.require(probe, limit, words)
             assert requirement, "the probe is sampled"
             seconds = requirement.found["measured"]
             longest = max(longest, float("inf") if seconds is None else seconds)

@@ -14,14 +14,14 @@ _RECENT = 3
 def examine(lab: Lab) -> list[str]:
     """Note a pause of the probe pod, and return a doubt if it is gone. Call this after sampling."""
     monitor = lab.monitor
-    lanes = monitor.inside_names()
-    if lab.shared or not lanes:  # on other clusters, a Deployment replaces the probe pods
+    probes = monitor.inside_names()
+    if lab.shared or not probes:  # on other clusters, a Deployment replaces the probe pods
         return []
-    if monitor.unasked(lanes[0]):
+    if monitor.unasked(probes[0]):
         lab.note(f"nothing was measured from pods while {monitor.pod_node} was down")
         return []
-    samples = monitor.samples().get(lanes[0])
-    if samples and (lab.figures(lanes[0]).until or 0) - samples[-1].start < _RECENT:
+    samples = monitor.samples().get(probes[0])
+    if samples and (lab.figures(probes[0]).until or 0) - samples[-1].start < _RECENT:
         return []
     try:
         pods = lab.api.pods(NAMESPACE)

@@ -1,6 +1,6 @@
 """Collect drills as pytest items.
 
-`pytest scenarios/` runs every drill of a folder named scenarios. `invoke scenario` does the same.
+`pytest scenarios/` runs every drill of a directory named scenarios. `invoke scenario` does the same.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class DrillItem(pytest.Item):
     def __init__(self, *, drill: Scenario, **arguments: Any) -> None:
         super().__init__(**arguments)
         self.drill = drill
-        # The run and its folder, once there is one.
+        # The run and its directory, once there is one.
         self.ended: tuple[Run, Path] | None = None
         # A series of runs sets these for each of its items (cli/drill_series.py).
         self.settings: Sequence[str] = self.config.getoption("--drill-with")
@@ -84,7 +84,7 @@ class DrillItem(pytest.Item):
     def runtest(self) -> None:
         """Run the drill on a cluster that fits.
 
-        A full disk, or a folder that cannot be written, says nothing about the cluster.
+        A full disk, or a directory that cannot be written, says nothing about the cluster.
         """
         try:
             self._run()
@@ -133,14 +133,14 @@ class DrillItem(pytest.Item):
         try:
             slow = self.config.getoption("--drill-slow")
             drill = self.drill if self.config.getoption("--drill-cluster") else consent.guarded(self.drill)
-            run, folder = runner.run(
+            run, directory = runner.run(
                 drill, cluster, pool.console, slow=slow, watching=self._watching(), summary=self.shows_result
             )
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error
         except KubedrillError as error:  # not from the drill itself: `runner.run` turns those into a verdict
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
-        self._judge(run, folder)
+        self._judge(run, directory)
 
     def _choose_endpoint(self) -> None:
         from kubedrill.scenario import endpoint_swap
@@ -178,12 +178,12 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
-    def _judge(self, run: Run, folder: Path) -> None:
-        self.ended = run, folder
+    def _judge(self, run: Run, directory: Path) -> None:
+        self.ended = run, directory
         if run.verdict == "failed":
-            raise DrillFailed(f"{run.reason}\nreport: {folder / 'index.html'}")
+            raise DrillFailed(f"{run.reason}\nreport: {directory / 'index.html'}")
         if run.verdict == "inconclusive":
-            raise DrillInconclusive(f"{run.reason}\nreport: {folder / 'index.html'}", run.cause)
+            raise DrillInconclusive(f"{run.reason}\nreport: {directory / 'index.html'}", run.cause)
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         """Return only the reason of a failed drill: a traceback says nothing about a cluster."""
@@ -240,7 +240,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_collect_file(
     file_path: Path, parent: pytest.Collector
 ) -> Generator[None, list[pytest.Collector], list[pytest.Collector]]:
-    """Collect the files of folders named scenarios, since they hold drills.
+    """Collect the files of directories named scenarios, since they hold drills.
 
     pytest itself collects the files that are named on its command line.
     """

@@ -17,9 +17,9 @@ from kubedrill.results.recoveries import CALM
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
-_LANES = ("api-read", "api-write")
-# A working API never leaves a lane without an answer for this many seconds. Slow nodes are sampled less often, so their
-# limit is longer.
+_PROBES = ("api-read", "api-write")
+# A working API never leaves a probe without an answer for this many seconds. Slow nodes are sampled less often, so
+# their limit is longer.
 _SILENT = 2
 # Seconds for which the last requests before a recovery may still fail.
 _OPEN = 1
@@ -47,7 +47,7 @@ def node_grace(lab: Lab) -> int:
 
 
 def silent(lab: Lab) -> Callable[[float], CheckResult]:
-    """Return a check that a lane has been silent for longer than a working API ever is."""
+    """Return a check that a probe has been silent for longer than a working API ever is."""
     limit = lab.cluster.limit(_SILENT)
     return lambda seconds: (seconds > limit, f"for {seconds:.1f} s")
 
@@ -55,7 +55,7 @@ def silent(lab: Lab) -> Callable[[float], CheckResult]:
 def await_answer(
     lab: Lab, what: str, lanes: Collection[str], *, within: float, predicted: float | None = None, recent: float = 1
 ) -> None:
-    """Wait until each of these lanes had a good answer in the last second, or in another time."""
+    """Wait until each of these probes had a good answer in the last second, or in another time."""
 
     def quiet() -> float:
         return max(map(lab.monitor.silent_for, lanes))
@@ -81,8 +81,8 @@ def await_api(
 
 def await_apis(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the API of every control plane answers."""
-    lanes = [name for name in lab.monitor.names() if name.startswith("cp-")] or ["api-read"]
-    await_answer(lab, "the API of every control plane responds", lanes, within=within, predicted=predicted)
+    probes = [name for name in lab.monitor.names() if name.startswith("cp-")] or ["api-read"]
+    await_answer(lab, "the API of every control plane responds", probes, within=within, predicted=predicted)
 
 
 def await_members(lab: Lab, *, within: float, predicted: float | None = None) -> None:
@@ -164,7 +164,7 @@ def require(lab: Lab, *, within: float, when: str = "") -> bool:
     """
     return lab.require_seen(
         f"reads and writes succeed again{when and ' '}{when}",
-        lambda: [name for name in _LANES if not lab.monitor.works(name)],
+        lambda: [name for name in _PROBES if not lab.monitor.works(name)],
         _none,
         within=within,
     )

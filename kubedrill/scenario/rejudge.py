@@ -19,7 +19,7 @@ from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, Sample
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.run_verdict import Ending, judge
 
-# Versions up to 0.1 gave this reason for lanes with few or late samples. Now such samples widen the bounds of gaps.
+# Versions up to 0.1 gave this reason for probes with few or late samples. Now such samples widen the bounds of gaps.
 _LATE = re.compile(
     r"([a-z0-9-]+: )?(\d+ samples, \d+ are needed|a question was [0-9.]+ s late, at most [0-9.]+ s is allowed)"
 )
@@ -36,7 +36,7 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
         The run as it was saved, and the run as it is judged now.
 
     Raises:
-        KubedrillError: the folder holds no run that can be read.
+        KubedrillError: the directory holds no run that can be read.
     """
     saved, samples = read(folder)
     bare = replace(saved, reason=notes.bare(saved))
@@ -54,18 +54,18 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
 
 
 def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
-    """Return a saved run, and its samples by lane.
+    """Return a saved run, and its samples by probe.
 
     Raises:
-        KubedrillError: the folder holds no run that can be read.
+        KubedrillError: the directory holds no run that can be read.
     """
     try:
         saved = run.load(folder)
-        # A run that ended before a pod's log was read has no samples of the lanes in that pod.
-        lanes = [lane for lane in saved.lanes if run.samples_file(folder, lane.name).exists()]
+        # A run that ended before a pod's log was read has no samples of the probes in that pod.
+        probes = [probe for probe in saved.lanes if run.samples_file(folder, probe.name).exists()]
         samples = {
-            lane.name: tuple(sample for sample in run.read_samples(folder, lane.name) if sample.detail != _INVENTED)
-            for lane in lanes
+            probe.name: tuple(sample for sample in run.read_samples(folder, probe.name) if sample.detail != _INVENTED)
+            for probe in probes
         }
     except (OSError, ValueError, TypeError, KeyError) as error:
         raise KubedrillError(
@@ -76,28 +76,28 @@ def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
     return saved, samples
 
 
-def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Run:
+def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: Path) -> Run:
     """Return a run with the figures and requirements that its samples give. Its verdict stays."""
-    last = max((sample.end for lane in samples.values() for sample in lane), default=saved.duration)
+    last = max((sample.end for probe in samples.values() for sample in probe), default=saved.duration)
     faults = [(span.injected, span.healed if span.healed is not None else last) for span in saved.faults]
     before = {figures.lane: figures for figures in saved.figures}
 
-    def add_up(lane: Lane) -> LaneFigures:
-        was = before.get(lane.name)
+    def add_up(probe: Lane) -> LaneFigures:
+        was = before.get(probe.name)
         # Reports of older versions do not say when sampling ended.
         end = last if was is None or was.until is None else was.until
-        return availability.figures(lane, samples[lane.name], faults, end, overhead=was.overhead if was else 0.0)
+        return availability.figures(probe, samples[probe.name], faults, end, overhead=was.overhead if was else 0.0)
 
-    figures = {lane.name: add_up(lane) for lane in saved.lanes if lane.name in samples}
+    figures = {probe.name: add_up(probe) for probe in saved.lanes if probe.name in samples}
 
     def check(restored: Restored | None) -> WritesCheck:
-        found = load_found(folder / "writes-found.json")
+        found = load_found(directory / "writes-found.json")
         return availability.lost_writes(ledger(samples["api-write"]), found, restored)
 
     def judge_order(restored: Restored | None) -> Judgement:
-        return porcupine.check(linearizability.load(folder), restored, folder, lambda _: None)
+        return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
 
-    titles = {lane.name: lane.title for lane in saved.lanes}
+    titles = {probe.name: probe.title for probe in saved.lanes}
     first_fault = min((start for start, _ in faults), default=math.inf)
     requirements = tuple(
         rules.again(requirement, titles, figures, check, judge_order, samples, first_fault)

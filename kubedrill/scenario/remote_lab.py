@@ -68,7 +68,7 @@ class RemoteLab(Lab):
         return [node for node in self.computers.nodes if isinstance(node, RemoteNode) and node.name in workers]
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
-        """Run the user's kubectl on this computer.
+        """Run the user's kubectl on this host.
 
         Raises:
             CommandFailed: kubectl's exit status was not 0 (only with `check`).
@@ -145,7 +145,7 @@ class RemoteLab(Lab):
         return self._foreign.login.context
 
     def has_lane(self, name: str) -> bool:
-        """Return whether a lane is sampled here. If not, the report says so."""
+        """Return whether a probe is sampled here. If not, the report says so."""
         there = name in [probe.name for probe in self.monitor.lanes()]
         if not there:
             self.fact(f"not measured on this cluster: {name}", "it needs the addresses of nodes")

@@ -25,7 +25,7 @@ from kubedrill.scenario.monitor import INTERVAL, POD, Monitor
 LABEL = PROBE_LABEL
 # Pods that sample, on different nodes if possible. While one is evicted, the other goes on.
 _PODS = 2
-# Seconds of a core that a request takes at most, if the cluster is on this computer, too.
+# Seconds of a core that a request takes at most, if the cluster is on this host, too.
 _WORK = 0.02
 
 
@@ -38,7 +38,7 @@ class RemoteMonitor(Monitor):
 
     def __init__(self, cluster: ForeignCluster, *parts: Any) -> None:
         super().__init__(cluster, *parts)
-        self.cores = CpuLog(self._now)  # the cluster itself may run on this computer, outside of containers
+        self.cores = CpuLog(self._now)  # the cluster itself may run on this host, outside of containers
         self._foreign = cluster
         self._api = Kube(cluster.admin_conf(), timeout=10)
         self._logs = PodLogs(self._probe_pods, self._log_of, lambda: self._started + self._now())
@@ -51,7 +51,7 @@ class RemoteMonitor(Monitor):
         return why
 
     def silent_for(self, name: str) -> float:
-        """Return the seconds since the last good answer on a lane. Pods tell that a few seconds late."""
+        """Return the seconds since the last good answer on a probe. Pods tell that a few seconds late."""
         return self._logs.silent_for(name) if name in self.inside_names() else super().silent_for(name)
 
     def heard(self) -> list[in_pod.PodSamples]:
@@ -68,24 +68,24 @@ class RemoteMonitor(Monitor):
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": manifest.READ}, "data": {}}
         ]
         if pod:
-            objects.append(_deployment(self._with_secret(self._pod_lanes()), self._timeout))
+            objects.append(_deployment(self._with_secret(self._pod_probes()), self._timeout))
         self._apply(objects)
 
     def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
         self._kubectl("apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign) for item in objects]))
 
-    def _with_secret(self, lanes: list[in_pod.PodLane]) -> list[in_pod.PodLane]:
-        """Create the Secret that lanes need. If the user may not, return lanes that do without it."""
+    def _with_secret(self, probes: list[in_pod.PodLane]) -> list[in_pod.PodLane]:
+        """Create the Secret that probes need. If the user may not, return probes that do without it."""
         try:
-            if secret := in_pod.secret(lanes):
+            if secret := in_pod.secret(probes):
                 self._apply([secret])
         except CommandFailed as error:
             if "(Forbidden)" not in error.output:
                 # kubectl may quote the object.
                 raise KubedrillError(f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created") from None
             self.without_secret = True
-            return [replace(probe, confidential=False) for probe in lanes]
-        return lanes
+            return [replace(probe, confidential=False) for probe in probes]
+        return probes
 
     def _work(self, took: float) -> float:
         return min(took, _WORK)  # the rest is the way to a cluster elsewhere
@@ -128,7 +128,7 @@ class RemoteMonitor(Monitor):
         return "" if said.status else said.stdout
 
 
-def _deployment(lanes: Sequence[in_pod.PodLane], timeout: float) -> dict[str, Any]:
+def _deployment(probes: Sequence[in_pod.PodLane], timeout: float) -> dict[str, Any]:
     """Return the pods that sample. A drain moves them, because a controller replaces them."""
     labels = {"app": LABEL}
     spread = {
@@ -139,8 +139,8 @@ def _deployment(lanes: Sequence[in_pod.PodLane], timeout: float) -> dict[str, An
     }
     container = {
         "name": "probe",
-        "command": ["/usr/local/bin/probe", *in_pod.arguments(lanes, timeout)],
-        **in_pod.environment(lanes),
+        "command": ["/usr/local/bin/probe", *in_pod.arguments(probes, timeout)],
+        **in_pod.environment(probes),
         "resources": {"requests": {"cpu": "50m"}},
         "lifecycle": {"preStop": {"exec": {"command": ["sleep", str(LINGER)]}}},
     }

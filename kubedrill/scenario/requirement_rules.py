@@ -19,13 +19,13 @@ from kubedrill.results.rulings import IN_A_ROW as IN_A_ROW
 from kubedrill.results.run import OWN, Cause, Lane, LaneFigures, Requirement, Sample
 from kubedrill.terminal.console import several
 
-# Kinds of requirements on the requests of one lane. results/rulings.py judges them.
+# Kinds of requirements on the requests of one probe. results/rulings.py judges them.
 ON_REQUESTS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
 # Kinds of requirements whose limits are meant for real hardware. If slow nodes miss them, that says nothing.
 TIMED = (*ON_REQUESTS, "within")
 # Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and the run cannot pass.
 AWAKE, ANSWERED = "awake", "answered"
-# Seconds between two requests of a lane. The interval is longer only if the computer cannot bear as many requests.
+# Seconds between two requests of a probe. The interval is longer only if the host cannot bear as many requests.
 USUAL = 0.1
 # Why a limit that was kept is undecided.
 NOT_HIT = "the drill hit none of its pods"
@@ -45,7 +45,7 @@ def gaps(
 
 
 def sampling_of(figures: LaneFigures, unseen: float = UNSEEN, in_a_row: int = 0) -> Sampling:
-    """Return the conditions that the figures of a lane tell.
+    """Return the conditions that the figures of a probe tell.
 
     Args:
         unseen: seconds for which requests may have been late.
@@ -64,7 +64,7 @@ def sampling_of(figures: LaneFigures, unseen: float = UNSEEN, in_a_row: int = 0)
 def of_requests(
     limit: RequestLimit, figures: LaneFigures, samples: Sequence[Sample] | None, sampling: Sampling, when: str = ""
 ) -> Requirement:
-    """Return the requirement that the requests of a lane kept a limit, with all that `again` needs.
+    """Return the requirement that the requests of a probe kept a limit, with all that `again` needs.
 
     Args:
         samples: None to judge an outage by the figures alone.
@@ -94,7 +94,7 @@ def gap(
     unseen: float = UNSEEN,
     in_a_row: int = 0,
 ) -> Requirement:
-    """Return the requirement that a lane had no gap longer than a limit, from its figures alone."""
+    """Return the requirement that a probe had no gap longer than a limit, from its figures alone."""
     sampling = sampling_of(figures, unseen, in_a_row)
     sampling = replace(sampling, lane=replace(sampling.lane, title=title))
     return of_requests(RequestLimit(DOWNTIME, at_most, between), figures, None, sampling, when)
@@ -114,12 +114,12 @@ def _beside(figures: LaneFigures, between: tuple[float, float] | None) -> str:
 
 
 def no_failure(title: str, figures: LaneFigures, unseen: float = UNSEEN) -> Requirement:
-    """Return the requirement that every request of a lane succeeded, from its figures alone."""
+    """Return the requirement that every request of a probe succeeded, from its figures alone."""
     return as_no_failure(gap(title, figures, 0, None, unseen=unseen), title, figures)
 
 
 def as_no_failure(one: Requirement, title: str, figures: LaneFigures) -> Requirement:
-    """Return the requirement that a lane was never down, worded as a number of failed requests."""
+    """Return the requirement that a probe was never down, worded as a number of failed requests."""
     measured = f"{figures.failed + figures.unknown} of {figures.samples} ({error_share(figures):.2%})"
     measured += f", the first at {figures.first_bad}" if figures.first_bad else ""
     rule = {"kind": "no-failure", "lane": figures.lane, "unseen": one.rule["unseen"]}
@@ -162,10 +162,10 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
 
 
 def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
-    """Return the requirement that no two lanes were refused a connection at the same moment.
+    """Return the requirement that no two probes were refused a connection at the same moment.
 
     Args:
-        what: the targets of these lanes, for the report: 'the API servers of the control planes'.
+        what: the targets of these probes, for the report: 'the API servers of the control planes'.
     """
     (length, pair) = max(
         (
@@ -227,7 +227,7 @@ def _rule(kind: str, restored: Restored | None) -> dict[str, Any]:
 
 
 def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
-    """Return the undecided requirement of a run during which this computer slept; None if it did not.
+    """Return the undecided requirement of a run during which this host slept; None if it did not.
 
     After a sleep, leases have ended and nodes count as lost. That says nothing about the drill.
 
@@ -242,12 +242,12 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
 
 
 def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
-    """Return the undecided requirement of a run with lanes that never had a good answer; None if there are none.
+    """Return the undecided requirement of a run with probes that never had a good answer; None if there are none.
 
-    Such a lane did not work before the drill changed anything, and shows nothing.
+    Such a probe did not work before the drill changed anything, and shows nothing.
 
     Args:
-        lanes: {title of a lane: its figures}.
+        lanes: {title of a probe: its figures}.
     """
     dead = [title for title, probe in lanes.items() if FEWEST <= probe.samples == probe.failed + probe.unknown]
     if not dead:
@@ -266,7 +266,7 @@ def undecided(requirements: Iterable[Requirement]) -> list[str]:
 
 
 def proven(one: Requirement) -> bool:
-    """Return whether a requirement is certainly not met: neither a busy computer nor late samples can explain it."""
+    """Return whether a requirement is certainly not met: neither a busy host nor late samples can explain it."""
     return not one.ok and one.proven
 
 
@@ -282,22 +282,22 @@ def again(
     """Judge a saved requirement again. Return it unchanged if it does not follow from samples.
 
     Args:
-        titles: {lane: its title}.
-        figures: {lane: its figures, calculated again from the samples}.
+        titles: {probe: its title}.
+        figures: {probe: its figures, calculated again from the samples}.
         check: compares the saved writes with those that were read back.
         judge: runs the linearizability checker on the saved operations.
     """
     rule = one.rule
-    lanes = [rule["lane"]] if "lane" in rule else rule.get("lanes", [])
-    if not figures.keys() >= {*lanes}:  # nothing was recorded there
+    probes = [rule["lane"]] if "lane" in rule else rule.get("lanes", [])
+    if not figures.keys() >= {*probes}:  # nothing was recorded there
         return one
     restored = Restored(**rule["restored"]) if "restored" in rule else None
     match one.kind:
         case kind if kind in ON_REQUESTS and (samples is not None or kind in ("gap", "no-failure")):
-            of_lane = None if samples is None else samples[lanes[0]]
-            new = _requests_again(one, titles.get(lanes[0], ""), figures[lanes[0]], of_lane, first_fault)
+            of_probe = None if samples is None else samples[probes[0]]
+            new = _requests_again(one, titles.get(probes[0], ""), figures[probes[0]], of_probe, first_fault)
         case "together":
-            new = never_together(rule["what"], [figures[lane] for lane in lanes])
+            new = never_together(rule["what"], [figures[probe] for probe in probes])
         case "writes":
             new = writes(check(restored), restored)
         case "linearizable":
@@ -308,7 +308,7 @@ def again(
     # Older versions let busy cores excuse refused connections.
     if not doubt and one.undecided == "busy" and "lane" in rule and new.state == "not met":
         part = tuple(rule["between"]) if rule.get("between") else None
-        if refused(figures[lanes[0]], gaps(figures[lanes[0]], part, rule.get("at_most", 0))):
+        if refused(figures[probes[0]], gaps(figures[probes[0]], part, rule.get("at_most", 0))):
             return new
     # The samples do not tell what the host and the nodes went through.
     is_of_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
@@ -330,7 +330,7 @@ def _requests_again(
         rule.get("ignores_refusals", True),
     )
     sampling = sampling_of(figures, rule.get("unseen", UNSEEN), rule.get("in_a_row", 0))
-    lane = replace(sampling.lane, title=title, kind=rule.get("probe", "service"))
-    sampling = replace(sampling, lane=lane, first_fault=first_fault)
+    probe = replace(sampling.lane, title=title, kind=rule.get("probe", "service"))
+    sampling = replace(sampling, lane=probe, first_fault=first_fault)
     new = of_requests(limit, figures, samples, sampling, rule.get("when", ""))
     return as_no_failure(new, title, figures) if one.kind == "no-failure" else new

@@ -25,7 +25,7 @@ class Excuse:
 
 
 def busy(reason: str) -> Excuse | None:
-    """Return the excuse of this computer's busy cores; None without a reason."""
+    """Return the excuse of this host's busy cores; None without a reason."""
     return Excuse(reason, "busy") if reason else None
 
 
@@ -93,17 +93,17 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
         return Judged("inconclusive", "; ".join([*lacks, *doubts]), "other")
     unmet = [requirement for requirement in requirements if requirement.state == "not met"]
     if facts := [requirement for requirement in unmet if proven(requirement)]:
-        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), lanes=_lanes_of(facts), by_requirements=True)
+        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), lanes=_probes_of(facts), by_requirements=True)
     if any(requirement.kind == AWAKE for requirement in requirements):
         return Judged("inconclusive", "; ".join(lacks), "other", by_requirements=True)
     if ending.error:
         return Judged("failed", "; ".join([*lacks, ending.error]))
     if unmet:
-        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), lanes=_lanes_of(unmet), by_requirements=True)
+        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), lanes=_probes_of(unmet), by_requirements=True)
     if open_ones := [requirement for requirement in requirements if requirement.state == "undecided"]:
         cause: Cause = "busy" if all(requirement.undecided == "busy" for requirement in open_ones) else "other"
         others = [requirement for requirement in undecided(open_ones) if requirement not in lacks]
-        return Judged("inconclusive", "; ".join([*lacks, *others]), cause, _lanes_of(open_ones), by_requirements=True)
+        return Judged("inconclusive", "; ".join([*lacks, *others]), cause, _probes_of(open_ones), by_requirements=True)
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{len(requirements)} requirement{'s' if len(requirements) > 1 else ''} met")
@@ -125,7 +125,7 @@ def verdict(
     return judged.verdict, judged.reason
 
 
-def _lanes_of(requirements: Sequence[Requirement]) -> tuple[str, ...]:
+def _probes_of(requirements: Sequence[Requirement]) -> tuple[str, ...]:
     rules = [requirement.rule for requirement in requirements]
     return tuple(rule["lane"] for rule in rules if "lane" in rule)
 

@@ -47,7 +47,7 @@ from kubedrill.terminal.console import Console
 
 
 def runs() -> Path:
-    """Return the folder that holds all runs."""
+    """Return the directory that holds all runs."""
     return paths.state() / "runs"
 
 
@@ -111,7 +111,7 @@ def run(
         cluster_flags: those that name the cluster in a printed command, if not its --name.
 
     Returns:
-        The run and its folder, which holds report.json, the samples, junit.xml, log.txt and index.html.
+        The run and its directory, which holds report.json, the samples, junit.xml, log.txt and index.html.
 
     Raises:
         MissingPrerequisite: the run could not be written: the disk is full or read-only.
@@ -142,8 +142,8 @@ def measure(
         clock = RunClock()
         started = clock.started
         system_errors.require_writable(paths.state())
-        folder = paths.new_folder(runs(), after=f"-{drill.name}")
-        stack.enter_context(console.keeping_log(folder / result_screen.LOG))
+        directory = paths.new_folder(runs(), after=f"-{drill.name}")
+        stack.enter_context(console.keeping_log(directory / result_screen.LOG))
 
         narrator = Narrator(clock.now, console.say, lambda: tell())
         console.say(f"drill {drill.name}: {drill.title}")
@@ -155,14 +155,14 @@ def measure(
         journal = Journal.of(cluster.spec.name)
         made = parts or Parts(Lab, Monitor, Caretaker)
         run_name = f"{drill.name}-{secrets.token_hex(4)}"
-        monitor = made.monitor(cluster, run_name, clock.now, started, folder, kubectl, clock)
+        monitor = made.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
         lab = made.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
         lab_box.append(lab)
         about = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
-        with live.going_on(folder, about, lambda: _present(narrator, monitor, clock)) as tell:
+        with live.going_on(directory, about, lambda: _present(narrator, monitor, clock)) as tell:
             tell()
             caretaker = made.caretaker(cluster, console)
-            measured = _run(drill, caretaker, lab, narrator, folder, clock, watching or Watching())
+            measured = _run(drill, caretaker, lab, narrator, directory, clock, watching or Watching())
             stack.enter_context(live_line.running("the report, and the removal of the drill's objects"))
             try:
                 yield measured
@@ -180,7 +180,7 @@ def _run(
     caretaker: Caretaker,
     lab: Lab,
     narrator: Narrator,
-    folder: Path,
+    directory: Path,
     clock: RunClock,
     watching: Watching,
 ) -> Measured:
@@ -190,7 +190,7 @@ def _run(
         # Remove what a killed run left. This run would take it for its own, and could not turn the old pods into its
         # own.
         caretaker.prepare(lab)
-        with console.keeping_commands(folder / "commands.txt"):
+        with console.keeping_commands(directory / "commands.txt"):
             ending = _body(drill, lab, watching)
     except BaseException as error:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
         _abandon(error, caretaker, lab, journal)
@@ -247,16 +247,16 @@ def _run(
         readings=tuple(lab.readings),
     )
 
-    keep = partial(_keep, caretaker, monitor, folder, taken)
-    return Measured(done, folder, monitor.samples(), ending, tuple(doubts), keep)
+    keep = partial(_keep, caretaker, monitor, directory, taken)
+    return Measured(done, directory, monitor.samples(), ending, tuple(doubts), keep)
 
 
-def _keep(caretaker: Caretaker, monitor: Monitor, folder: Path, taken: cpu.Taken, final: Run) -> None:
+def _keep(caretaker: Caretaker, monitor: Monitor, directory: Path, taken: cpu.Taken, final: Run) -> None:
     if final.verdict != "passed":
-        caretaker.keep_logs(folder / "logs")
-        kept_secrets.remove_from_logs(folder / "logs", monitor.own)
-    history.save(final, folder)
-    report.write(final, monitor.samples(), folder)
+        caretaker.keep_logs(directory / "logs")
+        kept_secrets.remove_from_logs(directory / "logs", monitor.own)
+    history.save(final, directory)
+    report.write(final, monitor.samples(), directory)
     report.index(runs())
     caretaker.record(final, taken)
 
@@ -279,17 +279,17 @@ def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool)
     doubts = []
     if watching.target and finished and not lab.services.watched.aimed:
         doubts.append(f"--target {watching.target} was not used: this drill does not choose a worker")
-    for lane, kind, at_most in lab.probe_limits.of_user:
-        if lane in lab.monitor.samples():
-            lab.services.require_limit(lane, at_most, kind)
+    for probe, kind, at_most in lab.probe_limits.of_user:
+        if probe in lab.monitor.samples():
+            lab.services.require_limit(probe, at_most, kind)
         elif sampled:
-            doubts.append(f"--within {lane} was not checked: this drill has no probe pod")
+            doubts.append(f"--within {probe} was not checked: this drill has no probe pod")
     return doubts
 
 
 def _present(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
-    lanes = monitor.lanes() if monitor.names() else ()
-    return Present(narrator.phase, narrator.steps, narrator.awaited, lanes, clock.zero())
+    probes = monitor.lanes() if monitor.names() else ()
+    return Present(narrator.phase, narrator.steps, narrator.awaited, probes, clock.zero())
 
 
 def _body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:

@@ -1,4 +1,4 @@
-"""Lanes that ask a Service: that of the drill from pods, and those of the user's own."""
+"""Probes that ask a Service: that of the drill from pods, and those of the user's own."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ _ADMITTED = 2.0
 
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
-    """Return the probes with which this computer asks services of the user's."""
-    return [OwnUrl(_lane(service, interval), service) for service in services if not service.inside]
+    """Return the probes with which this host asks services of the user's."""
+    return [OwnUrl(_probe(service, interval), service) for service in services if not service.inside]
 
 
 def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, of_hello: float = 0) -> list[PodLane]:
-    """Return the lanes that pods sample: the Service `hello` of a namespace, its name, and services of the user's.
+    """Return the probes that pods sample: the Service `hello` of a namespace, its name, and services of the user's.
 
     Args:
         of_hello: the interval for `hello`, if it has one of its own.
@@ -31,37 +31,37 @@ def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, o
     return [
         PodLane(hello, f"http://{host}/"),
         PodLane(Lane("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
-        *(_pod_lane(service, interval) for service in services if service.inside),
+        *(_pod_probe(service, interval) for service in services if service.inside),
     ]
 
 
 def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float, comfort: ProbePodTuning | None = None) -> str:
-    """Return the manifest of the pod that samples lanes, after those of the objects that it needs."""
+    """Return the manifest of the pod that samples probes, after those of the objects that it needs."""
     secret = in_pod.secret(lanes)
     needed = [secret] if secret else []
-    if any(lane.uses_api or lane.reads_endpoints for lane in lanes):
+    if any(probe.uses_api or probe.reads_endpoints for probe in lanes):
         needed += api_from_pod.permissions()
     manifest = in_pod.pod_manifest(name, node, lanes, timeout=timeout, comfort=comfort)
     return f"{to_yaml(needed)}---\n{manifest}" if needed else manifest
 
 
-def of_pod(lane: str, found: in_pod.PodSamples) -> Sequence[Sample]:
-    """Return a pod's samples of a lane, without requests to the user's Service that failed because the pod was new.
+def of_pod(probe: str, found: in_pod.PodSamples) -> Sequence[Sample]:
+    """Return a pod's samples of a probe, without requests to the user's Service that failed because the pod was new.
 
     Nodes learn a moment late that a network policy admits a new pod. That is no outage of the Service.
     """
-    samples = found.lanes.get(lane, ())
+    samples = found.lanes.get(probe, ())
     first = next((number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0)
-    new = first and lane.startswith(OWN) and samples[first].start - samples[0].start <= _ADMITTED
+    new = first and probe.startswith(OWN) and samples[first].start - samples[0].start <= _ADMITTED
     return samples[first:] if new else samples
 
 
-def _pod_lane(service: OwnService, interval: float) -> PodLane:
+def _pod_probe(service: OwnService, interval: float) -> PodLane:
     holds = service.held_port is not None
-    return PodLane(_lane(service, interval), service.question(), True, service.confidential, holds)
+    return PodLane(_probe(service, interval), service.question(), True, service.confidential, holds)
 
 
-def _lane(service: OwnService, interval: float) -> Lane:
+def _probe(service: OwnService, interval: float) -> Lane:
     if service.mode == KEPT:  # these requests come on top of those with new connections
         return Lane(service.lane, service.title, max(interval, min(2 * interval, 1)), "service", "kept")
     if service.mode == SLOW:

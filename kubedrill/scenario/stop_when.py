@@ -19,14 +19,14 @@ from kubedrill.scenario.measure import duration
 from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.system import endings
 
-# Short names of lanes.
+# Short names of probes.
 LANES = {"api": "api-read", "write": "api-write", "watch": "watch", "service": "pod-service", "dns": "pod-dns"}
 _EVERY = 0.2
 
 
 @dataclass(frozen=True)
 class Limit:
-    """The longest outage of a lane that a drill may cause, in seconds.
+    """The longest outage of a probe that a drill may cause, in seconds.
 
     With a `kind`, `seconds` is the limit of such a `RequestLimit` instead.
     """
@@ -60,7 +60,7 @@ class Limit:
             services: those of the user's that are sampled, too.
 
         Raises:
-            InvalidSpec: the text names no lane or no duration.
+            InvalidSpec: the text names no probe or no duration.
         """
         name, _, seconds = text.strip().partition(" ")
         meant = [service for service in services if service.text == name] or [
@@ -83,10 +83,12 @@ class Limit:
 
     @contextlib.contextmanager
     def kept(self, silent_for: Callable[[str], float]) -> Iterator[None]:
-        """Interrupt the block if the lane is silent for longer than the limit. Only the main thread can be interrupted.
+        """Interrupt the block if the probe is silent for longer than the limit.
+
+        Only the main thread can be interrupted.
 
         Raises:
-            Unmet: the lane was silent for too long.
+            Unmet: the probe was silent for too long.
         """
         over, hit = threading.Event(), threading.Event()
         main = threading.main_thread().ident or 0

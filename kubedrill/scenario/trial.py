@@ -1,4 +1,4 @@
-"""Send a few requests on each lane before the run, to decide how often to sample."""
+"""Send a few requests on each probe before the run, to decide how often to sample."""
 
 from __future__ import annotations
 
@@ -13,23 +13,23 @@ from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.base import Probe
 from kubedrill.system.wait import Clock, until
 
-# Seconds between two requests of a lane, at least and at most. An outage may have been longer than measured by twice
+# Seconds between two requests of a probe, at least and at most. An outage may have been longer than measured by twice
 # the interval, and drills have limits of 2 and 3 s: less frequent requests could not decide them.
 SHORTEST, LONGEST = 0.1, 0.5
 # Share of the free cores that sampling may take. The rest is for the work that a drill causes in the cluster.
 SHARE = 0.5
 # Seconds after which a drill goes on, even if the cores are still getting calmer.
 REST = 30
-# Seconds in which each lane must answer for the first time.
+# Seconds in which each probe must answer for the first time.
 ANSWERED = 60
-# Further requests on each lane after that.
+# Further requests on each probe after that.
 _TRIES = 3
 
 
 def interval(cost: float, lanes: int, free: float) -> float:
-    """Return the seconds between two requests of a lane.
+    """Return the seconds between two requests of a probe.
 
-    All lanes together should take no more than SHARE of the free cores.
+    All probes together should take no more than SHARE of the free cores.
 
     Args:
         cost: seconds of one core that a request takes.
@@ -53,7 +53,7 @@ class Free:
 
 
 def come_to_rest(diary: CpuLog, now: Callable[[], float], clock: Clock = time) -> Free:
-    """Wait until this computer's cores are at rest, or get no calmer."""
+    """Wait until this host's cores are at rest, or get no calmer."""
     began = now()
     try:
         settled, idle = until(
@@ -70,7 +70,7 @@ def come_to_rest(diary: CpuLog, now: Callable[[], float], clock: Clock = time) -
 
 
 class Trial:
-    """A few requests on each lane, one after another, to measure what they cost.
+    """A few requests on each probe, one after another, to measure what they cost.
 
     Args:
         timeout: seconds for each request.
@@ -81,7 +81,7 @@ class Trial:
         self._fastest: dict[str, float] = {}
 
     def cost(self, patience: float = 1.0) -> float:
-        """Return the seconds of one core that a request takes, as the mean of all lanes.
+        """Return the seconds of one core that a request takes, as the mean of all probes.
 
         The processes that handle a request work one after another. So an answer takes as long as they compute, plus
         their waits for a core. The fastest of a few answers waited least.
@@ -90,7 +90,7 @@ class Trial:
             patience: how many times longer than usual the first answers may take.
 
         Raises:
-            TimedOut: a lane never answers. The evidence names the lane and the reason.
+            TimedOut: a probe never answers. The evidence names the probe and the reason.
         """
         until(
             self._ask,
@@ -109,7 +109,7 @@ class Trial:
             probe.close()
 
     def _ask(self) -> list[str]:
-        """Send one request on each lane. Return the lanes that did not succeed, with the reason."""
+        """Send one request on each probe. Return the probes that did not succeed, with the reason."""
         silent = []
         for probe in self.probes:
             began, name = self._clock.monotonic(), probe.lane.name

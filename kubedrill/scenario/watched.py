@@ -68,7 +68,7 @@ class Watched:
         self._seen[service.lane] = _ServicePods(service, found)
 
     def found(self, lane: str) -> Object | None:
-        """Return the Service object of a lane; None if the user may not read it."""
+        """Return the Service object of a probe; None if the user may not read it."""
         return self._seen[lane].found
 
     def begin(self, api: Kube) -> None:
@@ -126,20 +126,20 @@ class Watched:
         few = [seen.name for seen in self._seen.values() if seen.pods and len(seen.read(api) or ()) < len(seen.pods)]
         return not few, ", ".join(dict.fromkeys(few))
 
-    def down_times(self, lane: str) -> list[tuple[float, float]]:
-        """Return the times in which the nodes of all pods of a lane's Service were down."""
-        nodes = self._seen[lane].nodes if lane in self._seen else set()
+    def down_times(self, probe: str) -> list[tuple[float, float]]:
+        """Return the times in which the nodes of all pods of a probe's Service were down."""
+        nodes = self._seen[probe].nodes if probe in self._seen else set()
         times = [(-math.inf, math.inf)] if nodes else []
         for node in nodes:
             times = overlap(times, self._down.get(node, ()))
         return times
 
-    def was_hit(self, lane: str) -> bool:
-        """Return whether a fault is known to have hit a pod of a lane's Service."""
-        return lane in self._seen and self._seen[lane].hit
+    def was_hit(self, probe: str) -> bool:
+        """Return whether a fault is known to have hit a pod of a probe's Service."""
+        return probe in self._seen and self._seen[probe].hit
 
     def missed(self, lane: str) -> bool:
-        """Return whether the drill aimed at the pods of a lane's Service, and has hit no pod of any Service."""
+        """Return whether the drill aimed at the pods of a probe's Service, and has hit no pod of any Service."""
         known = lane in self._seen and self._seen[lane].compared
         return self.aimed and known and not any(seen.hit for seen in self._seen.values())
 

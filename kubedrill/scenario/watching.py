@@ -57,10 +57,10 @@ class Watching:
         return made
 
     def judged(self) -> list[Limit]:
-        """Return the limits with the lanes that they mean.
+        """Return the limits with the probes that they mean.
 
         Raises:
-            InvalidSpec: a limit names no lane or no duration.
+            InvalidSpec: a limit names no probe or no duration.
         """
         return [Limit.within(text, self.services) for text in self.limits]
 

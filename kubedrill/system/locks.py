@@ -74,11 +74,11 @@ def in_turn(what: str) -> contextlib.AbstractContextManager[None]:
 
 @contextlib.contextmanager
 def _locked(name: str, seconds: float, doing: str, todo: str) -> Iterator[None]:
-    folder = paths.state() / "locks"
-    folder.mkdir(exist_ok=True)
+    directory = paths.state() / "locks"
+    directory.mkdir(exist_ok=True)
     from filelock import FileLock, Timeout
 
-    lock = FileLock(folder / f"{name}.lock", timeout=seconds)
+    lock = FileLock(directory / f"{name}.lock", timeout=seconds)
     try:
         lock.acquire()
     except Timeout:

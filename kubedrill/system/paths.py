@@ -1,4 +1,4 @@
-"""Folders for caches, state and the files of the repository (XDG base directory specification, freedesktop.org)."""
+"""Directories for caches, state and the files of the repository (XDG base directory specification, freedesktop.org)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _PACKAGE = Path(__file__).resolve().parents[1]
 
 
 def repository() -> Path:
-    """Return the folder that holds images/, scenarios/, tasks.py and Vagrantfile.
+    """Return the directory that holds images/, scenarios/, tasks.py and Vagrantfile.
 
     This is the checkout, or the copy of these files in an installed wheel.
     """
@@ -27,22 +27,22 @@ def is_installed() -> bool:
 
 
 def cache() -> Path:
-    """Return the folder for builds that can be repeated. All checkouts of this user share it."""
+    """Return the directory for builds that can be repeated. All checkouts of this user share it."""
     return _xdg("XDG_CACHE_HOME", ".cache")
 
 
 def state() -> Path:
-    """Return the folder for locks, logs and other state of this user's clusters. Only its owner may enter it."""
-    folder = _xdg("XDG_STATE_HOME", ".local/state")
-    # Older versions left it open. This fails for a folder of another user, or on a read-only disk.
+    """Return the directory for locks, logs and other state of this user's clusters. Only its owner may enter it."""
+    directory = _xdg("XDG_STATE_HOME", ".local/state")
+    # Older versions left it open. This fails for a directory of another user, or on a read-only disk.
     with contextlib.suppress(OSError):
-        if folder.stat().st_mode & 0o077:
-            folder.chmod(0o700)
-    return folder
+        if directory.stat().st_mode & 0o077:
+            directory.chmod(0o700)
+    return directory
 
 
 def known_home() -> Path | None:
-    """Return this user's home folder. None if HOME is not set and this machine does not know the user."""
+    """Return this user's home directory. None if HOME is not set and this machine does not know the user."""
     try:
         return Path.home()
     except RuntimeError:
@@ -50,7 +50,7 @@ def known_home() -> Path | None:
 
 
 def home() -> Path:
-    """Return this user's home folder.
+    """Return this user's home directory.
 
     Raises:
         KubedrillError: the user has none.
@@ -65,28 +65,28 @@ def home() -> Path:
 
 
 def folders() -> tuple[Path, Path]:
-    """Return the folders of `cache` and `state`, which may be missing."""
-    return _folder("XDG_CACHE_HOME", ".cache"), _folder("XDG_STATE_HOME", ".local/state")
+    """Return the directories of `cache` and `state`, which may be missing."""
+    return _directory("XDG_CACHE_HOME", ".cache"), _directory("XDG_STATE_HOME", ".local/state")
 
 
 def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
-    """Create a folder that is named after the current time, between two other parts of its name.
+    """Create a directory that is named after the current time, between two other parts of its name.
 
-    If another process has just taken that name, the folder gets the next second that is free.
+    If another process has just taken that name, the directory gets the next second that is free.
     """
     moment = time.time()
     while True:
-        folder = parent / f"{before}{time.strftime('%Y%m%d-%H%M%S', time.localtime(moment))}{after}"
+        directory = parent / f"{before}{time.strftime('%Y%m%d-%H%M%S', time.localtime(moment))}{after}"
         try:
-            folder.mkdir(parents=True)
+            directory.mkdir(parents=True)
         except FileExistsError:
             moment += 1
         else:
-            return folder
+            return directory
 
 
 def write_whole(file: Path, text: str) -> None:
-    """Replace the text of a file in one step, and create missing folders. A full disk leaves the file as it was."""
+    """Replace the text of a file in one step, and create missing directories. A full disk leaves the file as it was."""
     file.parent.mkdir(parents=True, exist_ok=True)
     unfinished = file.with_name(f".{file.name}-{os.urandom(4).hex()}")
     try:
@@ -102,28 +102,28 @@ def as_root(command: str) -> str:
     sudo sets HOME to root's, so the command would otherwise build into root's cache.
     """
     parents = {"XDG_CACHE_HOME": cache().parent, "XDG_STATE_HOME": state().parent}
-    settings = " ".join(f"{name}={shlex.quote(str(folder))}" for name, folder in parents.items())
+    settings = " ".join(f"{name}={shlex.quote(str(directory))}" for name, directory in parents.items())
     return f'sudo env "PATH=$PATH" {settings} {command}; {take_over()}'
 
 
 def take_over() -> str:
     """Return the line by which a user takes over the caches and state that a command left as root."""
-    return f'sudo chown -R "$(id -u)" {" ".join(shlex.quote(str(folder)) for folder in folders())}'
+    return f'sudo chown -R "$(id -u)" {" ".join(shlex.quote(str(directory)) for directory in folders())}'
 
 
-def _folder(variable: str, fallback: str) -> Path:
+def _directory(variable: str, fallback: str) -> Path:
     base = os.environ.get(variable, "")
     return (Path(base) if base.startswith("/") else home() / fallback) / "kubedrill"
 
 
 def _xdg(variable: str, fallback: str) -> Path:
-    folder = _folder(variable, fallback)
+    directory = _directory(variable, fallback)
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise KubedrillError(
-            f"cannot create the directory {folder}",
+            f"cannot create the directory {directory}",
             evidence=[str(error)],
             todo=[f"set {variable} to a directory that you can write to"],
         ) from error
-    return folder
+    return directory

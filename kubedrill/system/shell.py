@@ -67,7 +67,7 @@ def run(
     Raises:
         CommandFailed: the exit status was not 0 (with `check`), or the command ran out of time.
         MissingPrerequisite: the program is missing.
-        FileNotFoundError: `cwd` or the folder of `log` is missing.
+        FileNotFoundError: `cwd` or the directory of `log` is missing.
     """
     line = pasteable(argv, env, cwd)
     full_env = {**os.environ, **env} if env else None
@@ -79,7 +79,7 @@ def run(
         else:
             result = _complete(argv, full_env, cwd, stdin or "", timeout, None)
     except FileNotFoundError as error:
-        if error.filename != argv[0]:  # cwd or the folder of log is missing
+        if error.filename != argv[0]:  # cwd or the directory of log is missing
             raise
         raise _missing(argv[0], line) from error
     except subprocess.TimeoutExpired as error:

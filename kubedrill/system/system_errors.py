@@ -1,4 +1,4 @@
-"""Explain why this computer refuses something: a full disk, a read-only folder, a missing right, a limit."""
+"""Explain why this host refuses something: a full disk, a read-only directory, a missing right, a limit."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
             evidence=evidence,
             todo=["raise the limit: ulimit -u, or --pids-limit of this container"],
         )
-    if error.errno == errno.ENOENT and error.filename is None and not _has_folder():
+    if error.errno == errno.ENOENT and error.filename is None and not _has_directory():
         return KubedrillError("the current directory no longer exists", evidence=evidence, todo=["cd"])
     if error.errno in (errno.EACCES, errno.EPERM):
         todo = [f"if a command with sudo created it: {paths.take_over()}"]
@@ -62,7 +62,7 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
 
 
 def problem_with(folder: Path) -> str:
-    """Return why a run could not be written to a folder. Empty if it could."""
+    """Return why a run could not be written to a directory. Empty if it could."""
     try:
         with tempfile.TemporaryFile(dir=folder) as probe:
             probe.write(bytes(_ROOM))
@@ -72,18 +72,18 @@ def problem_with(folder: Path) -> str:
 
 
 def unwritable() -> tuple[str, ...]:
-    """Return why builds, runs and locks could not be written, a line for each folder. Nothing is created."""
-    places = (next(path for path in (folder, *folder.parents) if path.exists()) for folder in paths.folders())
+    """Return why builds, runs and locks could not be written, a line for each directory. Nothing is created."""
+    places = (next(path for path in (directory, *directory.parents) if path.exists()) for directory in paths.folders())
     return tuple(dict.fromkeys(problem for place in places if (problem := problem_with(place))))
 
 
 def require_writable(*folders: Path) -> None:
-    """Raise if a folder cannot be written. Called before work that would be in vain.
+    """Raise if a directory cannot be written. Called before work that would be in vain.
 
     Raises:
-        MissingPrerequisite: a folder is read-only or full, or belongs to another user.
+        MissingPrerequisite: a directory is read-only or full, or belongs to another user.
     """
-    if problems := [problem for folder in folders if (problem := problem_with(folder))]:
+    if problems := [problem for directory in folders if (problem := problem_with(directory))]:
         raise MissingPrerequisite(
             "kubedrill cannot write to its directories",
             evidence=problems,
@@ -91,7 +91,7 @@ def require_writable(*folders: Path) -> None:
         )
 
 
-def _has_folder() -> bool:
+def _has_directory() -> bool:
     try:
         return Path.cwd().exists()
     except FileNotFoundError:
@@ -99,12 +99,12 @@ def _has_folder() -> bool:
 
 
 def _full() -> list[str]:
-    """Return the folders that kubedrill writes to and whose disk is full."""
+    """Return the directories that kubedrill writes to and whose disk is full."""
     found = []
-    for folder in (*paths.folders(), Path(os.environ.get("TMPDIR") or "/tmp")):
+    for directory in (*paths.folders(), Path(os.environ.get("TMPDIR") or "/tmp")):
         with contextlib.suppress(OSError):
-            there = next(path for path in (folder, *folder.parents) if path.exists())
+            there = next(path for path in (directory, *directory.parents) if path.exists())
             status = os.statvfs(there)
             if status.f_bavail * status.f_frsize < _ROOM:
-                found.append(f"no space is left in {folder}")
+                found.append(f"no space is left in {directory}")
     return found

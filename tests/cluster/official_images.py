@@ -112,10 +112,10 @@ class _Repository:
     def __init__(self, root: Path, name: str) -> None:
         reference = Reference.of(name)
         self._tag = reference.tag
-        self._folder = root / reference.host / "v2" / reference.path
+        self._directory = root / reference.host / "v2" / reference.path
         self._types = _DOCKER if reference.host == "registry.k8s.io" else _OCI
         for kind in ("blobs", "manifests"):
-            (self._folder / kind).mkdir(parents=True, exist_ok=True)
+            (self._directory / kind).mkdir(parents=True, exist_ok=True)
 
     def write(self, layers: Sequence[bytes], settings: Mapping[str, object]) -> None:
         """Write the image. The layers of other processors are missing: nobody may pull them."""
@@ -136,13 +136,13 @@ class _Repository:
             manifest = self._manifest(self._types.manifest, config=described, layers=blobs)
             manifests.append({**manifest, "platform": platform})
         index = self._manifest(self._types.index, manifests=manifests)
-        tag = self._folder / "manifests" / self._tag
+        tag = self._directory / "manifests" / self._tag
         tag.unlink(missing_ok=True)
         tag.symlink_to(str(index["digest"]))
 
     def _blob(self, media_type: str, data: bytes, kind: str = "blobs") -> dict[str, object]:
         descriptor = oci.descriptor(media_type, data)
-        (self._folder / kind / str(descriptor["digest"])).write_bytes(data)
+        (self._directory / kind / str(descriptor["digest"])).write_bytes(data)
         return descriptor
 
     def _manifest(self, media_type: str, **fields: object) -> dict[str, object]:

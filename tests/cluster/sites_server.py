@@ -104,7 +104,7 @@ class _Handler(BaseHTTPRequestHandler):
     server: _Server
 
     def __init__(self, *arguments: Any, folder: Path, sites: Sites) -> None:
-        self._folder, self._sites = folder, sites
+        self._directory, self._sites = folder, sites
         super().__init__(*arguments)
 
     def handle(self) -> None:
@@ -197,7 +197,7 @@ class _Handler(BaseHTTPRequestHandler):
         overlay = self._sites.overlay
         if overlay and overlay.joinpath(*names).is_file():
             return overlay.joinpath(*names)
-        return self._folder.joinpath(*names)
+        return self._directory.joinpath(*names)
 
     def _send_file(self, path: str, extra: Mapping[str, str] | None = None) -> None:
         for text, status in self._sites.statuses.items():

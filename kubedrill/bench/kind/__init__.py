@@ -9,7 +9,8 @@ Our kind differs from the one that users get in two points, both in kind's favou
 answers (kind's own network waits for the end of `kubeadm init`), and no image is pulled or loaded.
 
 If kind cannot run on this machine by itself, it gets help, and the result of the benchmark names that help:
-- An engine that lacks a capability refuses --privileged. A script named `docker`, first in kind's PATH, then replaces
+- A Docker daemon that lacks a capability refuses --privileged. A script named `docker`, first in kind's PATH, then
+replaces
   that flag with the flags of our own nodes. In kind's nodes, cgroups are mounted again as writable, /dev/kmsg is a link
   to /dev/null, and without SYS_RESOURCE containerd leaves OOM scores as they are (images/kind/kubedrill-help).
 - kind runs Envoy in front of several control planes. If Envoy's image is missing, HAProxy runs under its name.

@@ -146,7 +146,7 @@ class Kind:
             "PATH": f"{self.folder}:{os.environ.get('PATH', os.defpath)}",
             "KIND_EXPERIMENTAL_PROVIDER": "docker",
             "KIND_EXPERIMENTAL_DOCKER_NETWORK": NAME,
-            # Use the same engine as kubedrill, not the one that the user's `docker context` names.
+            # Use the same Docker daemon as kubedrill, not the one that the user's `docker context` names.
             "DOCKER_CONTEXT": "default",
         }
         argv = [str(self.program), *words, "--name", NAME]
@@ -203,10 +203,10 @@ class Kind:
         return float(found.stdout)
 
     def _logs(self) -> Path:
-        folder = paths.new_folder(paths.state() / "logs", f"{NAME}-")
+        directory = paths.new_folder(paths.state() / "logs", f"{NAME}-")
         with contextlib.suppress(KubedrillError):
-            self._run("export", "logs", str(folder), within=_DELETE)
-        return folder
+            self._run("export", "logs", str(directory), within=_DELETE)
+        return directory
 
 
 @contextlib.contextmanager
@@ -236,13 +236,13 @@ def here(place: Platform, kubernetes: str, console: Console, *, several: bool) -
     name = image.ensure(engine, store, cargo, suite, compiler, console.say)
     made = config.Image(name, store.etcd_tag, store.dns_tag, store.flannel_image)
     with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
-        folder = Path(temporary)
+        directory = Path(temporary)
         if place.missing:
-            wrapper = folder / "docker"
+            wrapper = directory / "docker"
             wrapper.write_text(config.wrapper(docker, config.flags(isolation.isolation(place.missing))))
             wrapper.chmod(0o755)
         envoy = not several or has_envoy(engine, docker)
-        kind = Kind(engine, program, folder, made, place.missing, envoy, store.kubernetes)
+        kind = Kind(engine, program, directory, made, place.missing, envoy, store.kubernetes)
         kind.remove()  # a killed run may have left a cluster
         try:
             if not envoy:

@@ -83,7 +83,7 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
     They do not turn off the system-call filter or ask for a cgroup namespace, since kind itself does both.
 
     Args:
-        isolation: the result of `kubedrill.providers.docker.isolation.isolation` for this engine.
+        isolation: the result of `kubedrill.providers.docker.isolation.isolation` for this Docker daemon.
     """
     given = [word for name in isolation.get("cap_add", []) for word in ("--cap-add", name)]
     given += [word for name in isolation.get("cap_drop", []) for word in ("--cap-drop", name)]
@@ -94,7 +94,7 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
 
 
 def wrapper(docker: str, instead: Sequence[str]) -> str:
-    """Return a shell script that kind runs instead of `docker` if the engine refuses --privileged.
+    """Return a shell script that kind runs instead of `docker` if Docker refuses --privileged.
 
     The script gives containers other flags instead. For commands in a container (`docker exec`) it drops --privileged:
     such a command never has more privileges than the container, and has all of these without the flag.

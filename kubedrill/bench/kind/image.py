@@ -35,7 +35,7 @@ _OWN = (
     "usr/local/lib/kubedrill-lease.sh",
     *(f"etc/systemd/system/kubedrill-cni{unit}" for unit in (".service", ".path", "-first.service", "-first.path")),
 )
-# Folders whose files kind's Dockerfile makes executable (COPY --chmod=0755).
+# Directories whose files kind's Dockerfile makes executable (COPY --chmod=0755).
 _PROGRAMS = ("usr/local/bin/", "kind/bin/")
 
 
@@ -50,7 +50,7 @@ def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     Args:
         volume: the name of the image store with the same programs.
     """
-    parts = [_folder() / part for part in ("Dockerfile", "import.sh", "kubedrill-help")]
+    parts = [_directory() / part for part in ("Dockerfile", "import.sh", "kubedrill-help")]
     own = [paths.repository() / "images/files" / file for file in _OWN]
     plugins = components.key(components.load(node_image.CNI), compiler)
     texts = [file.read_text() for file in (*parts, *own)]
@@ -91,12 +91,12 @@ def ensure(
         *(image for image in cargo.images.values() if wanted(image.name)),
         *storage.images(driver, volumes, store.collect(engine, base, storage.SCRIPTED)),
     ]
-    with cache.workplace(paths.cache()) as folder:
-        context = folder / "context.tar"
+    with cache.workplace(paths.cache()) as directory:
+        context = directory / "context.tar"
         with tarfile.open(context, "w") as tar:
             _add_files(tar, programs, plugins, cargo.programs, planned.kubernetes)
             _add_text(tar, f"own/{storage.MANIFEST}", driver.manifest)
-            _add_images(tar, chosen, planned.sandbox_image, folder)
+            _add_images(tar, chosen, planned.sandbox_image, directory)
         with context.open("rb") as opened:
             engine.build_image(opened, tag, {"ROOTFS": base})
     for left in engine.images(_STAGE):
@@ -118,7 +118,7 @@ def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str
 def balancer_name(suite: rootfs.Suite) -> str:
     """Return the name of the image that stands in for Envoy. Its tag is the content address of its inputs."""
     return "kubedrill/kind-balancer:" + digest.content_address(
-        rootfs.key(suite), digest.of_tree(_folder() / "balancer")
+        rootfs.key(suite), digest.of_tree(_directory() / "balancer")
     )
 
 
@@ -128,12 +128,12 @@ def ensure_balancer(engine: Engine, suite: rootfs.Suite, say: Callable[[str], No
     Raises:
         BuildFailed: the build failed; the evidence is the end of its output.
     """
-    folder, tag = _folder() / "balancer", balancer_name(suite)
+    directory, tag = _directory() / "balancer", balancer_name(suite)
     if not engine.has_image(tag):
         say("building the replacement for Envoy")
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
-            for file in sorted(folder.iterdir()):
+            for file in sorted(directory.iterdir()):
                 _add(tar, file.name, file, 0o755)
         engine.build_image(buffer.getvalue(), tag, {"ROOTFS": node_image.ensure_rootfs(engine, suite, say)})
     return tag
@@ -149,12 +149,12 @@ def mode(path: str) -> int:
     return 0o755 if path.startswith(_PROGRAMS) else 0o644
 
 
-def _folder() -> Path:
+def _directory() -> Path:
     return paths.repository() / "images" / "kind"
 
 
 def _module() -> Path:
-    """Return the folder of kind's Go module. Download the module, and verify it by go.sum, if it is missing.
+    """Return the directory of kind's Go module. Download the module, and verify it by go.sum, if it is missing.
 
     Raises:
         BuildFailed: the download failed.
@@ -175,9 +175,9 @@ def _add_files(
     tar: tarfile.TarFile, programs: Sequence[Path], plugins: Path, binaries: Mapping[str, Path], kubernetes: str
 ) -> None:
     for part in ("Dockerfile", "import.sh"):
-        _add(tar, part, _folder() / part, 0o644)
-    for target, folders in (("bin", programs), ("cni", [plugins])):
-        for file in sorted(file for folder in folders for file in folder.iterdir()):
+        _add(tar, part, _directory() / part, 0o644)
+    for target, directories in (("bin", programs), ("cni", [plugins])):
+        for file in sorted(file for directory in directories for file in directory.iterdir()):
             _add(tar, f"{target}/{file.name}", file, 0o755)
     for program, file in binaries.items():
         _add(tar, f"kubernetes/{program}", file, 0o755)
@@ -189,14 +189,14 @@ def _add_files(
         _add(
             tar, f"own/{path}", paths.repository() / "images/files" / path, 0o644 if path.startswith("etc/") else 0o755
         )
-    _add(tar, "own/kind/bin/kubedrill-help", _folder() / "kubedrill-help", 0o755)
+    _add(tar, "own/kind/bin/kubedrill-help", _directory() / "kubedrill-help", 0o755)
     _add_text(tar, "own/kind/version", kubernetes)
 
 
-def _add_images(tar: tarfile.TarFile, images: Sequence[oci.Image], sandbox: str, folder: Path) -> None:
+def _add_images(tar: tarfile.TarFile, images: Sequence[oci.Image], sandbox: str, directory: Path) -> None:
     _add_text(tar, "archives/sandbox-image", sandbox)
     for number, image in enumerate(images):
-        archive = folder / "image.tar"
+        archive = directory / "image.tar"
         oci.archive(image, processor.of_nodes(), archive)
         _add(tar, f"archives/{number:02d}.tar", archive, 0o644)
 
@@ -211,12 +211,12 @@ def _add_text(tar: tarfile.TarFile, path: str, text: str) -> None:
 
 
 def _add_data(tar: tarfile.TarFile, path: str, data: IO[bytes], size: int, permissions: int) -> None:
-    # Add all parent folders explicitly. Otherwise Docker would choose their modes, and COPY would pass these on to /etc
-    # and /usr.
+    # Add all parent directories explicitly. Otherwise Docker would choose their modes, and COPY would pass these on to
+    # /etc and /usr.
     told = set(tar.getnames())
-    for folder in reversed(PurePosixPath(path).parents):
-        if str(folder) not in {".", *told}:
-            entry = tarfile.TarInfo(str(folder))
+    for directory in reversed(PurePosixPath(path).parents):
+        if str(directory) not in {".", *told}:
+            entry = tarfile.TarInfo(str(directory))
             entry.type, entry.mode = tarfile.DIRTYPE, 0o755
             tar.addfile(entry)
     entry = tarfile.TarInfo(path)

@@ -21,7 +21,7 @@ class Driver:
 
     Args:
         provisioner: the name of the image that serves claims.
-        helper: the name of the image whose pods create and remove folders on nodes.
+        helper: the name of the image whose pods create and remove directories on nodes.
     """
 
     manifest: str
@@ -55,7 +55,7 @@ def images(driver: Driver, volumes: Path, scripted: bytes) -> list[oci.Image]:
     """Return the driver's images, with kubedrill's build of the same provisioner.
 
     Args:
-        volumes: the folder with the programs of local-path-provisioner.
+        volumes: the directory with the programs of local-path-provisioner.
         scripted: a tar with the programs SCRIPTED.
     """
     program = essentials.VOLUMES

@@ -116,7 +116,7 @@ def _as_recorded(provider: Provider, asked: ClusterSpec) -> ClusterSpec:
 
 
 def execute(console: Console, name: str, node: str, command: str) -> int:
-    """Run a command line in a node as a part of this computer's pipe, and return its exit status.
+    """Run a command line in a node as a part of this host's pipe, and return its exit status.
 
     The command gets a terminal only if this process has nothing but a terminal: a terminal changes the bytes that pass.
     """
@@ -157,13 +157,13 @@ def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
 
 
 def logs(console: Console, name: str, out: str | None) -> None:
-    """Collect the logs of all nodes in a folder."""
+    """Collect the logs of all nodes in a directory."""
     place = cluster.lab(console)
-    folder = Path(out) if out else cluster.log_folder(name)
-    problems = collecting.collect(cluster.attach(place.provider, name).nodes, folder)
+    directory = Path(out) if out else cluster.log_folder(name)
+    problems = collecting.collect(cluster.attach(place.provider, name).nodes, directory)
     for problem in problems:
         console.say(f"missing: {problem}")
-    console.say(f"the logs are in {folder}")
+    console.say(f"the logs are in {directory}")
 
 
 def typed(flags: Mapping[str, Any]) -> dict[str, Any]:

@@ -16,7 +16,7 @@ def down(console: Console, name: str | None) -> None:
     place = cluster.lab(console)
     place.provider.check()
     if name is None:
-        # Remove builders first. One that copied disks for a killed run still uses them, and the engine would refuse to
+        # Remove builders first. One that copied disks for a killed run still uses them, and Docker would refuse to
         # remove these disks.
         place.engine.remove_builders()
         _all_down(console, place)

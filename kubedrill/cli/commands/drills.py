@@ -66,8 +66,8 @@ def _heal(console: Console, name: str) -> None:
     if known := foreign.recall(name):
         with locks.only_one(name), dropping.naming_entries(name):
             there = foreign.attach(*known)
-            computers = RemoteComputers.of(there, {})
-            for line in injection.heal(computers, SelfHealing(notes, computers)) or [f"nothing to undo in {name}"]:
+            nodes = RemoteComputers.of(there, {})
+            for line in injection.heal(nodes, SelfHealing(notes, nodes)) or [f"nothing to undo in {name}"]:
                 console.say(line)
             hand.remove(there.login.kubectl)
         return
@@ -121,22 +121,22 @@ def list_drills(console: Console) -> int:
     return 0
 
 
-def found_in(folders: Sequence[Path]) -> list[Scenario]:
-    """Return the drills of some folders. A drill of the user replaces kubedrill's own of the same name.
+def found_in(directories: Sequence[Path]) -> list[Scenario]:
+    """Return the drills of some directories. A drill of the user replaces kubedrill's own of the same name.
 
     Raises:
         KubedrillError: a file cannot be imported; the evidence is the traceback from that file on.
     """
     found = []
-    for folder in folders:
+    for directory in directories:
         try:
-            found += discovery.drills(folder)
+            found += discovery.drills(directory)
         except Exception as error:
             raised = error.__cause__ or error
-            what = error.what if isinstance(error, KubedrillError) else f"a file in {folder} cannot be imported"
+            what = error.what if isinstance(error, KubedrillError) else f"a file in {directory} cannot be imported"
             beside = ["import a module beside a drill by its plain name: from helpers import LIMIT"]
             todo = beside if isinstance(raised, ImportError) else []
-            raise KubedrillError(what, evidence=traced(raised, folder), todo=todo) from error
+            raise KubedrillError(what, evidence=traced(raised, directory), todo=todo) from error
     return discovery.without_replaced(found, lambda drill: drill)
 
 
@@ -166,8 +166,8 @@ def scenario(
         KubedrillError: drills are to begin from a checkpoint, and it does not exist, or no cluster was named.
     """
     cluster_settings.parse(settings)
-    folders = discovery.folders()
-    there = found_in(folders)
+    directories = discovery.folders()
+    there = found_in(directories)
     known = [drill.name for drill in there]
     unknown = [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]
     if unknown or (not names and not everything):
@@ -203,7 +203,7 @@ def scenario(
         watching.require_good()
         arguments.append(f"--drill-watching={watching.dumps()}")
     if repeat is None and compare is None:
-        return _run_pytest(console, "drill_summary", folders, arguments)
+        return _run_pytest(console, "drill_summary", directories, arguments)
     planned = series.plan(repeat, compare, settings, endpoint or "")
     has_services = watching and any(service.inside for service in watching.services)
     choosing = {"--name": name, "--keep": flags.get("keep"), "--service": has_services}
@@ -211,20 +211,20 @@ def scenario(
     arguments.append(f"--drill-repeat={planned.repeat}")
     arguments += [f"--drill-compare={compare}"] if compare else []
     arguments += ["--drill-fresh"] if planned.changes_clusters else []
-    return _run_pytest(console, "drill_series", folders, arguments)
+    return _run_pytest(console, "drill_series", directories, arguments)
 
 
-def _run_pytest(console: Console, plugin: str, folders: Sequence[Path], arguments: Sequence[str]) -> int:
+def _run_pytest(console: Console, plugin: str, directories: Sequence[Path], arguments: Sequence[str]) -> int:
     status = shell.interactive(
         [
             *(sys.executable, "-m", "pytest", "--capture=no", "-p", f"kubedrill.cli.{plugin}"),
             # A file of drills may be named like a module that is imported already.
             "--import-mode=importlib",
-            # pytest would write its cache into the root folder. If kubedrill is installed, that folder may belong to
-            # another user.
+            # pytest would write its cache into the root directory. If kubedrill is installed, that directory may belong
+            # to another user.
             *(["-p", "no:cacheprovider"] if paths.is_installed() else []),
             f"--rootdir={paths.repository()}",
-            *map(str, folders),
+            *map(str, directories),
             *arguments,
         ]
     )
@@ -242,7 +242,7 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
         NotFound: there is no report, or none of this drill.
     """
     runs = paths.state() / "runs"
-    # CI collects the runs of several computers, each in its own folder.
+    # CI collects the runs of several machines, each in its own directory.
     pages = runs.rglob(f"*-[0-9][0-9][0-9][0-9][0-9][0-9]-{drill or '*'}/index.html")
     found = sorted((page.parent for page in pages if (page.parent / "report.json").exists()), key=lambda run: run.name)
     if not found:

@@ -1,4 +1,4 @@
-"""The tasks that prepare this computer, build and prune.
+"""The tasks that prepare this host, build and prune.
 
 These tasks have their own module because its imports take a tenth of a second, for which `up` and other tasks would
 have to wait.
@@ -41,7 +41,7 @@ if not TYPE_CHECKING:  # else type checkers would accept any name in this module
 def doctor(
     console: Console, control_planes: str | None, workers: str | None, kubernetes: str | None, *, as_json: bool
 ) -> int:
-    """Print what this computer can do and what follows from that; return 0 if `up` can work."""
+    """Print what this host can do and what follows from that; return 0 if `up` can work."""
     asked = spec.load(None, typed({"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}))
     place = cluster.lab(console)
     try:
@@ -68,12 +68,12 @@ def doctor(
 
 
 def setup(console: Console, provider: str) -> None:
-    """Install and start what this computer lacks for a provider.
+    """Install and start what this host lacks for a provider.
 
     Raises:
         InvalidSpec: the provider does not exist.
     """
-    # VMs need the container engine too: it builds what nodes are made of.
+    # VMs need Docker too: it builds what nodes are made of.
     setups: dict[str, Callable[[], list[str]]] = {
         CONTAINERS: _set_up_containers,
         VMS: lambda: install.setup() + setup_vms.setup(),
@@ -122,7 +122,7 @@ def ensure_built(console: Console, kubernetes: str | None, source: str, *, extra
 
 
 def list_versions(console: Console) -> None:
-    """Print which Kubernetes versions this computer can have, from where, and what is built already."""
+    """Print which Kubernetes versions this host can have, from where, and what is built already."""
     place = cluster.lab(console)
     console.table(("kubernetes", "source", "versions", "what it takes"), available.rows(place.engine))
     console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
@@ -159,13 +159,13 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     Args:
         everything: also remove what the next `invoke up` would use.
     """
-    engine = cluster.lab(console).engine
-    kept = pruning.in_use(engine, paths.state() / "vagrant")
+    docker = cluster.lab(console).engine
+    kept = pruning.in_use(docker, paths.state() / "vagrant")
     # Without its loaded build, a cluster could be repaired or grow only by building.
     kept |= pruning.addresses(" ".join(loaded.needed_by(kept)))
     if not everything:
-        kept |= pruning.addresses(" ".join(_wanted(engine)))
-    places = pruning.shelves(engine, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh)
+        kept |= pruning.addresses(" ".join(_wanted(docker)))
+    places = pruning.shelves(docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh)
     gone, refused = pruning.prune(places, kept, dry=dry)
     if gone:
         console.table(("what", "name", "MiB"), [(item.kind, item.name, str(item.mebibytes)) for item in gone])
@@ -182,10 +182,10 @@ def _refresh() -> None:
         Virsh().refresh()
 
 
-def _wanted(engine: Engine) -> list[str]:
+def _wanted(docker: Engine) -> list[str]:
     """Return the names of all builds that this checkout would use."""
     compiler = building.compiler_or_none()
-    wanted = [*building.wanted(engine, compiler), *loaded.names()]
+    wanted = [*building.wanted(docker, compiler), *loaded.names()]
     if compiler is not None:
         wanted += [*image.names(wanted, rootfs.choose(), compiler), *pods.names(rootfs.choose(), compiler)]
     return wanted

@@ -93,11 +93,11 @@ def _describe_cycle(rota: Rota) -> str:
 
 
 def run(console: Console, *, shard: str, job: str, plan: str = "", night: str = "") -> int:
-    """Run jobs on this computer, and print a table of their results.
+    """Run jobs on this host, and print a table of their results.
 
     Args:
         shard: 'K/N', a part of the jobs; '' for all.
-        plan: a file that `invoke matrix --json` printed, perhaps on another computer; '' to make the plan here.
+        plan: a file that `invoke matrix --json` printed, perhaps on another host; '' to make the plan here.
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
 
     Returns:
@@ -166,9 +166,11 @@ def build_key(minor: str, compiler: str) -> str:
     """Return the content address of all inputs of a Kubernetes minor's builds, including the Go version."""
     images = paths.repository() / "images"
     others = {f"kubernetes-{other}" for other in versions.kubernetes_minors() if other != minor}
-    folders = sorted(path for path in (images / "components").iterdir() if path.is_dir() and path.name not in others)
+    directories = sorted(
+        path for path in (images / "components").iterdir() if path.is_dir() and path.name not in others
+    )
     recipes = sorted(path for path in images.iterdir() if path.is_file())
-    parts = [digest.content_address(path.name, digest.of_tree(path)) for path in [*folders, images / "files"]]
+    parts = [digest.content_address(path.name, digest.of_tree(path)) for path in [*directories, images / "files"]]
     return digest.content_address(
         minor, compiler, *parts, *(part for path in recipes for part in (path.name, path.read_bytes()))
     )

@@ -38,8 +38,8 @@ def image(console: Console, target: str) -> None:
     def write(file: Path) -> None:
         place = cluster.lab(console)
         _, bundle = build.upgrade_bundle(place.engine, versions.DEFAULT, place.missing, console.say)
-        with cache.workplace(paths.cache()) as folder:
-            shutil.copyfile(bundle.archive(HELLO, folder), file)
+        with cache.workplace(paths.cache()) as directory:
+            shutil.copyfile(bundle.archive(HELLO, directory), file)
 
     if name := push.deliver(target, write, console.say):
         console.say(f"pushed {name}; use it with: invoke measure --context NAME --image {name}")

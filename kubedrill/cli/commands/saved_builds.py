@@ -27,11 +27,11 @@ def save(console: Console, kubernetes: str | None, source: str, target: str, *, 
         extras: first compile everything that is otherwise compiled at first use.
     """
     location = saved_location.to_save(target, _wanted(kubernetes))
-    engine = cluster.lab(console).engine
-    saving.require_free(engine, location, overwrite=overwrite)
+    docker = cluster.lab(console).engine
+    saving.require_free(docker, location, overwrite=overwrite)
     built = host.ensure_built(console, kubernetes, source, extras=extras)
     with console.step(f"saving to {location}"):
-        exact, description = saving.save(engine, built, location, console.say, overwrite=overwrite)
+        exact, description = saving.save(docker, built, location, console.say, overwrite=overwrite)
     _say_contents(console, "saved", description)
     console.line(f"load it with: invoke build --load {shlex.quote(exact)}")
 

@@ -204,12 +204,13 @@ def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str
 
 
 def _component(to: Translation, part: Part, component: str) -> None:
-    # kubedrill mounts no folders into these pods, so flags with files in them would keep the component from starting.
+    # kubedrill mounts no directories into these pods, so flags with files in them would keep the component from
+    # starting.
     mounted = [volume.text("mountPath") for volume in part.parts("extraVolumes")]
     if mounted:
         to.leave_out((*part.path, "extraVolumes"), "kubedrill has no such setting")
     for flag, value in part.flags("extraArgs").items():
-        if any(folder and PurePosixPath(str(value)).is_relative_to(folder) for folder in mounted):
+        if any(directory and PurePosixPath(str(value)).is_relative_to(directory) for directory in mounted):
             to.leave_out(
                 (*part.path, "extraArgs", flag), "its file is in an extraVolume, which kubedrill does not mount"
             )

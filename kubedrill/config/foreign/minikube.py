@@ -63,7 +63,7 @@ def translate(to: Translation) -> None:
         for role in ("control-plane", "worker"):
             to.size(role, key.lower(), written, (key,))
     if "ContainerVolumeMounts" in top.left:
-        top.take("MountString")  # the same folder
+        top.take("MountString")  # the same directory
     for part, version, gates in (
         (config, "KubernetesVersion", "FeatureGates"),
         (top, "kubernetes-version", "feature-gates"),

@@ -145,7 +145,7 @@ class Translation:
         self._origins[(*path, len(place[path[-1]]) - 1)] = origin
 
     def mount(self, node: str, host: str, target: str, origin: Keys, *, read_only: bool) -> None:
-        """Mount a folder of this computer into a node. A relative path begins at the current folder."""
+        """Mount a directory of this host into a node. A relative path begins at the current directory."""
         mount = {"hostPath": str(Path(host).absolute()) if host else "", "nodePath": target, "readOnly": read_only}
         self.add(("nodes", node, "mounts"), mount, origin)
 
@@ -207,7 +207,7 @@ class Translation:
         self._differences.setdefault(what, self._at(origin, what))
 
     def published(self, address: str, origin: Keys) -> None:
-        """Report that other computers do not reach a port, unless the file has it on this computer alone, too.
+        """Report that other hosts do not reach a port, unless the file has it on this host alone, too.
 
         Args:
             address: the address in the file; '' if it has none. The other tools then take all addresses.

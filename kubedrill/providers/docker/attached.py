@@ -27,18 +27,18 @@ from kubedrill.system.wait import until
 
 _PIECE = 1 << 16
 _TIMEOUT = 60.0
-# Seconds between the end of a command's output and its exit status in the engine.
+# Seconds between the end of a command's output and its exit status in Docker.
 _STATUS = 10
 # Seconds that a command has to end after SIGTERM, or after the terminal was closed.
 _PATIENCE = 10.0
-# The engine has no call that sends a signal to a command. This variable marks the processes of one command.
+# Docker has no call that sends a signal to a command. This variable marks the processes of one command.
 _MARK = "KUBEDRILL_COMMAND"
 _SIGNAL = """
 grep --files-with-matches --null-data --no-messages --line-regexp "$1" /proc/[0-9]*/environ |
     cut --delimiter=/ --fields=3 | xargs --no-run-if-empty kill -s "$2"
 """
 _SIZED = 'stty rows "$1" cols "$2" 2>/dev/null; shift 2; exec "$@"'
-# The engine takes a sequence of keys for the wish to detach: Ctrl-P Ctrl-Q, unless it is told another. It holds the
+# Docker takes a sequence of keys for the wish to detach: Ctrl-P Ctrl-Q, unless it is told another. It holds the
 # first key back until the next one. Hardly anybody types this one.
 _DETACH = ",".join(["ctrl-@"] * 8)
 
@@ -52,7 +52,7 @@ class Relay:
 
     Args:
         sinks: file descriptors for the command's STDOUT and STDERR; None for what nobody wants.
-        framed: whether the output comes in the engine's frames. On a terminal it does not, and all is STDOUT.
+        framed: whether the output comes in Docker's frames. On a terminal it does not, and all is STDOUT.
     """
 
     def __init__(
@@ -136,7 +136,7 @@ def run(engine: Path, container: str, argv: Sequence[str], environment: Mapping[
     Signals to this process reach the command. If nobody reads the output any more, the command is hung up.
 
     Raises:
-        KubedrillError: the engine refuses, or the output cannot be written.
+        KubedrillError: Docker refuses, or the output cannot be written.
     """
     mark = f"{_MARK}={secrets.token_hex(8)}"
     settings = {"Env": [*(f"{key}={value}" for key, value in environment.items()), mark]}
@@ -175,11 +175,11 @@ def run(engine: Path, container: str, argv: Sequence[str], environment: Mapping[
     return _status(engine, made) if ended else 128 + signal.SIGTERM
 
 
-def _made(engine: Path, container: str, settings: Mapping[str, Any]) -> str:
-    """Prepare a command, and return the engine's name for it."""
+def _made(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
+    """Prepare a command, and return Docker's name for it."""
     asked = {"AttachStdout": True, "AttachStderr": True, **settings}
     try:
-        status, answer = docker_socket.call(engine, "POST", f"/containers/{container}/exec", asked)
+        status, answer = docker_socket.call(docker, "POST", f"/containers/{container}/exec", asked)
     except OSError as error:
         raise EngineUnavailable(
             "Docker does not respond", evidence=[connection_errors.plain(error)], todo=engine_check.remedies()
@@ -189,10 +189,10 @@ def _made(engine: Path, container: str, settings: Mapping[str, Any]) -> str:
     return str(answer["Id"])
 
 
-def _status(engine: Path, made: str) -> int:
+def _status(docker: Path, made: str) -> int:
     try:
         _, ended = until(
-            lambda: docker_socket.call(engine, "GET", f"/exec/{made}/json"),
+            lambda: docker_socket.call(docker, "GET", f"/exec/{made}/json"),
             lambda seen: (not seen[1].get("Running"), "it is running"),
             within=_STATUS,
             every=0.05,

@@ -1,4 +1,4 @@
-"""Read the settings of the engine's bridge networks. Pure functions."""
+"""Read the settings of Docker's bridge networks. Pure functions."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from typing import Any
 
 MTU = "com.docker.network.driver.mtu"
 _DEFAULT = "com.docker.network.bridge.default_bridge"
-# The engine's own default, and the largest packet of an Ethernet.
+# Docker's own default, and the largest packet of an Ethernet.
 _USUAL = 1500
 
 
 def gateways(bridges: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the addresses that the engine's machine has in its bridge networks."""
+    """Return the addresses that Docker's machine has in its bridge networks."""
     pools = [pool for bridge in bridges for pool in bridge.get("IPAM", {}).get("Config") or []]
     pools = [pool for pool in pools if ":" not in pool.get("Subnet", ":")]
-    # Older engines do not name the gateway of their default bridge. It is the first address.
+    # Older Docker daemons do not name the gateway of their default bridge. It is the first address.
     return [pool.get("Gateway") or str(IPv4Network(pool["Subnet"])[1]) for pool in pools]
 
 
@@ -31,7 +31,7 @@ def free_range(subnet: str) -> str:
 def options(bridges: Sequence[Mapping[str, Any]], mtu: int) -> dict[str, str]:
     """Return the options of a new network. Its packets must not be larger than those that leave this machine.
 
-    The engine applies the `mtu` of its daemon.json to its default bridge alone.
+    Docker applies the `mtu` of its daemon.json to its default bridge alone.
 
     Args:
         mtu: the largest packet that leaves this machine, in bytes; 0 if it is unknown.

@@ -39,15 +39,15 @@ du --summarize --block-size=1M /to | cut -f 1
 
 
 class DockerCheckpoints:
-    """Checkpoints of all clusters of an engine."""
+    """Checkpoints of all clusters of a Docker daemon."""
 
     def __init__(self, engine: Engine, missing: frozenset[str]) -> None:
-        self._engine = engine
+        self._docker = engine
         self._missing = missing
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
         """Save the disks of a stopped cluster."""
-        nodes = docker_labels.nodes(self._engine, cluster)
+        nodes = docker_labels.nodes(self._docker, cluster)
         if not nodes:
             raise NotFound(f"the cluster {cluster} has no nodes", todo=["see: invoke status"])
         if self._index(cluster, checkpoint) is not None:
@@ -55,7 +55,7 @@ class DockerCheckpoints:
                 f"{cluster} already has a checkpoint '{checkpoint}'; nothing was changed",
                 todo=["choose another name", f"or remove it: invoke checkpoint --remove {checkpoint} --name {cluster}"],
             )
-        made = {name: self._engine.inspect_container(name) for name in sorted(nodes)}
+        made = {name: self._docker.inspect_container(name) for name in sorted(nodes)}
         moving = [name for name, found in made.items() if found["State"]["Running"] or found["State"]["Paused"]]
         if moving:
             raise KubedrillError(
@@ -67,14 +67,14 @@ class DockerCheckpoints:
         labels = {CLUSTER: cluster, CHECKPOINT: checkpoint}
         try:
             for name in made:
-                self._engine.create_volume(_copy(cluster, checkpoint, name), labels)
+                self._docker.create_volume(_copy(cluster, checkpoint, name), labels)
             with ThreadPoolExecutor(max_workers=8) as pool:
                 copying = pool.submit(
                     self.copy, cluster, _image_of(made), {disk(name): _copy(cluster, checkpoint, name) for name in made}
                 )
-                _each(pool, made, lambda name: self._engine.commit(name, _image(cluster, checkpoint, name), labels))
+                _each(pool, made, lambda name: self._docker.commit(name, _image(cluster, checkpoint, name), labels))
                 size = copying.result()
-            there = docker_labels.read(self._engine, cluster)
+            there = docker_labels.read(self._docker, cluster)
             saved = Checkpoint(checkpoint, time.time(), tuple(made), size, there)
             content = {
                 "taken": saved.taken,
@@ -82,7 +82,7 @@ class DockerCheckpoints:
                 "metadata": dict(there.metadata) if there else {},
                 "nodes": {name: _recipe(found) for name, found in made.items()},
             }
-            self._engine.create_volume(
+            self._docker.create_volume(
                 _copy(cluster, checkpoint, ""), {**labels, INDEX: json.dumps(content, separators=(",", ":"))}
             )
         except BaseException:
@@ -106,27 +106,27 @@ class DockerCheckpoints:
         self._require_complete(cluster, checkpoint, recipes)
         self._need_volumes(cluster, checkpoint, recipes)
         mounted = {name: mounts.of_container(recipe["host"]) for name, recipe in recipes.items()}
-        mounts.require_usable(self._engine, mounted, "nothing was restored")
+        mounts.require_usable(self._docker, mounted, "nothing was restored")
         self._require_unused_disks(cluster)
-        found = docker_labels.read(self._engine, cluster)
-        docker_labels.change(self._engine, cluster, {**(found.metadata if found else {}), RESTORING: checkpoint})
+        found = docker_labels.read(self._docker, cluster)
+        docker_labels.change(self._docker, cluster, {**(found.metadata if found else {}), RESTORING: checkpoint})
         with ThreadPoolExecutor(max_workers=8) as pool:
-            _each(pool, docker_labels.nodes(self._engine, cluster), self._engine.remove_container)
+            _each(pool, docker_labels.nodes(self._docker, cluster), self._docker.remove_container)
             # The disks of missing nodes are removed too. Otherwise a new node of the same name would find the old data
             # later.
-            _each(pool, docker_labels.disks(self._engine, cluster), self._engine.remove_volume)
+            _each(pool, docker_labels.disks(self._docker, cluster), self._docker.remove_volume)
             for name in recipes:
-                self._engine.create_volume(disk(name), {CLUSTER: cluster})
+                self._docker.create_volume(disk(name), {CLUSTER: cluster})
             image = _image(cluster, checkpoint, next(iter(recipes)))
             self.copy(cluster, image, {_copy(cluster, checkpoint, name): disk(name) for name in recipes})
             _each(pool, recipes, lambda name: self._make(cluster, checkpoint, name, recipes[name]))
-        docker_labels.change(self._engine, cluster, index["metadata"])  # the old metadata, without RESTORING
+        docker_labels.change(self._docker, cluster, index["metadata"])  # the old metadata, without RESTORING
         self._sweep(cluster)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
         """Return the checkpoints of a cluster, oldest first."""
         found = []
-        for volume in self._engine.volumes(f"{CLUSTER}={cluster}"):
+        for volume in self._docker.volumes(f"{CLUSTER}={cluster}"):
             labels = volume["Labels"] or {}
             if INDEX in labels:
                 index = json.loads(labels[INDEX])
@@ -140,48 +140,48 @@ class DockerCheckpoints:
         Raises:
             KubedrillError: an interrupted restore needs the checkpoint, which then has the only copy of the cluster.
         """
-        found = docker_labels.read(self._engine, cluster)
+        found = docker_labels.read(self._docker, cluster)
         if found and found.metadata.get(RESTORING) == checkpoint:
             require_no_unfinished_restore(cluster, checkpoint)
         self.drop_helpers(cluster)
         # The index is removed first, so that what an interrupted removal leaves is not a checkpoint.
         index = _copy(cluster, checkpoint, "")
-        volumes = self._engine.volumes(f"{CHECKPOINT}={checkpoint}")
+        volumes = self._docker.volumes(f"{CHECKPOINT}={checkpoint}")
         names = [volume["Name"] for volume in volumes if (volume["Labels"] or {}).get(CLUSTER) == cluster]
         for name in sorted(names, key=lambda name: name != index):
-            self._engine.remove_volume(name)
+            self._docker.remove_volume(name)
         self._sweep(cluster)
         return bool(names)
 
     def drop_helpers(self, cluster: str) -> None:
         """Remove the containers in which a killed run copied disks.
 
-        The engine does not remove a disk that such a container uses.
+        Docker does not remove a disk that such a container uses.
         """
-        for container in self._engine.containers(f"{HELPS}={cluster}"):
-            self._engine.remove_container(container["Id"])
+        for container in self._docker.containers(f"{HELPS}={cluster}"):
+            self._docker.remove_container(container["Id"])
 
     def _sweep(self, cluster: str) -> None:
         """Remove images that belong to no checkpoint any more, except the images of existing nodes.
 
-        The engine would remove the image of an existing node too, and could then not save that node in a checkpoint.
+        Docker would remove the image of an existing node too, and could then not save that node in a checkpoint.
         """
         label = f"{CLUSTER}={cluster}"
-        used = {found["ImageID"] for found in self._engine.containers(label)}
+        used = {found["ImageID"] for found in self._docker.containers(label)}
         whole = {checkpoint.name for checkpoint in self.saved(cluster)}
-        for image in images_of(self._engine, cluster):
+        for image in images_of(self._docker, cluster):
             named = any("<none>" not in tag for tag in image["RepoTags"] or [])
             if image["Id"] not in used and not (named and image["Labels"].get(CHECKPOINT) in whole):
-                # The engine refuses to remove an image while another image is based on it.
+                # Docker refuses to remove an image while another image is based on it.
                 with contextlib.suppress(KubedrillError):
-                    self._engine.remove_image(image["Id"])
+                    self._docker.remove_image(image["Id"])
 
     def _require_complete(self, cluster: str, checkpoint: str, nodes: Collection[str]) -> None:
         """Raise if a part of a checkpoint is missing. The restore would remove nodes that it cannot replace."""
-        volumes = {volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")}
+        volumes = {volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")}
         gone = [f"no volume {one}" for node in nodes if (one := _copy(cluster, checkpoint, node)) not in volumes]
         images = [_image(cluster, checkpoint, node) for node in nodes]
-        gone += [f"no image {image}" for image in images if not self._engine.has_image(image)]
+        gone += [f"no image {image}" for image in images if not self._docker.has_image(image)]
         if gone:
             raise KubedrillError(
                 f"parts of the checkpoint '{checkpoint}' were removed, perhaps by docker's prune; nothing was restored",
@@ -191,8 +191,8 @@ class DockerCheckpoints:
 
     def _require_unused_disks(self, cluster: str) -> None:
         """Raise if a container of the user has a node's disk. The restore would fail when the nodes are gone."""
-        disks = docker_labels.disks(self._engine, cluster)
-        users = {name: volume for volume in disks for name in guests.users_of(self._engine, cluster, volume)}
+        disks = docker_labels.disks(self._docker, cluster)
+        users = {name: volume for volume in disks for name in guests.users_of(self._docker, cluster, volume)}
         if users:
             raise KubedrillError(
                 f"disks of {cluster} are in use; nothing was restored",
@@ -201,7 +201,7 @@ class DockerCheckpoints:
             )
 
     def _index(self, cluster: str, checkpoint: str) -> Mapping[str, Any] | None:
-        for volume in self._engine.volumes(f"{CHECKPOINT}={checkpoint}"):
+        for volume in self._docker.volumes(f"{CHECKPOINT}={checkpoint}"):
             labels = volume["Labels"] or {}
             if labels.get(CLUSTER) == cluster and INDEX in labels:
                 found: Mapping[str, Any] = json.loads(labels[INDEX])
@@ -216,9 +216,9 @@ class DockerCheckpoints:
             for bind in (f"{source}:/from/{number}:ro", f"{target}:/to/{number}")
         ]
         # Copying the marks of overlayfs needs the right to create devices and to set trusted attributes.
-        host = {**engine_host.rights(self._engine, self._missing), "binds": binds}
+        host = {**engine_host.rights(self._docker, self._missing), "binds": binds}
         labels = {BUILDER: "checkpoint", HELPS: cluster}
-        result, _ = self._engine.run_once(image, ["sh", "-c", _COPY], host=host, labels=labels)
+        result, _ = self._docker.run_once(image, ["sh", "-c", _COPY], host=host, labels=labels)
         if result.status != 0:
             raise KubedrillError(
                 "copying disks failed",
@@ -229,7 +229,7 @@ class DockerCheckpoints:
 
     def _make(self, cluster: str, checkpoint: str, name: str, recipe: Mapping[str, Any]) -> None:
         ports = [(int(port), protocol) for port, _, protocol in (port.partition("/") for port in recipe["ports"])]
-        self._engine.create_container(
+        self._docker.create_container(
             name,
             _image(cluster, checkpoint, name),
             host=recipe["host"],
@@ -244,9 +244,9 @@ class DockerCheckpoints:
     def _need_volumes(self, cluster: str, checkpoint: str, recipes: Mapping[str, Any]) -> None:
         """Raise if a volume that the nodes mount is missing, such as an image store.
 
-        The engine would silently create an empty volume instead.
+        Docker would silently create an empty volume instead.
         """
-        there = {volume["Name"] for volume in self._engine.volumes()}
+        there = {volume["Name"] for volume in self._docker.volumes()}
         own = {disk(name) for name in recipes}
         sources = {bind.partition(":")[0] for recipe in recipes.values() for bind in recipe["host"]["Binds"]}
         gone = sorted(source for source in sources - own if not source.startswith("/") and source not in there)
@@ -258,14 +258,14 @@ class DockerCheckpoints:
             )
 
 
-def images_of(engine: Engine, cluster: str) -> list[Mapping[str, Any]]:
+def images_of(docker: Engine, cluster: str) -> list[Mapping[str, Any]]:
     """Return the images of a cluster's checkpoints.
 
     An image that the user has committed from a node has the cluster's label too, but a name of the user's.
     """
     return [
         image
-        for image in engine.images(f"{CLUSTER}={cluster}")
+        for image in docker.images(f"{CLUSTER}={cluster}")
         if CHECKPOINT in image["Labels"] and all(tag.startswith((_IMAGES, "<none>")) for tag in image["RepoTags"] or ())
     ]
 

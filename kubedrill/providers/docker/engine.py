@@ -1,4 +1,4 @@
-"""Call Docker's engine: networks, volumes and containers. Calls about images are in engine_images.py."""
+"""Call Docker daemon: networks, volumes and containers. Calls about images are in engine_images.py."""
 
 from __future__ import annotations
 
@@ -30,21 +30,21 @@ BUILDER = "kubedrill.builder"
 
 
 class Engine(ImageCalls):
-    """Connection to Docker's engine, which the first call opens."""
+    """Connection to Docker daemon, which the first call opens."""
 
     def __init__(self) -> None:
         super().__init__()
         self._overrides: Mapping[str, Any] | None = None
 
     def _host_config(self, host: Mapping[str, Any]) -> Any:
-        # The library has no arguments for some of the engine's own keys. These begin with a capital: MaskedPaths.
+        # The library has no arguments for some of Docker's own keys. These begin with a capital: MaskedPaths.
         known = {**self._instead(), **{key: value for key, value in host.items() if not key[0].isupper()}}
         config = self._api.create_host_config(**known)
         config.update({key: value for key, value in host.items() if key[0].isupper()})
         return config
 
     def _instead(self) -> Mapping[str, Any]:
-        """Return arguments of Docker's HostConfig that replace unsuitable defaults of the engine's daemon.json."""
+        """Return arguments of Docker's HostConfig that replace unsuitable defaults of Docker's daemon.json."""
         if self._overrides is None:
             self._overrides = isolation.overrides(self.info())
         return self._overrides
@@ -55,19 +55,19 @@ class Engine(ImageCalls):
             return list(self._api.networks(filters={"label": label}))
 
     def has_network(self, name: str) -> bool:
-        """Return whether the engine has a network with this name."""
+        """Return whether Docker has a network with this name."""
         with translated():
             return any(network["Name"] == name for network in self._api.networks())
 
     def all_subnets(self) -> Sequence[str]:
-        """Return the IPv4 subnets of all the engine's networks."""
+        """Return the IPv4 subnets of all Docker's networks."""
         with translated():
             networks = self._api.networks()
         pools = [pool for network in networks for pool in network.get("IPAM", {}).get("Config") or []]
         return [pool["Subnet"] for pool in pools if ":" not in pool.get("Subnet", ":")]
 
     def bridges(self) -> Sequence[Mapping[str, Any]]:
-        """Return the engine's bridge networks. Each is an interface of the engine's machine."""
+        """Return Docker's bridge networks. Each is an interface of Docker's machine."""
         with translated():
             return list(self._api.networks(filters={"driver": "bridge"}))
 
@@ -119,12 +119,12 @@ class Engine(ImageCalls):
             self._api.remove_volume(name, force=True)
 
     def volume_folder(self, name: str) -> Path:
-        """Return the folder of a volume, on the machine of the engine."""
+        """Return the directory of a volume, on the machine of Docker."""
         with translated():
             return Path(self._api.inspect_volume(name)["Mountpoint"])
 
     def volume_sizes(self) -> Mapping[str, int]:
-        """Return the size of each volume in MiB. The engine reads all volumes for it."""
+        """Return the size of each volume in MiB. Docker reads all volumes for it."""
         with translated():
             volumes = self._api.df()["Volumes"] or []
         return {str(volume["Name"]): int(volume["UsageData"]["Size"]) // 2**20 for volume in volumes}
@@ -181,8 +181,8 @@ class Engine(ImageCalls):
         Args:
             argv: replaces the entrypoint of the image.
             host: arguments of Docker's HostConfig. Without a network_mode, the container has no network.
-            archives: tars to unpack in the container before it starts: (folder, tar or open file).
-            into: a file of this computer that receives the file at `fetch`, which may be large.
+            archives: tars to unpack in the container before it starts: (directory, tar or open file).
+            into: a file of this host that receives the file at `fetch`, which may be large.
 
         Returns:
             The exit status and output, and a tar of the path in `fetch`, unless there is an `into`.
@@ -201,8 +201,8 @@ class Engine(ImageCalls):
                 use_config_proxy=host["network_mode"] != "none",
             )["Id"]
             try:
-                for folder, data in archives:
-                    self._api.put_archive(made, folder, data)
+                for directory, data in archives:
+                    self._api.put_archive(made, directory, data)
                 self._api.start(made)
                 # No limit: a download may take an hour on a slow line. The programs notice stalled downloads.
                 with background.stoppable(lambda: self._kill_if_running(made)):
@@ -230,7 +230,7 @@ class Engine(ImageCalls):
                 self.remove_container(container["Id"])
 
     def inspect_container(self, name: str) -> Mapping[str, Any]:
-        """Return everything that the engine knows of a container."""
+        """Return everything that Docker knows of a container."""
         with translated():
             return dict(self._api.inspect_container(name))
 
@@ -239,7 +239,7 @@ class Engine(ImageCalls):
 
         Raises:
             NotFound: the container is missing.
-            KubedrillError: the engine refuses.
+            KubedrillError: Docker refuses.
         """
         with translated():
             getattr(self._api, action)(name, **arguments)
@@ -273,7 +273,7 @@ class Engine(ImageCalls):
         Data that is sent goes to the command's standard input. The command's output comes in frames (stream.py).
 
         Returns:
-            The connection. None if the engine refuses.
+            The connection. None if Docker refuses.
         """
         try:
             with translated():

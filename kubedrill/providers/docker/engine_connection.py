@@ -1,4 +1,4 @@
-"""Open the connection to Docker's engine."""
+"""Open the connection to Docker daemon."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kubedrill.host import docker_socket
 from kubedrill.providers.docker import engine_logins
 from kubedrill.providers.docker.engine_errors import translated, unavailable
 
-# Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead engine.
+# Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead Docker daemon.
 CALL_TIMEOUT = 300
 
 
@@ -46,7 +46,7 @@ class Connection:
         return self._client.api
 
     def ping(self) -> None:
-        """Raise if the engine does not answer. Costs less than `info`."""
+        """Raise if Docker does not answer. Costs less than `info`."""
         with translated():
             self._api.ping()
 

@@ -1,4 +1,4 @@
-"""Find out where Docker's engine runs, and look at that computer from a container if it is not this one."""
+"""Find out where Docker daemon runs, and look at that host from a container if it is not this one."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{computer.FREE}
 
 @functools.cache
 def place(engine: Engine) -> engine_check.Place:
-    """Return where the engine runs."""
+    """Return where Docker runs."""
     return engine_check.place(engine.info(), bridges.gateways(engine.bridges()))
 
 
@@ -55,16 +55,16 @@ def is_away(engine: Engine) -> bool:
 
 
 def has_image(engine: Engine) -> bool:
-    """Return whether the engine has an image from which `of` can look at its computer."""
+    """Return whether Docker has an image from which `of` can look at its host."""
     return _image(engine) is not None
 
 
 @functools.cache
 def of(engine: Engine) -> Computer:
-    """Return the computer on which the engine runs. If it is not this one, a container copies its files, in a second.
+    """Return the host on which Docker runs. If it is not this one, a container copies its files, in a second.
 
     Raises:
-        KubedrillError: the engine has none of kubedrill's images yet, or refuses the container.
+        KubedrillError: Docker has none of kubedrill's images yet, or refuses the container.
     """
     if not is_away(engine):
         return Computer()
@@ -83,23 +83,23 @@ def of(engine: Engine) -> Computer:
         result, copies = look(host=host)
     if result.status != 0:
         raise KubedrillError("Docker's host could not be looked at", evidence=result.output.splitlines()[-5:])
-    folder = Path(tempfile.mkdtemp(prefix="kubedrill-"))
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    files.unpack(copies, folder)
-    return Computer(folder, f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip())
+    directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    files.unpack(copies, directory)
+    return Computer(directory, f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip())
 
 
 def rights(engine: Engine, missing: frozenset[str]) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
     Args:
-        missing: capabilities that the engine lacks, as far as this computer sees them.
+        missing: capabilities that Docker lacks, as far as this host sees them.
     """
     if missing or not is_away(engine) or not has_image(engine):
         return isolation.isolation(missing)
     return isolation.isolation(of(engine).lacking(), of(engine).proc)
 
 
-def _image(engine: Engine) -> str | None:
-    tags = [tag for image in engine.images() for tag in image.get("RepoTags") or ()]
+def _image(docker: Engine) -> str | None:
+    tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
     return next((tag for begin in _IMAGES for tag in tags if tag.startswith(begin)), None)

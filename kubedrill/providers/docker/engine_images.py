@@ -1,4 +1,4 @@
-"""Call Docker's engine about images."""
+"""Call Docker daemon about images."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class ImageCalls(Connection):
     """The part of `Engine` that is about images."""
 
     def has_image(self, tag: str) -> bool:
-        """Return whether the engine has an image with this name."""
+        """Return whether Docker has an image with this name."""
         with contextlib.suppress(NotFound), translated():
             self._api.inspect_image(tag)
             return True

@@ -1,4 +1,4 @@
-"""Open a cluster's network to a computer that does not reach it: a container with an HTTP proxy.
+"""Open a cluster's network to a host that does not reach it: a container with an HTTP proxy.
 
 Labs in pods have the same program, images/components/entrance.
 """
@@ -31,14 +31,14 @@ def url(place: Place) -> str:
 
 
 def ensure(engine: Engine, cluster: str, subnet: str, proxy: str, image: str, place: Place) -> None:
-    """Start the entrance of a cluster unless there is one, and wait until this computer reaches it.
+    """Start the entrance of a cluster unless there is one, and wait until this host reaches it.
 
     Args:
         proxy: the result of `url`.
         image: the node image, which has the program.
 
     Raises:
-        KubedrillError: this computer does not reach the port.
+        KubedrillError: this host does not reach the port.
     """
     if reopen(engine, cluster):
         return

@@ -10,31 +10,31 @@ from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPS
 
 
-def holder(engine: Engine, cluster: str, address: str) -> str:
+def holder(docker: Engine, cluster: str, address: str) -> str:
     """Return the name of the user's container that has an address in a cluster's network; '' if none has."""
     network = docker_labels.network(cluster)
-    found = _of(engine, cluster).items()
+    found = _of(docker, cluster).items()
     return next((name for name, guest in found if _networks(guest).get(network, {}).get("IPAddress") == address), "")
 
 
-def users_of(engine: Engine, cluster: str, volume: str) -> list[str]:
+def users_of(docker: Engine, cluster: str, volume: str) -> list[str]:
     """Return the names of the user's containers that mount a volume, running or not."""
-    found = _of(engine, cluster).items()
+    found = _of(docker, cluster).items()
     return [name for name, guest in found if volume in [mount.get("Name") for mount in guest.get("Mounts") or ()]]
 
 
-def disconnect(engine: Engine, cluster: str) -> list[str]:
+def disconnect(docker: Engine, cluster: str) -> list[str]:
     """Take the user's containers out of a cluster's network, so that it can be removed. Return what was removed."""
     network, removed = docker_labels.network(cluster), []
-    for name, container in _of(engine, cluster).items():
+    for name, container in _of(docker, cluster).items():
         if network in (networks := _networks(container)):
-            engine.act("disconnect_container_from_network", name, net_id=network, force=True)
+            docker.act("disconnect_container_from_network", name, net_id=network, force=True)
             alone = f", without a network: docker network connect bridge {name}" if len(networks) == 1 else ""
             removed.append(f"the connection of your container {name} to {network}; the container stays{alone}")
     return removed
 
 
-def _of(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
+def _of(docker: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
     """Return all containers that are no part of a cluster, by name."""
 
     def is_own(container: Mapping[str, Any]) -> bool:
@@ -42,7 +42,7 @@ def _of(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
         is_node = labels.get(CLUSTER) == cluster and docker_labels.is_node(container)
         return is_node or BUILDER in labels or cluster in (labels.get(ENTRANCE), labels.get(HELPS))
 
-    found = [container for container in engine.containers() if container["Names"] and not is_own(container)]
+    found = [container for container in docker.containers() if container["Names"] and not is_own(container)]
     # A container that another one links to also has names such as /other/alias.
     return {min(guest["Names"], key=lambda name: name.count("/")).lstrip("/"): guest for guest in found}
 

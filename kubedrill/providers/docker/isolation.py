@@ -1,4 +1,4 @@
-"""Choose the flags that let a container act as a computer."""
+"""Choose the flags that let a container act as a host."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from kubedrill.host.capabilities import PROC, kernel_capabilities
 _IN_SYS_ADMIN = ("PERFMON", "BPF", "CHECKPOINT_RESTORE")
 # Additional argument for a build container that downloads something. Other build containers have no network.
 ONLINE: Mapping[str, Any] = {"network_mode": "bridge"}
-# The same in the network of the engine's machine.
+# The same in the network of Docker's machine.
 OF_HOST: Mapping[str, Any] = {"network_mode": "host", "userns_mode": "host"}
 
 
@@ -23,7 +23,7 @@ _RUNTIMES = ("runc", "crun", "io.containerd.runc.v2")
 
 
 def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return arguments of Docker's HostConfig that replace unsuitable defaults of the engine's daemon.json.
+    """Return arguments of Docker's HostConfig that replace unsuitable defaults of Docker's daemon.json.
 
     kubedrill reads the logs of containers, which the log drivers 'none', 'syslog' and others do not allow. Runtimes
     such as gVisor's cannot run systemd.
@@ -37,7 +37,7 @@ def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
 def network(
     host: Mapping[str, Any], engine_info: Callable[[], Mapping[str, Any]] = dict
 ) -> tuple[Mapping[str, Any], Mapping[str, str]]:
-    """Choose the network of a build container, and its environment: this computer's HTTP proxy.
+    """Choose the network of a build container, and its environment: this host's HTTP proxy.
 
     Args:
         host: arguments of Docker's HostConfig. Without a network_mode, the container gets no network and no proxy.
@@ -64,16 +64,16 @@ def network(
 def isolation(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
-    If the engine lacks no capabilities, this is --privileged. Otherwise it is exactly what a node needs instead: every
+    If Docker lacks no capabilities, this is --privileged. Otherwise it is exactly what a node needs instead: every
     available capability, no system-call filter, unmasked /proc, all devices.
 
     Args:
-        missing: capabilities that the engine itself lacks, and so cannot give to a container. Names without CAP_, such
+        missing: capabilities that Docker itself lacks, and so cannot give to a container. Names without CAP_, such
             as 'SYS_RESOURCE'.
-        proc: /proc of the engine's computer.
+        proc: /proc of Docker's host.
     """
-    # An engine that maps its users to others (userns-remap) could otherwise give neither privileges nor devices of the
-    # host.
+    # A Docker daemon that maps its users to others (userns-remap) could otherwise give neither privileges nor devices
+    # of the host.
     common: dict[str, Any] = {"cgroupns": "private", "userns_mode": "host"}
     # daemon.json may forbid new privileges, which pods with setuid programs or file capabilities need.
     allowed = "no-new-privileges=false"

@@ -63,8 +63,8 @@ def change(engine: Engine, cluster: str, metadata: Mapping[str, str]) -> None:
         engine.remove_volume(_name(cluster, older))
 
 
-def _changes(engine: Engine, cluster: str) -> dict[int, Mapping[str, str]]:
-    volumes = engine.volumes(f"{CLUSTER}={cluster}")
+def _changes(docker: Engine, cluster: str) -> dict[int, Mapping[str, str]]:
+    volumes = docker.volumes(f"{CLUSTER}={cluster}")
     return {int(volume["Labels"][CHANGE]): volume["Labels"] for volume in volumes if CHANGE in (volume["Labels"] or {})}
 
 
@@ -108,8 +108,8 @@ def loaded_images(cluster: str) -> str:
     return f"kubedrill-{cluster}.images"
 
 
-def disks(engine: Engine, cluster: str) -> list[str]:
+def disks(docker: Engine, cluster: str) -> list[str]:
     """Return the volumes that are disks of a cluster's nodes, including missing nodes."""
     others = {CHECKPOINT, CHANGE, LOST, IMAGES}
-    volumes = engine.volumes(f"{CLUSTER}={cluster}")
+    volumes = docker.volumes(f"{CLUSTER}={cluster}")
     return [volume["Name"] for volume in volumes if others.isdisjoint(volume["Labels"] or {})]

@@ -85,28 +85,28 @@ def nearest(path: Path) -> Path | None:
     return None
 
 
-def _missing(engine: Engine, host: str) -> str:
+def _missing(docker: Engine, host: str) -> str:
     """Return a sentence if Docker's host lacks a path."""
     is_here = _kind(host) != "missing"
-    away = engine_host.is_away(engine)
+    away = engine_host.is_away(docker)
     meant = None if is_here else nearest(Path(host))
     hint = f"; did you mean {meant}?" if meant else ""
     if not away:
         return "" if is_here else f"{host} does not exist{hint}"
-    if not (said := trial.mount_refusal(engine, for_docker([(host, "/mount", True)]))):
+    if not (said := trial.mount_refusal(docker, for_docker([(host, "/mount", True)]))):
         return ""
     but = ", only on this machine" if is_here else ""
-    return f"{host} is not available on Docker's host{but} ({engine_host.place(engine).why}): {said}{hint}"
+    return f"{host} is not available on Docker's host{but} ({engine_host.place(docker).why}): {said}{hint}"
 
 
-def _wrong_kind(engine: Engine, mount: Mount) -> str:
+def _wrong_kind(docker: Engine, mount: Mount) -> str:
     host, node, _ = mount
-    kind = "unknown" if engine_host.is_away(engine) else _kind(host)
+    kind = "unknown" if engine_host.is_away(docker) else _kind(host)
     other = node_paths.mismatch(node, directory=kind == "directory") if kind in ("file", "directory") else ""
     return f"{host} is a {kind}, but {node} is a {other} in the node" if other else ""
 
 
-def _without_mount_point(engine: Engine, mount: Mount, mounts: Sequence[Mount]) -> str:
+def _without_mount_point(docker: Engine, mount: Mount, mounts: Sequence[Mount]) -> str:
     """Return a sentence if a mount lies in another one that lacks the path. Docker would create it on the host."""
     inner = node_paths.normal(mount[1])
     outer = {node_paths.normal(node): host for host, node, _ in mounts if node_paths.is_within(inner, node)}
@@ -115,7 +115,7 @@ def _without_mount_point(engine: Engine, mount: Mount, mounts: Sequence[Mount]) 
         return ""
     closest = max(outer, key=len)
     point = str(outer[closest] / PurePosixPath(inner).relative_to(closest))
-    return f"{inner} is inside the mount at {closest}, so {point} must exist" if _missing(engine, point) else ""
+    return f"{inner} is inside the mount at {closest}, so {point} must exist" if _missing(docker, point) else ""
 
 
 def _kind(path: str) -> str:

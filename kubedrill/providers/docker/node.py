@@ -21,7 +21,7 @@ from kubedrill.providers.files import tar_of, tar_stream
 from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.system.shell import Result, pasteable
 
-# Seconds. A busy node needs a while to shut down in order. After this time the engine kills it.
+# Seconds. A busy node needs a while to shut down in order. After this time Docker kills it.
 _STOP_SECONDS = 40
 # The kernel closes the sockets of killed processes, and would tell their peers. If kubedrill itself is killed before
 # the node is, the node must not stay without a network: signal 39 (SIGRTMIN+5) makes systemd reboot it.
@@ -35,12 +35,12 @@ class DockerNode(NamedNode):
     """Node that is a container."""
 
     def __init__(self, engine: Engine, shells: Shells, name: str, role: Role, address: str, observer: Observer) -> None:
-        self._engine, self._shells = engine, shells
+        self._docker, self._shells = engine, shells
         super().__init__(name, role, address, observer)
 
     def state(self) -> State:
         """Return whether the node is running, paused or stopped."""
-        found = self._engine.inspect_container(self._name)["State"]
+        found = self._docker.inspect_container(self._name)["State"]
         if found["Paused"]:
             return "paused"
         return "running" if found["Running"] else "stopped"
@@ -71,7 +71,7 @@ class DockerNode(NamedNode):
     def _through_shell(self, command: Sequence[str], stdin: bytes | None) -> Result | None:
         result = self._shells.run(self._name, command, self._environment(), stdin, self._need_running)
         if result is not None and result.status == KILLED:
-            self.state()  # raises an error of its own if the engine has ended
+            self.state()  # raises an error of its own if Docker has ended
         return result
 
     def _need_running(self) -> None:
@@ -96,7 +96,7 @@ class DockerNode(NamedNode):
             self.write([File(path, stdin, 0o600)])
             command = ["sh", "-c", f'exec <{path}; rm {path}; exec "$@"', "sh", *command]
         try:
-            result = self._engine.execute(self._name, command, self._environment())
+            result = self._docker.execute(self._name, command, self._environment())
         except NotFound as error:
             raise self._not_running(error) from error
         except KubedrillError as error:
@@ -108,19 +108,19 @@ class DockerNode(NamedNode):
         return result
 
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing folders."""
+        """Write files that root owns, and create missing directories."""
         archive = tar_of({file.path: (file.content.encode(), file.mode) for file in files})
         unpack = ["tar", "--extract", "--file", "-", "--directory", "/"]
         result = self._through_shell(unpack, archive)
         if result is None:
             # Files in /run cannot be written this way: Docker unpacks under the tmpfs that covers it.
-            self._engine.put_archive(self._name, "/", archive)
+            self._docker.put_archive(self._name, "/", archive)
         elif result.status != 0:
             raise CommandFailed(self._pasteable(unpack), result.status, result.output, self._name)
 
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
-        self._engine.put_archive(self._name, "/", tar_stream(source, path))
+        self._docker.put_archive(self._name, "/", tar_stream(source, path))
 
     def journal(self) -> str:
         """Return the journal of the node's services as text. Works on a stopped node too."""
@@ -128,27 +128,27 @@ class DockerNode(NamedNode):
         if self.state() == "running":
             return self.run(command, show=False, check=False, timeout=120).stdout
         # A stopped node cannot read its own disk, so another container does.
-        found = self._engine.inspect_container(self._name)
+        found = self._docker.inspect_container(self._name)
         host = {"binds": [f"{docker_labels.disk(self._name)}:/var:ro"]}
         labels = {BUILDER: "journal", docker_labels.HELPS: found["Config"]["Labels"][CLUSTER]}
-        return self._engine.run_once(found["Image"], command, host=host, labels=labels)[0].stdout
+        return self._docker.run_once(found["Image"], command, host=host, labels=labels)[0].stdout
 
     def console(self) -> str:
         """Return what the node's first process printed."""
-        return self._engine.logs(self._name)
+        return self._docker.logs(self._name)
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or folder in the node. Works on a stopped node too."""
-        return self._engine.get_archive(self._name, path)
+        """Return a tar of a file or directory in the node. Works on a stopped node too."""
+        return self._docker.get_archive(self._name, path)
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
         """Yield the tar of `read_tree` in pieces."""
-        return self._engine.stream_archive(self._name, path)
+        return self._docker.stream_archive(self._name, path)
 
     def stop(self) -> None:
         """Shut the node down in order."""
         self._shells.forget(self._name)
-        self._engine.act("stop", self._name, timeout=_STOP_SECONDS)
+        self._docker.act("stop", self._name, timeout=_STOP_SECONDS)
 
     def start(self) -> None:
         """Start the node again after `stop` or `kill`.
@@ -158,16 +158,16 @@ class DockerNode(NamedNode):
             KubedrillError: Docker refuses.
         """
         self._shells.forget(self._name)
-        found = self._engine.inspect_container(self._name)
+        found = self._docker.inspect_container(self._name)
         mounted = {self._name: mounts.of_container(found["HostConfig"])}
-        mounts.require_usable(self._engine, mounted, "the node was not started")
+        mounts.require_usable(self._docker, mounted, "the node was not started")
         try:
-            self._engine.act("start", self._name)
+            self._docker.act("start", self._name)
         except (NotFound, EngineUnavailable):
             raise
         except KubedrillError as error:
             cluster, what = found["Config"]["Labels"][CLUSTER], f"the node {self._name} could not be started"
-            raise refusals.explained(self._engine, cluster, self._address, what, error) from error
+            raise refusals.explained(self._docker, cluster, self._address, what, error) from error
 
     def kill(self) -> None:
         """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
@@ -176,22 +176,22 @@ class DockerNode(NamedNode):
         with contextlib.suppress(NotFound):  # a node that is between two boots has no network
             self.run(["sh", "-c", _UNPLUG])
         self._shells.forget(self._name)
-        self._engine.act("kill", self._name)
+        self._docker.act("kill", self._name)
 
     def pause(self) -> None:
         """Freeze every process in the node."""
         self._shells.forget(self._name)
-        self._engine.act("pause", self._name)
+        self._docker.act("pause", self._name)
 
     def resume(self) -> None:
         """Let the processes of a paused node continue."""
-        self._engine.act("unpause", self._name)
+        self._docker.act("unpause", self._name)
 
     def remove(self) -> None:
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._shells.forget(self._name)
-        self._engine.remove_container(self._name)
-        self._engine.remove_volume(docker_labels.disk(self._name))
+        self._docker.remove_container(self._name)
+        self._docker.remove_volume(docker_labels.disk(self._name))
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
         """Return the command for this machine that opens a terminal in the node and runs `command` there."""

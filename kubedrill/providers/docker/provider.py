@@ -31,7 +31,7 @@ from kubedrill.providers.record import PROXY
 from kubedrill.system.wait import until
 
 STORES = "/opt/kubedrill/stores"
-# Metadata key of clusters that were created on a slow computer: how many times slower than real hardware it is.
+# Metadata key of clusters that were created on a slow host: how many times slower than real hardware it is.
 SLOWNESS = "slowness"
 # Metadata key of clusters whose network has IPv6, too.
 IPV6 = "ipv6"
@@ -48,7 +48,7 @@ class DockerProvider:
     """Provider of clusters of containers."""
 
     def __init__(self, engine: Engine, missing: frozenset[str], observer: Observer = lambda *_: None) -> None:
-        self._engine = engine
+        self._docker = engine
         self._missing = missing
         self._observer = observer
         self._checkpoints = DockerCheckpoints(engine, missing)
@@ -58,8 +58,8 @@ class DockerProvider:
         self._turn = threading.Lock()
 
     def check(self) -> None:
-        """Raise if the engine does not answer, or is rootless. A kubelet may not set the limits that it needs there."""
-        if any("rootless" in str(option) for option in self._engine.info().get("SecurityOptions") or ()):
+        """Raise if Docker does not answer, or is rootless. A kubelet may not set the limits that it needs there."""
+        if any("rootless" in str(option) for option in self._docker.info().get("SecurityOptions") or ()):
             raise EngineUnavailable(
                 "nodes need a Docker daemon that runs as root, and this one is rootless",
                 evidence=[f"DOCKER_HOST={os.environ.get('DOCKER_HOST') or 'not set'}"],
@@ -77,42 +77,42 @@ class DockerProvider:
         if any(wanted.values()):
             there = {node.name for node in self.nodes(spec.name)}
             new = {name: its for name, its in wanted.items() if name not in there}
-            mounts.require_usable(self._engine, new, "nothing was created")
+            mounts.require_usable(self._docker, new, "nothing was created")
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return whether the network has IPv6, and the URL of a proxy if this machine needs one to reach nodes."""
-        place, family = engine_host.place(self._engine), {} if spec.ip_family == "ipv4" else {IPV6: "yes"}
+        place, family = engine_host.place(self._docker), {} if spec.ip_family == "ipv4" else {IPV6: "yes"}
         return {PROXY: entrance.url(place), **ports.settings(spec, place), **family} if place.why else family
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the volumes with image stores that a cluster's nodes mount."""
-        names = docker_labels.nodes(self._engine, cluster)
-        return {version: volume for name in names for version, volume in stores_of(self._engine, name).items()}
+        names = docker_labels.nodes(self._docker, cluster)
+        return {version: volume for name in names for version, volume in stores_of(self._docker, name).items()}
 
     def clusters(self) -> Sequence[str]:
         """Return the names of all clusters of which any part exists."""
         labelled = [
-            *(network["Labels"] for network in self._engine.networks(CLUSTER)),
+            *(network["Labels"] for network in self._docker.networks(CLUSTER)),
             *(
                 container["Labels"]
-                for container in self._engine.containers(CLUSTER)
+                for container in self._docker.containers(CLUSTER)
                 if docker_labels.is_node(container)
             ),
-            *(volume["Labels"] for volume in self._engine.volumes(CLUSTER)),
+            *(volume["Labels"] for volume in self._docker.volumes(CLUSTER)),
         ]
         return sorted({labels[CLUSTER] for labels in labelled})
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
-        """Create the cluster's network. Its labels hold the cluster's metadata, and how slow this computer is."""
-        host = engine_host.of(self._engine)
+        """Create the cluster's network. Its labels hold the cluster's metadata, and how slow this host is."""
+        host = engine_host.of(self._docker)
         slow = self._slowness[cluster] = speed.of(host)
         metadata = {**network.metadata, **({SLOWNESS: str(slow)} if slow > 1 else {})}
         labels = {CLUSTER: cluster, **{META + key: value for key, value in metadata.items()}}
         gateway = network.subnet.rpartition(".")[0] + ".1"
-        options = bridges.options(self._engine.bridges(), host.mtu())
+        options = bridges.options(self._docker.bridges(), host.mtu())
         subnet6 = str(ipv6.subnet(network.subnet)) if IPV6 in metadata else ""
         try:
-            self._engine.create_network(
+            self._docker.create_network(
                 docker_labels.network(cluster), network.subnet, gateway, labels, options, subnet6
             )
         except KubedrillError as error:
@@ -129,27 +129,27 @@ class DockerProvider:
 
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the cluster's network, or None if it is missing. If there is an entrance, it is open."""
-        found = docker_labels.read(self._engine, cluster)
+        found = docker_labels.read(self._docker, cluster)
         if found and PROXY in found.metadata:
-            entrance.reopen(self._engine, cluster)
-            ports.forward(engine_host.place(self._engine), cluster, found.metadata)
+            entrance.reopen(self._docker, cluster)
+            ports.forward(engine_host.place(self._docker), cluster, found.metadata)
         if found:
             self._slowness[cluster] = float(found.metadata.get(SLOWNESS, 1))
         return found
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a cluster."""
-        docker_labels.change(self._engine, cluster, metadata)
+        docker_labels.change(self._docker, cluster, metadata)
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware this computer was when it created the cluster."""
+        """Return how many times slower than real hardware this host was when it created the cluster."""
         if cluster not in self._slowness:
             self.network(cluster)
         return self._slowness.get(cluster, 1.0)
 
     def used_subnets(self) -> Sequence[str]:
-        """Return the subnets of all the engine's networks."""
-        return self._engine.all_subnets()
+        """Return the subnets of all Docker's networks."""
+        return self._docker.all_subnets()
 
     def kept_open(self) -> contextlib.AbstractContextManager[None]:
         """Keep shells in nodes open during this context."""
@@ -159,22 +159,22 @@ class DockerProvider:
         """Create a container and start it."""
         labels = {CLUSTER: cluster, ROLE: spec.role, ADDRESS: spec.address}
         labels |= {ADDRESS6: ipv6.address(spec.address)} if spec.ipv6 else {}
-        limits = Limits(spec.memory, spec.cpus).on(self._engine.info()) if spec.memory or spec.cpus else Limits()
+        limits = Limits(spec.memory, spec.cpus).on(self._docker.info()) if spec.memory or spec.cpus else Limits()
         self._shells.forget(spec.name)  # shells of an earlier node with this name
-        mounts.require_usable(self._engine, {spec.name: spec.mounts}, "the node was not created")
+        mounts.require_usable(self._docker, {spec.name: spec.mounts}, "the node was not created")
         metadata = self._open(cluster, spec.image)
         disk = docker_labels.disk(spec.name)
         # An existing disk may hold data that somebody needs. If the node cannot be created, only a new disk is removed.
-        new = disk not in {volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")}
-        self._engine.create_volume(disk, {CLUSTER: cluster})
+        new = disk not in {volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")}
+        self._docker.create_volume(disk, {CLUSTER: cluster})
         host = self._host(spec, metadata) | limits.host()
         if spec.role in KUBERNETES and spec.stores:
             shared = docker_labels.loaded_images(cluster)
-            self._engine.create_volume(shared, {CLUSTER: cluster, docker_labels.IMAGES: "yes"})
+            self._docker.create_volume(shared, {CLUSTER: cluster, docker_labels.IMAGES: "yes"})
             host["binds"].append(f"{shared}:{node_paths.LOADED_IMAGES}")
         made = False
         try:
-            self._engine.create_container(
+            self._docker.create_container(
                 spec.name,
                 spec.image,
                 host=host,
@@ -191,34 +191,34 @@ class DockerProvider:
                 ports=[(port, protocol) for port, protocol in spec.publish],
             )
             made = True
-            self._engine.act("start", spec.name)
+            self._docker.act("start", spec.name)
         except KubedrillError as error:
             # A container that existed before belongs to somebody else, and so does its disk, which is then in use.
             if made:
-                self._engine.remove_container(spec.name)
+                self._docker.remove_container(spec.name)
             with contextlib.suppress(KubedrillError):
                 if new:
-                    self._engine.remove_volume(disk)
+                    self._docker.remove_volume(disk)
             what = f"the node {spec.name} could not be created"
-            raise refusals.explained(self._engine, cluster, spec.address, what, error) from error
-        return DockerNode(self._engine, self._shells, spec.name, spec.role, spec.address, self._observer)
+            raise refusals.explained(self._docker, cluster, spec.address, what, error) from error
+        return DockerNode(self._docker, self._shells, spec.name, spec.role, spec.address, self._observer)
 
     def _open(self, cluster: str, image: str) -> Mapping[str, str]:
         """Start the cluster's proxy if it needs one that is missing. Return the metadata of a cluster with a proxy."""
         with self._turn:  # nodes are created at the same time
-            network = self.network(cluster) if engine_host.is_away(self._engine) else None
+            network = self.network(cluster) if engine_host.is_away(self._docker) else None
             if network and PROXY in network.metadata:
-                place = ports.place_of(engine_host.place(self._engine), network.metadata)
-                entrance.ensure(self._engine, cluster, network.subnet, network.metadata[PROXY], image, place)
+                place = ports.place_of(engine_host.place(self._docker), network.metadata)
+                entrance.ensure(self._docker, cluster, network.subnet, network.metadata[PROXY], image, place)
             return network.metadata if network else {}
 
     def nodes(self, cluster: str) -> Sequence[Node]:
         """Return the cluster's nodes, running or not, in the order of their roles and numbers."""
         found = []
-        for name, container in docker_labels.nodes(self._engine, cluster).items():
+        for name, container in docker_labels.nodes(self._docker, cluster).items():
             labels = container["Labels"]
             role = cast(Role, labels[ROLE])
-            found.append(DockerNode(self._engine, self._shells, name, role, labels[ADDRESS], self._observer))
+            found.append(DockerNode(self._docker, self._shells, name, role, labels[ADDRESS], self._observer))
         return in_order(found)
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
@@ -231,7 +231,7 @@ class DockerProvider:
             TimedOut: something could not be removed. The evidence says what, and why.
         """
         removed: list[str] = []
-        # The engine may still be working on requests of a killed run. A container that it creates now keeps its volume
+        # Docker may still be working on requests of a killed run. A container that it creates now keeps its volume
         # and its network in use until the next round removes the container.
         until(
             lambda: self._remove_all(f"{CLUSTER}={cluster}", removed),
@@ -240,10 +240,10 @@ class DockerProvider:
             every=0.3,
             what=f"the removal of {cluster}",
         )
-        if ssh := engine_host.place(self._engine).ssh:
+        if ssh := engine_host.place(self._docker).ssh:
             ssh_ports.end(ssh, cluster)
-        volumes = [volume["Name"] for volume in self._engine.volumes(f"{CLUSTER}={cluster}")]
-        if used := {name: users for name in volumes if (users := guests.users_of(self._engine, cluster, name))}:
+        volumes = [volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")]
+        if used := {name: users for name in volumes if (users := guests.users_of(self._docker, cluster, name))}:
             raise DisksInUse(cluster, removed, used)
         return removed
 
@@ -273,10 +273,10 @@ class DockerProvider:
 
     def _remove_all(self, label: str, removed: list[str]) -> list[str]:
         """Try once to remove everything with a label, and return what could not be removed."""
-        engine, left = self._engine, list[str]()
+        docker, left = self._docker, list[str]()
         cluster = label.partition("=")[2]
         self._checkpoints.drop_helpers(cluster)
-        entrance.remove(engine, cluster)
+        entrance.remove(docker, cluster)
 
         def remove(kind: str, name: str, work: Callable[[], None]) -> None:
             try:
@@ -287,35 +287,35 @@ class DockerProvider:
                 removed.append(f"{kind} {name}")
 
         with ThreadPoolExecutor(max_workers=8) as pool:
-            names = docker_labels.nodes(engine, cluster)
-            list(pool.map(lambda name: remove("node", name, lambda: engine.remove_container(name)), names))
+            names = docker_labels.nodes(docker, cluster)
+            list(pool.map(lambda name: remove("node", name, lambda: docker.remove_container(name)), names))
             disks = [
                 volume["Name"]
-                for volume in engine.volumes(label)
-                if not guests.users_of(engine, cluster, volume["Name"])
+                for volume in docker.volumes(label)
+                if not guests.users_of(docker, cluster, volume["Name"])
             ]
-            list(pool.map(lambda name: remove("volume", name, lambda: engine.remove_volume(name)), disks))
-        for image in images_of(engine, cluster):  # after the nodes: a restored node uses such an image
+            list(pool.map(lambda name: remove("volume", name, lambda: docker.remove_volume(name)), disks))
+        for image in images_of(docker, cluster):  # after the nodes: a restored node uses such an image
             # By its name: Docker then keeps the layers if an image of the user is based on them.
             for name in [tag for tag in image["RepoTags"] or () if "<none>" not in tag] or [image["Id"]]:
-                remove("checkpoint", name, functools.partial(engine.remove_image, name))
-        for found in engine.networks(label):
+                remove("checkpoint", name, functools.partial(docker.remove_image, name))
+        for found in docker.networks(label):
             with contextlib.suppress(KubedrillError):  # the network's removal then says what is in the way
-                removed += guests.disconnect(engine, cluster)
+                removed += guests.disconnect(docker, cluster)
             identity = found["Id"]
-            remove("network", found["Name"], lambda identity=identity: engine.remove_network(identity))  # type: ignore[misc]
+            remove("network", found["Name"], lambda identity=identity: docker.remove_network(identity))  # type: ignore[misc]
         return left
 
     def _host(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
         binds = [f"{docker_labels.disk(spec.name)}:/var"]
         binds += [f"{volume}:{STORES}/{version}:ro" for version, volume in spec.stores.items()]
-        computer = engine_host.of(self._engine)
+        computer = engine_host.of(self._docker)
         taken = {node_paths.normal(node) for _, node, _ in spec.mounts}
         binds += [f"{path}:{path}:ro" for path in mounts.OF_EVERY_NODE if computer.has(path) and path not in taken]
-        place = engine_host.place(self._engine)
+        place = engine_host.place(self._docker)
         return {
-            **engine_host.rights(self._engine, self._missing),
-            # If the engine's settings ask for an init of its own, systemd would not be the first process.
+            **engine_host.rights(self._docker, self._missing),
+            # If Docker's settings ask for an init of its own, systemd would not be the first process.
             "init": False,
             **({"sysctls": _IPV6_SYSCTLS} if spec.ipv6 else {}),
             "binds": binds,
@@ -328,7 +328,7 @@ class DockerProvider:
                 f"{port}/{protocol}": (ports.address(place, metadata, host, protocol), host)
                 for (port, protocol), host in spec.publish.items()
             },
-            # The engine starts containers again after a restart of the engine or the host, but not after `stop` or
+            # Docker starts containers again after a restart of Docker or the host, but not after `stop` or
             # `kill`.
             "restart_policy": {"Name": "unless-stopped"},
         }

@@ -24,23 +24,23 @@ for path; do
 done"""
 
 
-def kept_disks(engine: Engine, cluster: str) -> dict[str, str]:
+def kept_disks(docker: Engine, cluster: str) -> dict[str, str]:
     """Return the Docker volume that was last set aside for each lost node of a cluster, by host name."""
-    kept = [volume for volume in engine.volumes(f"{CLUSTER}={cluster}") if LOST in (volume["Labels"] or {})]
+    kept = [volume for volume in docker.volumes(f"{CLUSTER}={cluster}") if LOST in (volume["Labels"] or {})]
     return {
         volume["Labels"][LOST]: volume["Name"]
         for volume in sorted(kept, key=lambda item: (len(item["Name"]), item["Name"]))
     }
 
 
-def copy_back(engine: Engine, cluster: str, node: str, kept: str, paths: Sequence[str]) -> list[str]:
+def copy_back(docker: Engine, cluster: str, node: str, kept: str, paths: Sequence[str]) -> list[str]:
     """Copy directories below /var from a kept disk to a node that lacks them, and return those that were copied.
 
     Raises:
         KubedrillError: the copy failed. The kept disk still has the data.
     """
-    result, _ = engine.run_once(
-        engine.inspect_container(node)["Image"],
+    result, _ = docker.run_once(
+        docker.inspect_container(node)["Image"],
         ["sh", "-c", _COPY, "sh", *paths],
         host={"binds": [f"{kept}:/old", f"{disk(node)}:/new"]},
         labels={BUILDER: "salvage", HELPS: cluster},

@@ -1,6 +1,6 @@
 """Run commands in shells that stay open in containers: cheaper than `docker exec`.
 
-For each `docker exec` the engine starts four processes, before and beside the command's own. `true` took 44 ms of a
+For each `docker exec` Docker starts four processes, before and beside the command's own. `true` took 44 ms of a
 core that way, and 2 to 3 ms through an open shell; a file of one letter took 60 and 8 ms (40 and 200 runs in an idle
 node, by /proc/stat). If all cores are busy, a command begins that much later.
 """

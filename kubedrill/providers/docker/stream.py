@@ -1,4 +1,4 @@
-"""Split the engine's stream into stdout and stderr. Pure functions."""
+"""Split Docker's stream into stdout and stderr. Pure functions."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import struct
 from kubedrill.errors import KubedrillError
 
 STDOUT, STDERR = 1, 2
-# Exit status of a command whose container ended meanwhile. The engine reports none.
+# Exit status of a command whose container ended meanwhile. Docker reports none.
 KILLED = 137
 _HEADER = struct.Struct(">BxxxL")
 

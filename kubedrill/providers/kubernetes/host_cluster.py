@@ -78,7 +78,7 @@ class HostCluster:
         return list(found["items"]) if found["kind"] == "List" else [found]
 
     def entrance(self) -> str:
-        """Choose where this computer will reach the entrance of a new lab.
+        """Choose where this host will reach the entrance of a new lab.
 
         Returns:
             The URL of a port that is probably free, at a node that answers if any does. It has a password, because
@@ -129,7 +129,7 @@ def reachable(addresses: Iterable[str]) -> list[str]:
 
 @dataclass(frozen=True)
 class Lab:
-    """Where a lab is. This computer keeps it in a file, to find the lab again.
+    """Where a lab is. This host keeps it in a file, to find the lab again.
 
     Args:
         slow: how many times slower than real hardware its nodes are; 0 if there were none yet.
@@ -182,7 +182,7 @@ def load(file: Path) -> Lab:
 
 
 def require_way(proxy: str) -> None:
-    """Raise if this computer does not reach the entrance of a lab."""
+    """Raise if this host does not reach the entrance of a lab."""
     way.require_open(
         proxy,
         KubedrillError(

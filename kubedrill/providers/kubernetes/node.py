@@ -18,10 +18,10 @@ from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.system import shell
 from kubedrill.system.shell import Result, pasteable
 
-# Exit status of computer.sh if the computer is in another state than the command needs.
+# Exit status of computer.sh if the host is in another state than the command needs.
 _WRONG_STATE = 213
-_COMPUTER = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
-# The computer's network namespace outlives it, and its kernel would close connections and refuse new ones. Each boot
+_MACHINE = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
+# The host's network namespace outlives it, and its kernel would close connections and refuse new ones. Each boot
 # makes a new card. This is not in computer.sh, since a cluster keeps the script with which it was created.
 _UNPLUG = "{ [ ! -e /sys/class/net/card ] || ip link set card down; }"
 # Seconds. A busy node needs a while to shut down in order; computer.sh then kills it.
@@ -43,7 +43,7 @@ class PodNode(NamedNode):
     def state(self) -> State:
         """Return whether the node is running, paused or stopped. A node whose pod does not run is stopped."""
         try:
-            return cast(State, self._exec([*_COMPUTER, "state"]).stdout.strip())
+            return cast(State, self._exec([*_MACHINE, "state"]).stdout.strip())
         except NoAnswer:
             return "stopped"
 
@@ -70,7 +70,7 @@ class PodNode(NamedNode):
         return result
 
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing folders."""
+        """Write files that root owns, and create missing directories."""
         archive = tar_of({file.path: (file.content.encode(), file.mode) for file in files})
         unpack = "base64 --decode | tar --extract --directory / --no-overwrite-dir"
         self.run(["sh", "-c", unpack], stdin=base64.b64encode(archive).decode(), show=False)
@@ -93,7 +93,7 @@ class PodNode(NamedNode):
         return result.stdout
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or folder in the node. Works on a stopped node too."""
+        """Return a tar of a file or directory in the node. Works on a stopped node too."""
         return b"".join(self.stream_tree(path))
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
@@ -153,12 +153,12 @@ class PodNode(NamedNode):
 
     def _inside(self, command: Sequence[str]) -> list[str]:
         kubeconfig = ["env", "KUBECONFIG=/etc/kubernetes/admin.conf"] if self._role == "control-plane" else []
-        return [*_COMPUTER, "run", *kubeconfig, *command]
+        return [*_MACHINE, "run", *kubeconfig, *command]
 
     def _act(self, action: str, script: str = "") -> None:
         """Run an action of computer.sh. A script gets that command as its arguments."""
         around = ["sh", "-c", script, "sh"] if script else []
-        result = self._exec([*around, *_COMPUTER, action], check=False, timeout=_ACTION)
+        result = self._exec([*around, *_MACHINE, action], check=False, timeout=_ACTION)
         if result.status == _WRONG_STATE:
             raise self._wrong_state(result.stderr.split()[-1])
         if result.status != 0:

@@ -23,7 +23,7 @@ CLUSTER, ROLE, ADDRESS = "kubedrill.cluster", "kubedrill.role", "kubedrill.addre
 ENTRANCE, PORT = "entrance", 3128
 # The entrance's number in the lab's subnet. The gateway is 1, the load balancer 2, and nodes begin at 11.
 _ENTRANCE_NUMBER = 3
-# ConfigMaps: the network with its metadata, and the script that makes computers of pods.
+# ConfigMaps: the network with its metadata, and the script that makes hosts of pods.
 NETWORK, SCRIPT = "network", "computer"
 # Cores and MiB that a node asks for, so that the scheduler spreads many of them: about what idle nodes use.
 _REQUESTS: Mapping[str, tuple[float, int]] = {
@@ -216,7 +216,7 @@ def _container(namespace: str, subnet: str, address: str, image: str, task: str)
 def _pod_spec(container: Object, volumes: list[Object]) -> Object:
     return {
         "enableServiceLinks": False,
-        # The image was built for this computer's processor.
+        # The image was built for this host's processor.
         "nodeSelector": {"kubernetes.io/os": "linux", "kubernetes.io/arch": facts.architecture()},
         # The resolvers of the host, not those of its cluster.
         "dnsPolicy": "Default",

@@ -78,7 +78,7 @@ class KubernetesProvider:
         """Do nothing: `create_network` asks the host cluster."""
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the host cluster, and the URL at which this computer will reach the lab."""
+        """Return the host cluster, and the URL at which this host will reach the lab."""
         host = HostCluster(spec.host_cluster.context, tuple(file.absolute() for file in self._files()), image)
         return {HOST: host.to_json(), PROXY: host.entrance()}
 
@@ -88,7 +88,7 @@ class KubernetesProvider:
         return {network.metadata[VERSION]: "in the image"} if network else {}
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all labs that this computer knows."""
+        """Return the names of all labs that this host knows."""
         return sorted(file.stem for file in self._home.glob("*.json"))
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
@@ -159,7 +159,7 @@ class KubernetesProvider:
             raise
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
-        """Create a pod, and wait until its computer boots."""
+        """Create a pod, and wait until its host boots."""
         lab = None
         try:
             _refuse(spec)

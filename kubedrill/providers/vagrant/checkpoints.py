@@ -128,10 +128,10 @@ class Stored:
         return found
 
 
-def all_of(folder: Path) -> list[Checkpoint]:
+def all_of(directory: Path) -> list[Checkpoint]:
     """Return the complete checkpoints in a cluster's directory, oldest first."""
-    names = [index.stem.removeprefix(_PREFIX) for index in folder.glob(f"{_PREFIX}*.json")]
-    return sorted((Stored(folder, name).summary() for name in names), key=lambda name: name.taken)
+    names = [index.stem.removeprefix(_PREFIX) for index in directory.glob(f"{_PREFIX}*.json")]
+    return sorted((Stored(directory, name).summary() for name in names), key=lambda name: name.taken)
 
 
 def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:

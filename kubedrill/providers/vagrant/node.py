@@ -38,7 +38,7 @@ class VagrantNode(NamedNode):
 
     def __init__(self, folder: Path, vm: Vm, hypervisor: Hypervisor, observer: Observer) -> None:
         super().__init__(vm.name, vm.role, vm.address, observer)
-        self._folder, self._vm, self._hypervisor = folder, vm, hypervisor
+        self._directory, self._vm, self._hypervisor = folder, vm, hypervisor
         self._ssh = Ssh(vm.address, [folder / "id_ed25519", folder / "box.key"], folder / f"{vm.name}.known")
         self._console = SerialConsole(folder, vm.name, hypervisor)
 
@@ -72,7 +72,7 @@ class VagrantNode(NamedNode):
         return result
 
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, create missing folders, and sync the files to the disk."""
+        """Write files that root owns, create missing directories, and sync the files to the disk."""
         self._running()
         with tempfile.NamedTemporaryFile() as archive:
             archive.write(tar_of({file.path: (file.content.encode(), file.mode) for file in files}))
@@ -83,8 +83,8 @@ class VagrantNode(NamedNode):
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
         self._running()
-        target, folder = shlex.quote(path), shlex.quote(str(PurePosixPath(path).parent))
-        self._copy_in(source, f"mkdir -p {folder} && cat >{target} && sync -f /")
+        target, directory = shlex.quote(path), shlex.quote(str(PurePosixPath(path).parent))
+        self._copy_in(source, f"mkdir -p {directory} && cat >{target} && sync -f /")
 
     def journal(self) -> str:
         """Return the journal of the node's services as text. Works on a stopped node too.
@@ -102,7 +102,7 @@ class VagrantNode(NamedNode):
         return self._console.read()
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or folder in the node. Works on a stopped node too."""
+        """Return a tar of a file or directory in the node. Works on a stopped node too."""
         return b"".join(self.stream_tree(path))
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
@@ -147,7 +147,7 @@ class VagrantNode(NamedNode):
             self._ssh.forget()
             self._offline().forget()
             self._console.clear()
-            self._hypervisor.start_network(state.load(self._folder).network)
+            self._hypervisor.start_network(state.load(self._directory).network)
             self._hypervisor.act("start", self._vm.domain)
         self._wait_for_ssh()
 
@@ -175,12 +175,12 @@ class VagrantNode(NamedNode):
         if self._hypervisor.exists(self._vm.domain):
             # Vagrant may be missing, or may not know the VM any more. The next steps remove what Vagrant leaves.
             with contextlib.suppress(KubedrillError):
-                Machines(self._folder, state.load(self._folder).vagrants_provider).destroy(self.name)
+                Machines(self._directory, state.load(self._directory).vagrants_provider).destroy(self.name)
         self._hypervisor.remove(self._vm.domain)
-        with state.changing(self._folder) as kept:
+        with state.changing(self._directory) as kept:
             kept.drop(self.name)
         for suffix in ("console", "known", "offline"):
-            (self._folder / f"{self.name}.{suffix}").unlink(missing_ok=True)
+            (self._directory / f"{self.name}.{suffix}").unlink(missing_ok=True)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
         """Return the command for this machine that opens a terminal in the node and runs `command` there."""
@@ -193,19 +193,19 @@ class VagrantNode(NamedNode):
     def become(self, environment: Mapping[str, str]) -> None:
         """Turn a new VM into this node: set its name, start its services, and replace the box's key."""
         settings = "".join(f"{key}={shlex.quote(value)}\n" for key, value in environment.items())
-        public = (self._folder / "id_ed25519.pub").read_text()
+        public = (self._directory / "id_ed25519.pub").read_text()
         self.write([File("/etc/kubedrill/environment", settings), File("/root/.ssh/authorized_keys", public, 0o600)])
         self.run(["kubedrill-become", self.name, self.role], timeout=300, show=False)
 
     def _pasteable(self, argv: Sequence[str]) -> str:
-        return pasteable(["vagrant", "ssh", self.name, "-c", shlex.join(argv)], cwd=self._folder)
+        return pasteable(["vagrant", "ssh", self.name, "-c", shlex.join(argv)], cwd=self._directory)
 
     def _environment(self) -> Mapping[str, str]:
         return {"KUBECONFIG": "/etc/kubernetes/admin.conf"} if self.role == "control-plane" else {}
 
     def _offline(self) -> Offline:
         download = partial(self._hypervisor.save_disk, self._vm.domain)
-        return Offline(self._hypervisor.disk(self._vm.domain), self._folder, self.name, download=download)
+        return Offline(self._hypervisor.disk(self._vm.domain), self._directory, self.name, download=download)
 
     def _copy_in(self, source: Path, script: str) -> None:
         with self._answering():

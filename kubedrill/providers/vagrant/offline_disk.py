@@ -42,7 +42,7 @@ class Offline:
         self._run = partial(run, env=prerequisites.with_system_path())
 
     def tree(self, path: str) -> bytes:
-        """Return a tar of a file or folder, named after the last part of the path.
+        """Return a tar of a file or directory, named after the last part of the path.
 
         Raises:
             NotFound: the path is missing.
@@ -83,7 +83,7 @@ class Offline:
             raise KubedrillError(f"the disk of {self._name} cannot be read", evidence=said.output.splitlines()[-5:])
 
     def _file_system(self) -> Path:
-        """Return a copy of the file system with its journal replayed, as a booting computer would find it."""
+        """Return a copy of the file system with its journal replayed, as a booting host would find it."""
         if self._copy.exists() and self._copy.stat().st_mtime > self._disk.stat().st_mtime:
             return self._copy
         kind = self._disk.suffix.lstrip(".") if self._disk.suffix in (".vmdk", ".vdi") else "qcow2"

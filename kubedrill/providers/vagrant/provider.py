@@ -75,26 +75,26 @@ class VagrantProvider:
         return sorted(file.parent.name for file in self._home.glob(f"*/{FILE}"))
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
-        """Create the cluster's folder, its ssh key and its network."""
-        folder = self._home / cluster
-        if state.exists(folder):
-            raise KubedrillError(f"the network of {cluster} already exists", evidence=[str(folder)])
+        """Create the cluster's directory, its ssh key and its network."""
+        directory = self._home / cluster
+        if state.exists(directory):
+            raise KubedrillError(f"the network of {cluster} already exists", evidence=[str(directory)])
         wanted = IPv4Network(network.subnet)
         taken = [subnet for subnet in self.used_subnets() if wanted.overlaps(IPv4Network(subnet))]
         if taken:
             raise KubedrillError(f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses")
         new = VmCluster(cluster, network.subnet, self._driver(network.metadata.get(DRIVER, "auto")), network.metadata)
-        shutil.rmtree(folder, ignore_errors=True)  # the remains of a killed run
-        folder.mkdir(parents=True, mode=0o700)
+        shutil.rmtree(directory, ignore_errors=True)  # the remains of a killed run
+        directory.mkdir(parents=True, mode=0o700)
         try:
-            shutil.copy(paths.repository() / "Vagrantfile", folder / "Vagrantfile")
+            shutil.copy(paths.repository() / "Vagrantfile", directory / "Vagrantfile")
             key = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", f"kubedrill {cluster}", "-f"]
-            shell.run([*key, str(folder / "id_ed25519")])
+            shell.run([*key, str(directory / "id_ed25519")])
             # The state is saved before the network is created, because `remove_cluster` finds the network by it.
-            state.save(folder, new)
+            state.save(directory, new)
             self._hypervisor(new).create_network(network_xml(new), new.network)
         except BaseException:
-            shutil.rmtree(folder)
+            shutil.rmtree(directory)
             raise
 
     def network(self, cluster: str) -> NetworkSpec | None:
@@ -106,10 +106,10 @@ class VagrantProvider:
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a cluster."""
-        folder = self._home / cluster
-        if not state.exists(folder):
+        directory = self._home / cluster
+        if not state.exists(directory):
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
-        with state.changing(folder) as kept:
+        with state.changing(directory) as kept:
             kept.remember(metadata)
 
     def slowness(self, cluster: str) -> float:
@@ -127,21 +127,21 @@ class VagrantProvider:
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
         """Create a VM, start it, and turn it into the node."""
-        folder = self._home / cluster
+        directory = self._home / cluster
         vm = _vm(spec)
         try:
             _refuse(spec)
-            with state.changing(folder) as kept:
+            with state.changing(directory) as kept:
                 kept.add(vm)
-            node = VagrantNode(folder, vm, self._hypervisor(kept.cluster), self._observer)
+            node = VagrantNode(directory, vm, self._hypervisor(kept.cluster), self._observer)
         except KubedrillError as error:
             raise _not_made(spec, error) from error
         try:
-            self._boot(folder, vm, Path(spec.image))
+            self._boot(directory, vm, Path(spec.image))
             node.become(
                 {"KUBEDRILL_ROLE": spec.role, "KUBEDRILL_STORE": next(iter(spec.stores), ""), **spec.environment}
             )
-            self._time(folder, node)
+            self._time(directory, node)
         except KubedrillError as error:
             node.remove()
             raise _not_made(spec, error) from error
@@ -149,26 +149,26 @@ class VagrantProvider:
 
     def nodes(self, cluster: str) -> Sequence[Node]:
         """Return the nodes, running or not: load balancer, control planes, workers."""
-        folder = self._home / cluster
-        if not state.exists(folder):
+        directory = self._home / cluster
+        if not state.exists(directory):
             return []
-        kept = state.load(folder)
-        return in_order(VagrantNode(folder, vm, self._hypervisor(kept), self._observer) for vm in kept.vms)
+        kept = state.load(directory)
+        return in_order(VagrantNode(directory, vm, self._hypervisor(kept), self._observer) for vm in kept.vms)
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
-        """Remove VMs, their disks, the network and the folder."""
-        folder = self._home / cluster
-        if not state.exists(folder):
+        """Remove VMs, their disks, the network and the directory."""
+        directory = self._home / cluster
+        if not state.exists(directory):
             return []
         nodes = list(self.nodes(cluster))
         with ThreadPoolExecutor(max_workers=4) as pool:
             list(pool.map(lambda node: node.remove(), nodes))
         removed = [f"node {node.name}" for node in nodes]
-        kept = state.load(folder)
+        kept = state.load(directory)
         if self._hypervisor(kept).remove_network(kept.network) or kept.driver == "virtualbox":
             removed.append(f"network {kept.network}")
-        self._hypervisor(kept).release_directory(folder)
-        shutil.rmtree(folder)
+        self._hypervisor(kept).release_directory(directory)
+        shutil.rmtree(directory)
         return removed
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
@@ -178,25 +178,25 @@ class VagrantProvider:
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
         """Replace all nodes of a cluster by those of a checkpoint."""
-        folder = self._home / cluster
-        stored = checkpoints.Stored(folder, checkpoint)
+        directory = self._home / cluster
+        stored = checkpoints.Stored(directory, checkpoint)
         stored.require_restorable()
-        now, then = state.load(folder), stored.cluster()
+        now, then = state.load(directory), stored.cluster()
         hypervisor = self._hypervisor(now)
         self.change(cluster, {**now.metadata, RESTORING: checkpoint})
         same = [vm for vm in now.vms if vm in then.vms and hypervisor.exists(vm.domain)]
         for vm in now.vms:
-            node = VagrantNode(folder, vm, hypervisor, self._observer)
+            node = VagrantNode(directory, vm, hypervisor, self._observer)
             if vm not in same:
                 node.remove()
             elif node.state() != "stopped":
                 node.kill()
         for vm in then.vms:
             if vm not in same:  # Vagrant cannot create a VM without booting it
-                with state.changing(folder) as kept:
+                with state.changing(directory) as kept:
                     kept.add(vm)
                 hypervisor.start_network(now.network)
-                self._boot(folder, vm, (folder / f"{vm.box}.box").resolve())
+                self._boot(directory, vm, (directory / f"{vm.box}.box").resolve())
             stored.restore_disk(vm, hypervisor)
         self.change(cluster, then.metadata)
 
@@ -234,21 +234,21 @@ class VagrantProvider:
             )
         return "kvm" if found.works else "qemu"
 
-    def _boot(self, folder: Path, vm: Vm, box: Path) -> None:
+    def _boot(self, directory: Path, vm: Vm, box: Path) -> None:
         """Let Vagrant create and start the VM.
 
         The first VM of a box imports the box's disk into libvirt's pool. Until this VM exists, no other VM of the same
         box is created.
         """
-        shutil.copy(box.with_suffix(".key"), folder / "box.key")
-        (folder / "box.key").chmod(0o600)
-        link = folder / box.name
+        shutil.copy(box.with_suffix(".key"), directory / "box.key")
+        (directory / "box.key").chmod(0o600)
+        link = directory / box.name
         if not link.exists():
             with contextlib.suppress(FileExistsError):
                 link.symlink_to(box)
-        kept = state.load(folder)
-        machines, hypervisor = Machines(folder, kept.vagrants_provider), self._hypervisor(kept)
-        console = SerialConsole(folder, vm.name, hypervisor)
+        kept = state.load(directory)
+        machines, hypervisor = Machines(directory, kept.vagrants_provider), self._hypervisor(kept)
+        console = SerialConsole(directory, vm.name, hypervisor)
         console.clear()
         with contextlib.ExitStack() as stack:
             if kept.driver == "virtualbox":
@@ -274,8 +274,8 @@ class VagrantProvider:
                 hypervisor.remove(vm.domain)  # Vagrant would wait for it for ten minutes
                 raise
 
-    def _time(self, folder: Path, node: Node) -> None:
-        file = folder / "slowness"
+    def _time(self, directory: Path, node: Node) -> None:
+        file = directory / "slowness"
         with file_lock(f"{file}.lock"):
             if not file.exists():
                 file.write_text(f"{speed.measure_processor(node)}\n")

@@ -127,7 +127,7 @@ def bridge(cluster: str) -> str:
 def network_xml(cluster: VmCluster) -> str:
     """Return libvirt's description of the cluster's network.
 
-    Each MAC address always gets the same IPv4 address. Other computers get no address, and there is no DNS server.
+    Each MAC address always gets the same IPv4 address. Other hosts get no address, and there is no DNS server.
     https://libvirt.org/formatnetwork.html
     """
     subnet = IPv4Network(cluster.subnet)
@@ -149,17 +149,20 @@ def network_xml(cluster: VmCluster) -> str:
 """
 
 
-def _machine(cluster: VmCluster, vm: Vm, folder: Path) -> dict[str, Any]:
+def _machine(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
     common = {
         "name": vm.name,
         "box": vm.box,
-        "box_url": f"file://{folder / (vm.box + '.box')}",
-        "keys": [str(folder / "id_ed25519"), str(folder / "box.key")],
+        "box_url": f"file://{directory / (vm.box + '.box')}",
+        "keys": [str(directory / "id_ed25519"), str(directory / "box.key")],
     }
-    return {**common, **(_virtualbox(vm, folder) if cluster.driver == "virtualbox" else _libvirt(cluster, vm, folder))}
+    return {
+        **common,
+        **(_virtualbox(vm, directory) if cluster.driver == "virtualbox" else _libvirt(cluster, vm, directory)),
+    }
 
 
-def _virtualbox(vm: Vm, folder: Path) -> dict[str, Any]:
+def _virtualbox(vm: Vm, directory: Path) -> dict[str, Any]:
     """Return the settings of a VM for VirtualBox. This project's CI never tries them.
 
     The first network is always Vagrant's own. The second one is the cluster's. Both are virtio, whose driver is in
@@ -171,7 +174,7 @@ def _virtualbox(vm: Vm, folder: Path) -> dict[str, Any]:
         [*attach, "--port", str(port), "--medium", str(Path(path).with_suffix(".vdi")), "--mtype", "immutable"]
         for port, path in enumerate(vm.stores.values(), start=1)
     ]
-    console = ["--uart1", "0x3F8", "4", "--uartmode1", "file", str(folder / f"{vm.name}.console")]
+    console = ["--uart1", "0x3F8", "4", "--uartmode1", "file", str(directory / f"{vm.name}.console")]
     return {
         "virtualbox": {
             "settings": {"name": vm.domain, "memory": vm.memory, "cpus": vm.cpus, "default_nic_type": "virtio"},
@@ -181,7 +184,7 @@ def _virtualbox(vm: Vm, folder: Path) -> dict[str, Any]:
     }
 
 
-def _libvirt(cluster: VmCluster, vm: Vm, folder: Path) -> dict[str, Any]:
+def _libvirt(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
     emulated = cluster.driver == "qemu"
     libvirt = {
         "uri": "qemu:///system",
@@ -220,7 +223,7 @@ def _libvirt(cluster: VmCluster, vm: Vm, folder: Path) -> dict[str, Any]:
         }
         for letter, path in zip("bcdefgh", vm.stores.values(), strict=False)
     ]
-    console = str(folder / f"{vm.name}.console")
+    console = str(directory / f"{vm.name}.console")
     return {"libvirt": {"settings": libvirt, "arguments": arguments, "disks": disks, "console": console}}
 
 

@@ -94,12 +94,12 @@ class Ssh:
 
     @property
     def _socket(self) -> Path:
-        # The socket is not in the state folder, because the path of a socket has 108 characters at most.
-        folder = Path(os.environ.get("XDG_RUNTIME_DIR") or tempfile.gettempdir()) / f"kubedrill-{os.getuid()}"
-        folder.mkdir(mode=0o700, exist_ok=True)
-        if folder.is_symlink() or folder.stat().st_uid != os.getuid():
-            raise KubedrillError(f"{folder} belongs to another user", todo=["remove it, or set XDG_RUNTIME_DIR"])
-        return folder / hashlib.sha256(f"{self.known}".encode()).hexdigest()[:16]
+        # The socket is not in the state directory, because the path of a socket has 108 characters at most.
+        directory = Path(os.environ.get("XDG_RUNTIME_DIR") or tempfile.gettempdir()) / f"kubedrill-{os.getuid()}"
+        directory.mkdir(mode=0o700, exist_ok=True)
+        if directory.is_symlink() or directory.stat().st_uid != os.getuid():
+            raise KubedrillError(f"{directory} belongs to another user", todo=["remove it, or set XDG_RUNTIME_DIR"])
+        return directory / hashlib.sha256(f"{self.known}".encode()).hexdigest()[:16]
 
     def _ssh(self) -> list[str]:
         settings = {

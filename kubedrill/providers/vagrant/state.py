@@ -14,7 +14,7 @@ from kubedrill.system.locks import file_lock
 
 
 def exists(folder: Path) -> bool:
-    """Return whether a folder belongs to a cluster."""
+    """Return whether a directory belongs to a cluster."""
     return (folder / FILE).exists()
 
 

@@ -13,14 +13,14 @@ from kubedrill.errors import KubedrillError, MissingPrerequisite
 
 
 class Machines:
-    """VMs of a folder with a Vagrantfile.
+    """VMs of a directory with a Vagrantfile.
 
     Args:
-        folder: Vagrant's output goes to vagrant-NAME.log in this folder.
+        folder: Vagrant's output goes to vagrant-NAME.log in this directory.
     """
 
     def __init__(self, folder: Path, provider: str) -> None:
-        self._folder, self._provider = folder, provider
+        self._directory, self._provider = folder, provider
 
     def up(self, name: str) -> None:
         """Create a VM and wait until ssh answers."""
@@ -33,7 +33,7 @@ class Machines:
     def _do(self, name: str, work: Any, done: str) -> None:
         import vagrant
 
-        log = self._folder / f"vagrant-{name}.log"
+        log = self._directory / f"vagrant-{name}.log"
 
         @contextlib.contextmanager
         def output() -> Iterator[IO[bytes]]:
@@ -43,7 +43,7 @@ class Machines:
         # With VAGRANT_NO_PARALLEL, Vagrant prints in order. Nothing gets slower, because each call names a single VM.
         env = {**os.environ, "VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1", "VAGRANT_NO_PARALLEL": "1"}
         try:
-            work(vagrant.Vagrant(root=str(self._folder), out_cm=output, err_cm=output, env=env))
+            work(vagrant.Vagrant(root=str(self._directory), out_cm=output, err_cm=output, env=env))
         except RuntimeError as error:  # python-vagrant raises it if the program is missing
             raise MissingPrerequisite(
                 "there is no command 'vagrant' on this machine",

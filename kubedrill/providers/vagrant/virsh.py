@@ -133,7 +133,7 @@ class Virsh:
         return any(line.strip().startswith(beginning) for line in listed.splitlines())
 
     def refresh(self) -> None:
-        """Let the pool notice new files in its folder."""
+        """Let the pool notice new files in its directory."""
         self._ask("pool-refresh", POOL)
 
     def _ask(self, *words: str, check: bool = True, timeout: float = _SECONDS) -> shell.Result:

@@ -159,7 +159,7 @@ def _aim(
                 kept_probes[row.name], services[row.service]
             )
     kept = {row: add(probe) for row, probe in kept_probes.items()}
-    plan = replace(plan, rows=plan.rows.with_kept_lanes(kept))
+    plan = replace(plan, rows=plan.rows.with_kept_probes(kept))
 
     workloads = {str(workload): workload for workload in inventory.workloads}
     started = {}

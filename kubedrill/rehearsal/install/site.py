@@ -207,11 +207,11 @@ def _find_in_docker(
     plan: RehearsalPlan, console: Console, given: Sequence[load.Archive]
 ) -> list[str]:
     """Return the images of the manifests that Docker has, and `--image` does not give."""
-    engine = lab(console).engine
+    docker = lab(console).engine
     images = []
     for image in plan.images():
         full_name = archives.full_name(image)
-        if full_name and full_name not in _names(given) and engine.has_image(image):
+        if full_name and full_name not in _names(given) and docker.has_image(image):
             images.append(image)
     return images
 

@@ -68,13 +68,13 @@ def count_failures(samples: Sequence[Sample]) -> dict[str, int]:
 
 
 def measure_rows(
-    lanes: Sequence[Lane],
+    probes: Sequence[Lane],
     samples: Mapping[str, Sequence[Sample]],
     evidence: Evidence,
     faults: Sequence[Period] = (),
 ) -> list[MeasuredRow]:
-    """Return each row of a run with its evidence. A lane without samples has no requests."""
-    by_name = {lane.name: lane for lane in lanes}
+    """Return each row of a run with its evidence. A probe without samples has no requests."""
+    by_name = {probe.name: probe for probe in probes}
     starts = [event.window[0] for event in evidence.played.events if event.parts]
     rows = []
     for row in evidence.rows:
@@ -84,8 +84,8 @@ def measure_rows(
             names.append(row.kept_lane)
         series = []
         for name in names:
-            lane = by_name.get(name) or Lane(name, row.name, 0.1, "service", "new")
-            series.append(RequestSeries(lane, _prepare(row, samples.get(name, ()), pods)))
+            probe = by_name.get(name) or Lane(name, row.name, 0.1, "service", "new")
+            series.append(RequestSeries(probe, _prepare(row, samples.get(name, ()), pods)))
         usual = _find_usual_latency(series[0].samples, min(starts, default=0))
         rows.append(MeasuredRow(row, series, pods, usual, faults))
     return rows

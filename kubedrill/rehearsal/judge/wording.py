@@ -23,9 +23,9 @@ def as_requirement(
     ruled: RowRuling, row: TableRow, event: str, conditions: Conditions
 ) -> Requirement:
     """Return a ruling as a report lists it."""
-    ruling, part, lane = ruled.ruling, ruled.span.part, ruled.series.lane
+    ruling, part, probe = ruled.ruling, ruled.span.part, ruled.series.lane
     when = f"while {part.situation}" if part else event
-    requirement = ruling_words.as_requirement(ruling, lane.name, lane.title, when, {EVENT: event})
+    requirement = ruling_words.as_requirement(ruling, probe.name, probe.title, when, {EVENT: event})
     if ruling.doubt is Doubt.LATE and row.name in conditions.unsampled:
         why = f"no request was sent for {ruling.unseen:.1f} s: {conditions.unsampled[row.name]}"
         return replace(requirement, excuse=why)

@@ -56,9 +56,9 @@ class Rows:
                 kept[row.name] = replace(probe, mode=own_service.KEPT, label=label, number=1)
         return kept
 
-    def with_kept_lanes(self, lanes: Mapping[str, str]) -> Rows:
-        """Return the rows with the lanes of `list_kept_probes`."""
-        rows = [replace(row, kept_lane=lanes.get(row.name, "")) for row in self.all]
+    def with_kept_probes(self, probes: Mapping[str, str]) -> Rows:
+        """Return the rows with the probes of `list_kept_probes`."""
+        rows = [replace(row, kept_lane=probes.get(row.name, "")) for row in self.all]
         return replace(self, all=tuple(rows))
 
     def followed_by(self, other: Rows) -> Rows:
@@ -216,5 +216,5 @@ def _list_unserved(inventory: Inventory, probed: Collection[str]) -> list[Worklo
 
 def _describe_pods(workload: Workload, taken: Collection[str]) -> TableRow:
     name = f"{workload} (pods)" if str(workload) in taken else str(workload)
-    lane = f"pods-{workload.namespace}.{workload.name}"
-    return TableRow(name, str(workload), lane, "its pods run, and end cleanly", RowKind.PODS)
+    probe = f"pods-{workload.namespace}.{workload.name}"
+    return TableRow(name, str(workload), probe, "its pods run, and end cleanly", RowKind.PODS)

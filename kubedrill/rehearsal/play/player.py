@@ -122,12 +122,12 @@ def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.
     run = measured.run
     samples = dict(measured.samples)
     faults = [(fault.injected, fault.healed or run.duration) for fault in run.faults]
-    for lane, of_lane in more_samples.items():
-        samples[lane.name] = of_lane
-        write_samples(of_lane, measured.folder, lane.name)
-        end = max((sample.end for sample in of_lane), default=run.duration)
-        figures = availability.figures(lane, of_lane, faults, end)
-        run = replace(run, lanes=(*run.lanes, lane), figures=(*run.figures, figures))
+    for probe, of_probe in more_samples.items():
+        samples[probe.name] = of_probe
+        write_samples(of_probe, measured.folder, probe.name)
+        end = max((sample.end for sample in of_probe), default=run.duration)
+        figures = availability.figures(probe, of_probe, faults, end)
+        run = replace(run, lanes=(*run.lanes, probe), figures=(*run.figures, figures))
     return replace(measured, run=run, samples=samples)
 
 
@@ -276,18 +276,18 @@ def _play_drill(
     _verify_before(lab, settings, kind, is_first=True)
     start = lab.now()
     drill.body(lab)
-    lanes = {probe.lane for probe in application.rows.in_probe_pod.values()}
-    if lanes and lanes.isdisjoint(lab.monitor.samples()):
+    probes = {probe.lane for probe in application.rows.in_probe_pod.values()}
+    if probes and probes.isdisjoint(lab.monitor.samples()):
         raise Inconclusive(f"{drill.name} has no probe pod, or does not call lab.verify()")
     rows = application.rows.all
     hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.lane)}
     # Each pod depends on the control plane.
     hit = tuple(row.name for row in rows if drill.controllers or row.service in hit_services)
     part = EventPart(drill.name, start, hit, end=lab.now())
-    if lanes:  # the drill prepares itself before it samples, and judges itself afterwards
-        sampled = lab.monitor.samples()[min(lanes)]
+    if probes:  # the drill prepares itself before it samples, and judges itself afterwards
+        sampled = lab.monitor.samples()[min(probes)]
         part.start = sampled[0].start if sampled else start
-        part.end = lab.figures(min(lanes)).until or part.end
+        part.end = lab.figures(min(probes)).until or part.end
     part.lost_nodes = tuple(name for name in names(lab.cluster.nodes) if _is_target(lab, name))
     application.await_ready()
     return _add_check(PlayedEvent(kind, (part,)), _verify_after(lab, settings, kind))
@@ -358,12 +358,12 @@ class _ServiceMonitor(Monitor):
 
     def _probes(self, way: Access, run: str) -> list[Probe]:
         interval = max(self._interval, _API_INTERVAL)
-        lane = Lane("api-read", "API read, new connection each time", interval, "read", "new")
-        return [ApiRead(lane, way.endpoint())]
+        probe = Lane("api-read", "API read, new connection each time", interval, "read", "new")
+        return [ApiRead(probe, way.endpoint())]
 
     def doubts(self) -> list[str]:
         """An application that does not start fails, although nothing was sampled."""
         return super().doubts() if self.names() else []
 
-    def _pod_lanes(self) -> list[in_pod.PodLane]:
-        return [lane for lane in super()._pod_lanes() if lane.own]
+    def _pod_probes(self) -> list[in_pod.PodLane]:
+        return [probe for probe in super()._pod_probes() if probe.own]

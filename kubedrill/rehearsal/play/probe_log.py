@@ -28,9 +28,9 @@ def _read_end(lab: Lab) -> str:
 
 
 def read_newest(lab: Lab) -> dict[str, list[Sample]]:
-    """Return the newest samples by lane, in the order of their ends. Times are the node's."""
-    lanes = in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).lanes
-    return {lane: sorted(lanes[lane], key=lambda sample: sample.end) for lane in lanes}
+    """Return the newest samples by probe, in the order of their ends. Times are the node's."""
+    probes = in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).lanes
+    return {probe: sorted(probes[probe], key=lambda sample: sample.end) for probe in probes}
 
 
 def read_version(lab: Lab) -> int:
@@ -38,18 +38,18 @@ def read_version(lab: Lab) -> int:
     return in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).version
 
 
-def await_next(lab: Lab, lanes: Collection[str]) -> dict[str, Sample]:
-    """Wait until a request that is sent from now on has ended on each lane, and return those."""
+def await_next(lab: Lab, probes: Collection[str]) -> dict[str, Sample]:
+    """Wait until a request that is sent from now on has ended on each probe, and return those."""
     ends = [samples[-1].end for samples in read_newest(lab).values()]
     now = max(ends, default=0.0)
     ended: dict[str, Sample] = {}
 
     def all_ended(newest: Mapping[str, Sequence[Sample]]) -> CheckResult:
-        for lane in lanes:
-            for sample in newest.get(lane, ()):
+        for probe in probes:
+            for sample in newest.get(probe, ()):
                 if sample.start >= now:
-                    ended.setdefault(lane, sample)
-        return len(ended) == len(lanes), ""
+                    ended.setdefault(probe, sample)
+        return len(ended) == len(probes), ""
 
     # Requests that hang take all their time, and a new one is only sent after them.
     with contextlib.suppress(TimedOut):

@@ -42,8 +42,8 @@ class SampleSource(Protocol):
 class _HasReadyPod(Probe):
     """Reads from the API whether a workload has a ready pod."""
 
-    def __init__(self, lane: Lane, api: Kube, workload: Workload) -> None:
-        self.lane = lane
+    def __init__(self, probe: Lane, api: Kube, workload: Workload) -> None:
+        self.lane = probe
         self._api = api
         self._name = workload.name
         self._path = f"/apis/apps/v1/namespaces/{workload.namespace}/{workload.kind.lower()}s"

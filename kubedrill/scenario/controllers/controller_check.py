@@ -199,9 +199,9 @@ class ControllerCheck:
             self._require(observation)
         # On a named cluster, minutes of cleaning up come before the result.
         lab.say(controllers.sum_up(lab.requirements))
-        for lane in ("service", "pod-service", "pod-dns"):
-            lab.require_downtime(lane, _LONGEST_OUTAGE)
-            lab.require_failures(lane, _FAILED_PERCENT)
+        for probe in ("service", "pod-service", "pod-dns"):
+            lab.require_downtime(probe, _LONGEST_OUTAGE)
+            lab.require_failures(probe, _FAILED_PERCENT)
 
     def _count_restarts(self) -> Mapping[str, int]:
         owners = self.workloads | self._lab.read(self._read_workloads)

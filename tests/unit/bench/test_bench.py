@@ -152,7 +152,7 @@ class TestGroups:
     ) -> None:
         found: list[str] = []
         there = SimpleNamespace(store=SimpleNamespace(kubernetes="v1.34.3"))
-        monkeypatch.setattr(measure.build, "ensure", lambda _engine, kubernetes, *_: found.append(kubernetes) or there)
+        monkeypatch.setattr(measure.build, "ensure", lambda _docker, kubernetes, *_: found.append(kubernetes) or there)
         monkeypatch.setattr(measure.build, "compiler_or_none", lambda: "go")
         monkeypatch.setattr(measure.porcupine, "ensure", lambda _: found.append("porcupine"))
         monkeypatch.setattr(measure.components, "go_version", lambda: "go")

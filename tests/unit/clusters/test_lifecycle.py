@@ -331,7 +331,7 @@ class TestTasks:
     ) -> None:
         asked: list[tuple[str, str]] = []
 
-        def found(_engine: object, image: str, new_name: str) -> contextlib.nullcontext[load.Archive]:
+        def found(_docker: object, image: str, new_name: str) -> contextlib.nullcontext[load.Archive]:
             asked.append((image, new_name))
             return contextlib.nullcontext(load.Archive(Path("x"), (name,)))
 

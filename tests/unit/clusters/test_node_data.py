@@ -201,7 +201,7 @@ class TestUp:
     def test_a_replaced_node_gets_the_volumes_of_its_kept_disk(
         self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: Capture
     ) -> None:
-        def copy_back(_engine: object, _cluster: str, node: str, _kept: str, paths: Sequence[str]) -> list[str]:
+        def copy_back(_docker: object, _cluster: str, node: str, _kept: str, paths: Sequence[str]) -> list[str]:
             store(world, [], *(f"{path}/file" for path in paths), node=node)
             return list(paths)
 

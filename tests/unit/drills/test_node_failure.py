@@ -75,7 +75,7 @@ class FakeLab(DrillLab):
     def span(self) -> tuple[float, float]:
         return 0, 25
 
-    def figures(self, _lane: str) -> SimpleNamespace:
+    def figures(self, _probe: str) -> SimpleNamespace:
         return SimpleNamespace(recoveries=[SimpleNamespace(seconds=None, failed=184, samples=322)])
 
     def require_within(self, text: str, began: float, ended: float, at_most: float) -> None:
