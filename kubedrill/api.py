@@ -10,22 +10,14 @@ from kubedrill.addons import manager as addon_manager
 from kubedrill.addons.fault import ManageAddOns
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.slow_nodes import NODE_GRACE
-from kubedrill.clusters import (
-    addon_manifests,
-    checkpoints,
-    cluster,
-    lifecycle,
-    load,
-    logs,
-    metrics_server,
-    registry,
-    scaling,
-    status,
-    usage,
-)
-from kubedrill.clusters import upgrade as upgrades
+from kubedrill.clusters import checkpoints, cluster, lifecycle
+from kubedrill.clusters.add_ons import addon_manifests, metrics_server
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.registry import Registry
+from kubedrill.clusters.container_images import load, registry
+from kubedrill.clusters.container_images.registry import Registry
+from kubedrill.clusters.health import logs, status, usage
+from kubedrill.clusters.membership import scaling
+from kubedrill.clusters.upgrades import upgrade as upgrades
 from kubedrill.config import versions
 from kubedrill.config.node_settings import ZONE
 from kubedrill.endpoints.causes import Harm
@@ -70,8 +62,9 @@ from kubedrill.faults.temporary import PutFolder, VisitingImage, VisitingRegistr
 from kubedrill.faults.temporary import listed as listed_image
 from kubedrill.faults.vms import FillDisk, KernelPanic, PowerCut, SkewClock
 from kubedrill.host import dockerd
-from kubedrill.images import build, oci, push
-from kubedrill.images.store import HELLO as HELLO_IMAGE
+from kubedrill.images import build
+from kubedrill.images.formats import oci, push
+from kubedrill.images.nodes.store import HELLO as HELLO_IMAGE
 from kubedrill.kube import checks, etcd, loadbalancer, metallb, network, retry, static_manifest
 from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
@@ -81,19 +74,21 @@ from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.results.availability import Restored
-from kubedrill.scenario import bystanders, recovery, scenario, workload
-from kubedrill.scenario.containers import Container, containers
-from kubedrill.scenario.controller_probes import ControllerProbes
+from kubedrill.scenario import scenario, workload
+from kubedrill.scenario.checks import recovery
+from kubedrill.scenario.checks.containers import Container, containers
+from kubedrill.scenario.checks.disk_check import DiskCheck
+from kubedrill.scenario.checks.failover_check import FailoverCheck
 from kubedrill.scenario.controllers import dns_placement
 from kubedrill.scenario.controllers.controller_check import ControllerCheck, check_controllers
 from kubedrill.scenario.controllers.demands import Reaction
 from kubedrill.scenario.controllers.leaders import Leader, Leaders
 from kubedrill.scenario.controllers.watches import Interruption
 from kubedrill.scenario.controllers.workloads import is_users
-from kubedrill.scenario.disk_check import DiskCheck
-from kubedrill.scenario.failover_check import FailoverCheck
+from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab, names
-from kubedrill.scenario.run_verdict import Unmet
+from kubedrill.scenario.safeguards import bystanders
+from kubedrill.scenario.sampling.controller_probes import ControllerProbes
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console

@@ -53,7 +53,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     unasked = [mark for mark in ("vagrant", "host") if mark not in asked]
     kept = [item for item in items if not any(map(item.get_closest_marker, unasked))]
     # Time may run out: drills first, then the quick tests without a cluster.
-    kept.sort(key=lambda item: (item.path.name != "test_drills.py", item.path.parent.name == "cluster"))
+    kept.sort(key=lambda item: (item.path.name != "test_drills.py", item.nodeid.startswith("tests/cluster/")))
     left = set(items) - set(kept)
     config.hook.pytest_deselected(items=[item for item in items if item in left])
     items[:] = kept

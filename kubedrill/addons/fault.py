@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from kubedrill.clusters import addon_manifests as manifests
-from kubedrill.clusters import metrics_server
-from kubedrill.clusters.addon_manager import CREDENTIALS, KUBECTL, script_to_write
+from kubedrill.clusters.add_ons import addon_manifests as manifests
+from kubedrill.clusters.add_ons import metrics_server
+from kubedrill.clusters.add_ons.addon_manager import CREDENTIALS, KUBECTL, script_to_write
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, HasWays, Map, Place, Plan, StateIs, named, node_name
 from kubedrill.faults.steps import KeepObjects
 from kubedrill.kube.network import to_yaml

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kubedrill.clusters import addon_manager, metrics_server
-from kubedrill.clusters import addon_manifests as manifests
+from kubedrill.clusters.add_ons import addon_manager, metrics_server
+from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.metadata import has_file

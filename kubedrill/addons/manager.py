@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 from kubedrill._moved import kept_in
 from kubedrill.addons.fault import ManageAddOns
-from kubedrill.clusters import addon_manifests as manifests
-from kubedrill.clusters.addon_manager import Say, ask, render_files, survey
-from kubedrill.clusters.addon_manager import bring_image as bring_image
+from kubedrill.clusters.add_ons import addon_manifests as manifests
+from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, survey
+from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.model import Plan
@@ -19,7 +19,7 @@ from kubedrill.system.wait import until
 
 if not TYPE_CHECKING:  # else type checkers would accept any name in this module
     __getattr__ = kept_in(
-        "kubedrill.clusters.addon_manager",
+        "kubedrill.clusters.add_ons.addon_manager",
         PAUSED="PAUSED",
         pause="pause",
         renew="renew",

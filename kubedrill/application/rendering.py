@@ -236,7 +236,7 @@ def find_helm() -> str:
         return users_own
     # These imports are slow, and a check-up of plain files needs none of them.
     from kubedrill.host import processor
-    from kubedrill.images import conda_forge, pinned
+    from kubedrill.images.prebuilt import conda_forge, pinned
     from kubedrill.terminal.console import note
 
     if not processor.is_the_same():

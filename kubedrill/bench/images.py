@@ -14,7 +14,8 @@ from pathlib import Path
 
 from kubedrill.bench.figures import Figure, Reading, figure, timed, worst
 from kubedrill.host import cache, kubectl
-from kubedrill.images import components, oci
+from kubedrill.images.compiled import components
+from kubedrill.images.formats import oci
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.scenario import workload
 from kubedrill.system import paths, shell

@@ -11,13 +11,14 @@ from collections.abc import Callable, Sequence
 from kubedrill.bench import application, idle_drill, images
 from kubedrill.bench.figures import Figure, Reading, Used, between, figure, of_cluster, timed, together, worst
 from kubedrill.bench.user_commands import NAME, Fresh
-from kubedrill.clusters import usage
 from kubedrill.clusters.cluster import Platform
+from kubedrill.clusters.health import usage
 from kubedrill.config import spec
 from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import cpu
-from kubedrill.images import build, components
+from kubedrill.images import build
+from kubedrill.images.compiled import components
 from kubedrill.providers.base import Node
 from kubedrill.results import porcupine
 from kubedrill.system import paths, shell, wait

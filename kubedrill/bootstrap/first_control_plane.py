@@ -14,7 +14,7 @@ from kubedrill.bootstrap import crash_loops, init_phases, kubeadm_config, node_s
 from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.config.parts import VOLUMES, Parts, find
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.images import essentials
+from kubedrill.images.nodes import essentials
 from kubedrill.kube import client, kubeconfig, loadbalancer, network, retry
 from kubedrill.kube.client import Kube
 from kubedrill.kube.storage import volumes_manifest

@@ -14,9 +14,11 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, proxy
 from kubedrill.host.computer import Computer
-from kubedrill.images import components, rootfs, sources
 from kubedrill.images.build import Built
-from kubedrill.images.bundle import Bundle
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import rootfs
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.selection import sources
 from kubedrill.kube import loadbalancer, network
 from kubedrill.providers.base import ROLES, File, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
@@ -188,7 +190,7 @@ def with_store(made: NodeImages, stores: Mapping[str, str], version: str) -> Nod
 
 def of_vms(engine: Engine, built: Built, console: Reporter, driver: str = "auto") -> NodeImages:
     """Return the images for nodes that are VMs: the Vagrant box, and the image store as a disk. Build missing ones."""
-    from kubedrill.images import store_disk, vagrant_box
+    from kubedrill.images.nodes import store_disk, vagrant_box
 
     virtualbox = driver == "virtualbox"
     kind: vagrant_box.Kind = "virtualbox" if virtualbox else "libvirt"
@@ -218,7 +220,7 @@ def of_pods(built: Built, image: str) -> NodeImages:
         image: the name by which the host cluster pulls it; '' for the one that `invoke build --pod-image` gives it.
     """
     if not image:
-        from kubedrill.images import pod_image
+        from kubedrill.images.nodes import pod_image
 
         image = pod_image.name(built.node_image, built.store.volume, components.go_version())
     found = of_containers(built, ())

@@ -2,7 +2,7 @@
 
 A rule first asks why a workload is as it is (hazards.py, state.py). If a change might hurt, the
 finding has no patch. Each rule with a patch has a test in which a workload fails the drill, gets
-the patch, and passes (tests/cluster/test_checkup.py).
+the patch, and passes (tests/cluster/checkup/test_checkup.py).
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ import pytest
 
 from kubedrill.errors import KubedrillError
 from kubedrill.results import sentences
-from kubedrill.scenario.mistakes import traced
+from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import live_line
 from kubedrill.terminal.console import Console

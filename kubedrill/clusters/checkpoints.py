@@ -6,8 +6,10 @@ import re
 from collections.abc import Sequence
 
 from kubedrill.clusters import cluster as clusters
-from kubedrill.clusters import fault_journals, lifecycle, publishing, status, volatile
+from kubedrill.clusters import fault_journals, lifecycle, publishing
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.data import volatile
+from kubedrill.clusters.health import status
 from kubedrill.config.spec import MAX_NAME
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, CheckpointStore, Provider

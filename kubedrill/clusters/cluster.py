@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from kubedrill.clusters import logs
+from kubedrill.clusters.health import logs
 from kubedrill.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
 from kubedrill.config.spec import ClusterSpec, valid_name
 from kubedrill.errors import KubedrillError, NotFound

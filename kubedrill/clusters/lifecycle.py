@@ -18,7 +18,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kubedrill.bootstrap import deleted_nodes
-from kubedrill.clusters import certificates, fault_journals, outage
+from kubedrill.clusters import fault_journals
+from kubedrill.clusters.health import certificates, outage
 from kubedrill.errors import Hopeless, KubedrillError, NotFound, TimedOut
 from kubedrill.kube import checks, client, etcd, static_manifest
 from kubedrill.kube.client import ClusterSnapshot, Kube, PodSnapshot

@@ -9,7 +9,9 @@ from collections.abc import Iterator
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite
-from kubedrill.images import build, failures, first_clusters, loaded
+from kubedrill.images import build
+from kubedrill.images.saved import loaded
+from kubedrill.images.selection import failures, first_clusters
 from kubedrill.providers.docker.refusals import Refused
 from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 

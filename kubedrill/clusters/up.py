@@ -15,8 +15,9 @@ from kubedrill.bootstrap import bare_nodes, losses, node_specs
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.existing import find_existing, find_reset
 from kubedrill.bootstrap.node_specs import NodeImages
-from kubedrill.clusters import fault_journals, logs, publishing, surroundings, unproven_builds
+from kubedrill.clusters import fault_journals, publishing, surroundings, unproven_builds
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
+from kubedrill.clusters.health import logs
 from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.config import versions
 from kubedrill.config.node_kinds import CONTAINERS, PODS, VMS
@@ -25,7 +26,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cpu, facts, proxy
 from kubedrill.images import build
-from kubedrill.images.bundle import Bundle
+from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.kube import network
 from kubedrill.kube.client import Kube
 from kubedrill.providers import record
@@ -253,7 +254,9 @@ def _wake(
     left: Hopeless | None,
 ) -> Callable[[Cluster], None]:
     """Get the API of an existing cluster to respond. Return what restores volumes once missing nodes are replaced."""
-    from kubedrill.clusters import lifecycle, lost_volumes, outage
+    from kubedrill.clusters import lifecycle
+    from kubedrill.clusters.data import lost_volumes
+    from kubedrill.clusters.health import outage
 
     kept = {**existing, **reset}
     running = len(cluster.running()) == len(kept)
@@ -285,13 +288,13 @@ def _install_add_ons(
     place: Platform, spec: ClusterSpec, cluster: Cluster, existing: Mapping[str, Node], console: Reporter
 ) -> None:
     """Install volumes and network policies, and if the spec asks for them, MetalLB and hollow nodes."""
-    from kubedrill.clusters import applications
+    from kubedrill.clusters.add_ons import applications
 
     applications.provide(cluster, place.engine, [node for node in cluster.nodes if node.name not in existing], console)
     if spec.load_balancer:
         applications.provide_addresses(cluster, addresses(place.provider, spec.name), console)
     if spec.hollow:
-        from kubedrill.clusters import hollow_nodes, upstream
+        from kubedrill.clusters.add_ons import hollow_nodes, upstream
         from kubedrill.results import history
 
         kwok = upstream.binary(cluster, hollow_nodes.COMPONENT, console.say)
@@ -309,7 +312,7 @@ def _require_no_data(
     """Raise if users have data on nodes that have not joined, as far as `up` knows, and are to be created again."""
     if not nodes:
         return
-    from kubedrill.clusters import node_data
+    from kubedrill.clusters.data import node_data
 
     survey = None
     with contextlib.suppress(node_data.NoSurvey, NotFound):  # there may never have been an API, and a VM may be gone
@@ -329,7 +332,8 @@ def _equip(
     provider: Provider, cluster: Cluster, existing: dict[str, Node], console: Reporter, unwritten: list[KubedrillError]
 ) -> Cluster:
     """Give new nodes of an existing cluster the registries, images and add-ons of the others. Ends an `add-node`."""
-    from kubedrill.clusters import addon_manager, loaded_images, registry
+    from kubedrill.clusters.add_ons import addon_manager
+    from kubedrill.clusters.container_images import loaded_images, registry
 
     before = next(node for node in cluster.nodes if node.name in existing and node.role == "control-plane")
     # An interrupted `add-node` may have left a node that joined, and lacks these settings.

@@ -7,7 +7,8 @@ from pathlib import PurePosixPath
 
 # The directory with the data of PersistentVolumes (kube/storage.py).
 VOLUMES = "/var/local-path"
-# The volume with the layers of loaded images, which the nodes of a cluster share (clusters/shared_images.py).
+# The volume with the layers of loaded images, which the nodes of a cluster share
+# (clusters/container_images/shared_images.py).
 LOADED_IMAGES = "/opt/kubedrill/loaded"
 
 _SYSTEM = "the node's operating system"

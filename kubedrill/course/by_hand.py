@@ -8,7 +8,8 @@ from collections.abc import Callable, Generator
 from kubedrill.bootstrap import bare_nodes, host_name, losses
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG, PATCHES
 from kubedrill.bootstrap.kubeadm_config import patches as kubeadm_patches
-from kubedrill.clusters import applications, publishing
+from kubedrill.clusters import publishing
+from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach
 from kubedrill.course import shop
 from kubedrill.course.catalogue import Question

@@ -11,9 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from kubedrill.clusters import checkpoints, fault_journals, status
+from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.health import status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import questions, shop, steps, tools
 from kubedrill.course.belongings import Directory, Reserved
@@ -26,8 +27,9 @@ from kubedrill.faults.injection import heal, inject
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Fault, Map, Plan, PutBack
 from kubedrill.faults.steps import KeepEdits
-from kubedrill.images import components, loaded
-from kubedrill.images.store import HELLO
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes.store import HELLO
+from kubedrill.images.saved import loaded
 from kubedrill.kube.client import Kube
 from kubedrill.kube.namespaces import EXPECTED_IN_LABS
 from kubedrill.results.run import Gap

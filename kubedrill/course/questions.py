@@ -18,7 +18,7 @@ from kubedrill.course.catalogue import Question, on_cluster
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.faults import perform
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
-from kubedrill.images.store import HELLO
+from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers import speed
 from kubedrill.providers.base import Computers

@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 
 from kubedrill.clusters import cluster as clusters
-from kubedrill.clusters import status
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.health import status
 from kubedrill.course import practice
 from kubedrill.course.catalogue import Question
 from kubedrill.course.questions import ask

@@ -6,16 +6,19 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import yaml
 
-from kubedrill.clusters import applications, metrics_server, spare_images, upgrade
 from kubedrill.clusters import cluster as clusters
+from kubedrill.clusters.add_ons import applications, metrics_server
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.container_images import spare_images
+from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import versions
 from kubedrill.course import node_ssh, traefik
 from kubedrill.course.belongings import Directory, Reserved
 from kubedrill.faults.changes import Script
 from kubedrill.faults.model import Fault
 from kubedrill.host import cache
-from kubedrill.images import build, conda_forge, pinned
+from kubedrill.images import build
+from kubedrill.images.prebuilt import conda_forge, pinned
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.provider import STORES

@@ -11,7 +11,7 @@ from typing import Any
 
 from kubedrill.errors import BuildFailed
 from kubedrill.host import go_toolchain
-from kubedrill.images.store import HELLO
+from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.rbac import identity, rule
 from kubedrill.system import shell
 

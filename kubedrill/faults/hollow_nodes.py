@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill.clusters import hollow_parts
+from kubedrill.clusters.add_ons import hollow_parts
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNodes, Plan, Text
 
 _KUBECTL = ("kubectl", "--request-timeout=30s")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from kubedrill.clusters import registry as registries
-from kubedrill.clusters import services
+from kubedrill.clusters.add_ons import services
+from kubedrill.clusters.container_images import registry as registries
 from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, StateIs, Text, node_name, safe_name
 
 _DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
@@ -100,8 +100,8 @@ def listed(image: str) -> str:
 class VisitingRegistry(OnNode):
     """Registries on a node, and nodes that use them, while the fault lasts. The undo removes all of it.
 
-    Nothing is injected: the drill itself starts the registries (kubedrill.clusters.registry). If a part of them exists
-    already, the fault is refused, because the undo would remove that part.
+    Nothing is injected: the drill itself starts the registries (kubedrill.clusters.container_images.registry). If a
+    part of them exists already, the fault is refused, because the undo would remove that part.
 
     Args:
         asking: all nodes that may get images from these registries.

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from kubedrill.clusters import node_data
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.node_data import NoSurvey, Survey
+from kubedrill.clusters.data import node_data
+from kubedrill.clusters.data.node_data import NoSurvey, Survey
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.kube import namespaces
 from kubedrill.providers.base import Computers

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kubedrill.clusters import checkpoints, cluster, lifecycle, scaling
+from kubedrill.clusters import checkpoints, cluster, lifecycle
 from kubedrill.clusters.cluster import Platform
-from kubedrill.clusters.node_data import DataInTheWay
+from kubedrill.clusters.data.node_data import DataInTheWay
+from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.faults import user_data
 from kubedrill.faults.model import ClusterUndo, PutBack

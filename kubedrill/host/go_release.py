@@ -60,7 +60,7 @@ def _directory(name: str) -> Path:
 
 
 def _fetch(name: str, target: Path) -> None:
-    client = [sys.executable, "-m", "kubedrill.images.conda_client"]
+    client = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client"]
     try:
         listed = json.loads(shell.run([*client, "list", _CHANNEL, name, "go"], timeout=_INDEX).stdout)
         newest = max(listed, key=lambda item: [int(number) for number in re.findall(r"\d+", item["version"])])

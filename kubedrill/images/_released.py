@@ -6,10 +6,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 from kubedrill.config import versions
-from kubedrill.images import builder, oci, rootfs, sources
+from kubedrill.images import builder
 from kubedrill.images.builder import OfSource
-from kubedrill.images.node_image import BINARIES, CNI
-from kubedrill.images.store import Store
+from kubedrill.images.formats import oci
+from kubedrill.images.nodes import rootfs
+from kubedrill.images.nodes.node_image import BINARIES, CNI
+from kubedrill.images.nodes.store import Store
+from kubedrill.images.selection import sources
 from kubedrill.providers.docker.engine import Engine
 
 

@@ -8,30 +8,21 @@ from typing import Protocol
 
 from kubedrill.config import versions
 from kubedrill.host import go_release, go_toolchain
-from kubedrill.images import (
-    bases,
-    builder,
-    components,
-    failures,
-    first_clusters,
-    loaded,
-    node_image,
-    official_packages,
-    releases,
-    rootfs,
-    sources,
-    store,
-    workshop,
-)
-from kubedrill.images.attempts import Attempts
-from kubedrill.images.attempts import compiling_minutes as compiling_minutes
-from kubedrill.images.bundle import Bundle
-from kubedrill.images.choices import AUTO as AUTO
-from kubedrill.images.choices import SOURCES as SOURCES
-from kubedrill.images.choices import AvailableSources
-from kubedrill.images.choices import SourceChoice as Choice
-from kubedrill.images.choices import choose as choose
-from kubedrill.images.store import Built as Built
+from kubedrill.images import builder, workshop
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import node_image, rootfs, store
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.nodes.store import Built as Built
+from kubedrill.images.prebuilt import official_packages
+from kubedrill.images.saved import loaded
+from kubedrill.images.selection import bases, failures, first_clusters, releases, sources
+from kubedrill.images.selection.attempts import Attempts
+from kubedrill.images.selection.attempts import compiling_minutes as compiling_minutes
+from kubedrill.images.selection.choices import AUTO as AUTO
+from kubedrill.images.selection.choices import SOURCES as SOURCES
+from kubedrill.images.selection.choices import AvailableSources
+from kubedrill.images.selection.choices import SourceChoice as Choice
+from kubedrill.images.selection.choices import choose as choose
 from kubedrill.providers.docker.engine import Engine
 
 MODULES, PACKAGES, CONDA_FORGE = sources.MODULES, sources.PACKAGES, sources.CONDA_FORGE
@@ -204,7 +195,7 @@ def wanted(engine: Engine, compiler: str | None) -> list[str]:
             for maker in found.builders(Choice(source, "", kubernetes), suite):
                 names += maker.names()
     if compiler is not None:
-        from kubedrill.images import vagrant_box
+        from kubedrill.images.nodes import vagrant_box
 
         names += [components.key(components.load(each.name), compiler) for each in versions.components_dir().iterdir()]
         names += vagrant_box.names(rootfs.choose(), compiler)

@@ -12,21 +12,14 @@ from kubedrill.config import parts, versions
 from kubedrill.config.parts import COMPILED, DEBIAN, OFFICIAL, NodePart, Parts
 from kubedrill.errors import BuildFailed
 from kubedrill.host import go_toolchain
-from kubedrill.images import (
-    bootstrap_objects,
-    components,
-    conda_forge,
-    debian_programs,
-    essentials,
-    oci,
-    official_downloads,
-    rootfs,
-    sources,
-    store,
-)
-from kubedrill.images import node_image as node
-from kubedrill.images.bundle import Bundle
-from kubedrill.images.failures import FAILURES
+from kubedrill.images.compiled import components
+from kubedrill.images.formats import oci
+from kubedrill.images.nodes import bootstrap_objects, essentials, rootfs, store
+from kubedrill.images.nodes import node_image as node
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.prebuilt import conda_forge, debian_programs, official_downloads
+from kubedrill.images.selection import sources
+from kubedrill.images.selection.failures import FAILURES
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import background
 

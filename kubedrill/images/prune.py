@@ -18,7 +18,8 @@ from typing import Protocol
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache, facts
-from kubedrill.images import pod_image, store, workshop
+from kubedrill.images import workshop
+from kubedrill.images.nodes import pod_image, store
 from kubedrill.providers.docker import engine_host
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.labels import CHECKPOINT

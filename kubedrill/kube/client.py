@@ -159,7 +159,7 @@ class Kube:
         return tuple(sorted((snapshots.node(item) for item in items), key=lambda node: node.name))
 
     def hollow(self) -> Mapping[str, bool]:
-        """Return the names of the hollow nodes (clusters/hollow_nodes.py), and whether each is Ready."""
+        """Return the names of the hollow nodes (clusters/add_ons/hollow_nodes.py), and whether each is Ready."""
         # Listing thousands of nodes takes longer than the usual timeout.
         items = self.items("/api/v1/nodes", patience=10, labelSelector=HOLLOW)
         return {item["metadata"]["name"]: snapshots.node(item).ready for item in items}

@@ -19,7 +19,7 @@ from datetime import datetime
 from pathlib import PurePath
 from typing import Any
 
-from kubedrill.images.store import HELLO
+from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE, OWNER

@@ -18,7 +18,7 @@ from kubedrill.host.cpu import CpuTime
 from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cause, Cell, Requirement, Verdict
-from kubedrill.scenario.run_verdict import Ending
+from kubedrill.scenario.judging.run_verdict import Ending
 
 FILE = "rehearsal.json"
 Window = tuple[float, float]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import processor
-from kubedrill.images import loaded
+from kubedrill.images.saved import loaded
 from kubedrill.results import linearizability
 from kubedrill.results.availability import Restored
 from kubedrill.results.linearizability import Judgement, Operation

@@ -148,8 +148,8 @@ class Requirement:
     """One requirement of a drill: 'API reads were down for at most 15 s'.
 
     Args:
-        rule: the kind of requirement, and what scenario/requirement_rules.py needs to judge it again from samples;
-            empty if it does not follow from samples.
+        rule: the kind of requirement, and what scenario/judging/requirement_rules.py needs to judge it again from
+            samples; empty if it does not follow from samples.
         undecided: if nobody can tell whether the requirement is met, the kind of reason, as in `Run.cause`.
         excuse: why something else than the cluster may have missed the limit.
         proven: whether the requirement is certainly not met: no busy host and no late samples can explain it.

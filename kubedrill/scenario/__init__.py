@@ -181,7 +181,7 @@ def scenario(
 def _is_version(there: str, wanted: str) -> bool:
     """Return whether a cluster has the Kubernetes version that a drill needs, in any patch version."""
     if wanted == versions.PREVIOUS != there:
-        from kubedrill.images import releases
+        from kubedrill.images.selection import releases
 
         return releases.has_next(there)
     return there in (wanted, versions.parse(wanted)) or versions.covers(wanted, there)

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.journal import Journal
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.narrator import Narrator
+from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.sampling.monitor import Monitor
 
 
 class _BaseOfLab(type):

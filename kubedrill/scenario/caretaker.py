@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from kubedrill.clusters import logs, status
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.health import logs, status
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.client import Kube
@@ -23,7 +23,7 @@ from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.monitor import POD
+from kubedrill.scenario.sampling.monitor import POD
 from kubedrill.terminal.console import Console
 
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)

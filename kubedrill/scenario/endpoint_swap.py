@@ -14,9 +14,10 @@ from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
 from kubedrill.providers.base import Node
-from kubedrill.scenario import Scenario, recovery
+from kubedrill.scenario import Scenario
+from kubedrill.scenario.checks import recovery
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive
 from kubedrill.system import live_line
 
 # Seconds in which a set-up must serve the API, beyond what its own timers take.

@@ -29,18 +29,21 @@ from kubedrill.results import recoveries
 from kubedrill.results.availability import Restored
 from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, Doubt, RequestLimit
 from kubedrill.results.run import DrillFigure, FaultSpan, LaneFigures, Requirement
-from kubedrill.scenario import baseline, excuses, fault_effects, workload
-from kubedrill.scenario import dns as resolving
-from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario import workload
+from kubedrill.scenario.checks import baseline
+from kubedrill.scenario.checks import dns as resolving
 from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.lab_services import Services
+from kubedrill.scenario.judging import excuses
+from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario.judging.probe_limits import ProbeLimits
+from kubedrill.scenario.judging.run_verdict import Excuse, Inconclusive, Unmet, busy
 from kubedrill.scenario.moments import HEARTBEAT, Moments
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.narrator import Narrator, describe_target
-from kubedrill.scenario.probe_limits import ProbeLimits
-from kubedrill.scenario.rollbacks import Rollbacks
-from kubedrill.scenario.run_verdict import Excuse, Inconclusive, Unmet, busy
-from kubedrill.scenario.trial import SHORTEST
+from kubedrill.scenario.output.narrator import Narrator, describe_target
+from kubedrill.scenario.safeguards.rollbacks import Rollbacks
+from kubedrill.scenario.sampling import fault_effects
+from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.scenario.sampling.trial import SHORTEST
+from kubedrill.scenario.user_services.lab_services import Services
 from kubedrill.system import live_line, wait_words
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import notes
 from kubedrill.scenario import Scenario, workload
+from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.system.wait import until
 
 NAME = notes.MEASURE

@@ -8,8 +8,9 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 
-from kubedrill.clusters import checkpoints, cluster, down, fault_journals, status, up
+from kubedrill.clusters import checkpoints, cluster, down, fault_journals, up
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.health import status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
 from kubedrill.faults.journal import Journal

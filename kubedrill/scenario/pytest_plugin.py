@@ -21,7 +21,7 @@ from kubedrill.terminal.program_name import hinted
 if TYPE_CHECKING:
     from kubedrill.results.run import Run
     from kubedrill.scenario.pool import Pool
-    from kubedrill.scenario.watching import Watching
+    from kubedrill.scenario.user_services.watching import Watching
     from kubedrill.terminal.console import Console
 
 FOLDER = "scenarios"
@@ -95,8 +95,9 @@ class DrillItem(pytest.Item):
 
     def _run(self) -> None:
         from kubedrill.faults.errors import Unsupported
-        from kubedrill.scenario import consent, runner
+        from kubedrill.scenario import runner
         from kubedrill.scenario import settings as words
+        from kubedrill.scenario.safeguards import consent
 
         pool = self.pool
         asked = self.config.getoption("--drill-slow") or self.drill.name in self.config.getoption("--drill")
@@ -163,13 +164,13 @@ class DrillItem(pytest.Item):
             )
 
     def _watching(self) -> Watching:
-        from kubedrill.scenario.watching import Watching
+        from kubedrill.scenario.user_services.watching import Watching
 
         return Watching.loads(self.config.getoption("--drill-watching"))
 
     def _elsewhere(self, console: Console) -> tuple[Run, Path]:
         """Run the drill on a cluster that kubedrill did not create."""
-        from kubedrill.scenario.elsewhere import Elsewhere
+        from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
 
         option = self.config.getoption
         there = Elsewhere(*(option(f"--drill-{name}") for name in _ELSEWHERE))

@@ -20,27 +20,23 @@ from kubedrill.faults.injection import heal
 from kubedrill.faults.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
-from kubedrill.images import loaded
+from kubedrill.images.saved import loaded
 from kubedrill.kube.static_manifest import SettingsClash
 from kubedrill.results import live, notes
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run, Sample
-from kubedrill.scenario import (
-    Scenario,
-    discovery,
-    engine_cores,
-    excuses,
-    kept_secrets,
-    probe_pod,
-    result_screen,
-)
+from kubedrill.scenario import Scenario, discovery
 from kubedrill.scenario.caretaker import Caretaker
+from kubedrill.scenario.judging import excuses
+from kubedrill.scenario.judging.run_verdict import Ending, Inconclusive, Unmet, busy, judge
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.narrator import Narrator
-from kubedrill.scenario.run_verdict import Ending, Inconclusive, Unmet, busy, judge
-from kubedrill.scenario.watching import Watching
+from kubedrill.scenario.output import result_screen
+from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.safeguards import kept_secrets
+from kubedrill.scenario.sampling import engine_cores, probe_pod
+from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import live_line, paths, system_errors
 from kubedrill.system.locks import Owner, only_one
 from kubedrill.terminal.console import Console

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any, Protocol
 
 from kubedrill.faults.model import Target
-from kubedrill.images.store import HELLO
+from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube import checks, metallb
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.kube.network import to_yaml

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kubedrill.images import rootfs
+from kubedrill.images.nodes import rootfs
 from kubedrill.system import paths
 
 GITHUB = paths.repository() / ".github"

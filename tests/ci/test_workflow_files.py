@@ -13,8 +13,8 @@ from filelock import FileLock
 
 from kubedrill.cli import main
 from kubedrill.host import go_toolchain
-from kubedrill.images import components
-from kubedrill.images.components import Component
+from kubedrill.images.compiled import components
+from kubedrill.images.compiled.components import Component
 from kubedrill.system import paths, shell
 
 ROOT = paths.repository()
@@ -173,7 +173,7 @@ class TestPermissions:
 
 
 def test_builds_are_published_for_both_architectures_after_a_cluster_came_up() -> None:
-    """tests/cluster/test_saved_builds.py runs the script that pushes."""
+    """tests/cluster/builds/test_saved_builds.py runs the script that pushes."""
     workflow = yaml.safe_load(WORKFLOWS[2].read_text())
     build, publish = workflow["jobs"]["build"], workflow["jobs"]["publish"]
     assert build["strategy"] == publish["strategy"] == {"matrix": {"runner": ["ubuntu-24.04", "ubuntu-24.04-arm"]}}

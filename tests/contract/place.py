@@ -11,13 +11,16 @@ from ipaddress import IPv4Network
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import cluster, load
+from kubedrill.clusters import cluster
+from kubedrill.clusters.container_images import load
 from kubedrill.clusters.up import up
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import facts
 from kubedrill.host.capabilities import engine_missing_capabilities
-from kubedrill.images import build, components, pod_image, rootfs, vagrant_box
+from kubedrill.images import build
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import pod_image, rootfs, vagrant_box
 from kubedrill.kube import network
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, Provider, Role
 from kubedrill.providers.docker import labels

@@ -12,7 +12,8 @@ from place import Place
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import libvirtd
-from kubedrill.images import box_kernel, components, rootfs, vagrant_box
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import box_kernel, rootfs, vagrant_box
 from kubedrill.providers.vagrant.serial_console import BootStopped
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.system import paths, shell

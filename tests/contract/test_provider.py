@@ -12,7 +12,7 @@ import pytest
 from place import Place, booted
 from tars import tar_names
 
-from kubedrill.clusters import logs
+from kubedrill.clusters.health import logs
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
 from kubedrill.system.wait import until

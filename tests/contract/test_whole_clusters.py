@@ -7,8 +7,9 @@ from dataclasses import replace
 import pytest
 from place import Place, booted
 
-from kubedrill.clusters import checkpoints, lifecycle, logs
+from kubedrill.clusters import checkpoints, lifecycle
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.health import logs
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import CheckpointStore, DiskKeeper, File, NetworkSpec, Node, Resizable

@@ -13,22 +13,14 @@ import pytest
 from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed, MissingPrerequisite
 from kubedrill.host import go_toolchain, processor
-from kubedrill.images import (
-    bases,
-    build,
-    components,
-    conda_forge,
-    debian_programs,
-    kubernetes_modules,
-    loaded,
-    node_image,
-    official_downloads,
-    official_packages,
-    rootfs,
-    store,
-)
+from kubedrill.images import build
 from kubedrill.images.builder import Builder
-from kubedrill.images.bundle import Bundle
+from kubedrill.images.compiled import components, kubernetes_modules
+from kubedrill.images.nodes import node_image, rootfs, store
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.prebuilt import conda_forge, debian_programs, official_downloads, official_packages
+from kubedrill.images.saved import loaded
+from kubedrill.images.selection import bases
 from kubedrill.providers.docker.engine import Engine
 
 SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")

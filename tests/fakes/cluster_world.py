@@ -11,13 +11,16 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
 from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
-from kubedrill.clusters import applications, cluster, lost_volumes, outage, up
+from kubedrill.clusters import cluster, up
+from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.cluster import Platform
+from kubedrill.clusters.data import lost_volumes
+from kubedrill.clusters.health import outage
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import capacity, facts
 from kubedrill.images import build
 from kubedrill.images.build import Built
-from kubedrill.images.store import Store
+from kubedrill.images.nodes.store import Store
 from kubedrill.kube import kubeconfig
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

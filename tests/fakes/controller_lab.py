@@ -16,7 +16,7 @@ from kubedrill.scenario.controllers import controller_check, leaders, workloads
 from kubedrill.scenario.controllers.api_requests import ApiRequest
 from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.controllers.workloads import ContainerRun
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 FIRST, SECOND = "shop/mirror-1", "shop/mirror-2"
 DNS = "kube-system/coredns-1"

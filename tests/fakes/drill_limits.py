@@ -9,7 +9,7 @@ from typing import Any
 from kubedrill.results import availability
 from kubedrill.results.rulings import RequestLimit
 from kubedrill.results.run import Lane, Requirement, Sample
-from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.judging import requirement_rules as rules
 
 
 def require(lane: Lane, limit: RequestLimit, samples: Sequence[Sample], when: str = "", **more: Any) -> Requirement:

@@ -23,11 +23,12 @@ from kubedrill.results import availability
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Lane, LaneFigures, Sample
-from kubedrill.scenario import baseline, lab
+from kubedrill.scenario import lab
+from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.narrator import Narrator
-from kubedrill.scenario.wait_log import WaitLog
+from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.scenario.sampling.wait_log import WaitLog
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 

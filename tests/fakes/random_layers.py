@@ -14,7 +14,7 @@ from pathlib import Path
 from tars import tar_bytes
 
 from kubedrill.host import processor
-from kubedrill.images import oci
+from kubedrill.images.formats import oci
 
 Entry = tuple[tarfile.TarInfo, bytes]
 _BIND_LOW_PORTS = struct.pack("<5I", 0x02000001, 1 << 10, 0, 0, 0).decode("utf-8", "surrogateescape")

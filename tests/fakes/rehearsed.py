@@ -30,7 +30,7 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.results import availability
 from kubedrill.results.run import Cell, Lane, Run, Sample
-from kubedrill.scenario.run_verdict import Ending
+from kubedrill.scenario.judging.run_verdict import Ending
 
 CART = "shop/cart"
 DB = "shop/db"

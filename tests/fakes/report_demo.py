@@ -23,7 +23,7 @@ from kubedrill.results.run import (
     Sample,
     Step,
 )
-from kubedrill.scenario import requirement_rules, run_verdict
+from kubedrill.scenario.judging import requirement_rules, run_verdict
 
 Samples = Mapping[str, Sequence[Sample]]
 KILLED, BACK, CUT, JOINED, END = 42.3, 91.0, 108.5, 112.6, 150.0

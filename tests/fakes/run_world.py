@@ -19,8 +19,9 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults import StopUnit
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot
 from kubedrill.results.run import Lane, LaneFigures, Run, Sample
-from kubedrill.scenario import Scenario, baseline, caretaker, runner, workload
+from kubedrill.scenario import Scenario, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
+from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

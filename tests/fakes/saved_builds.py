@@ -6,10 +6,10 @@ from dataclasses import asdict
 from pathlib import Path
 
 from kubedrill.host import processor
-from kubedrill.images import loaded, saved_build
 from kubedrill.images.build import Built
-from kubedrill.images.saved_build import Description
-from kubedrill.images.store import Store
+from kubedrill.images.nodes.store import Store
+from kubedrill.images.saved import loaded, saved_build
+from kubedrill.images.saved.saved_build import Description
 
 
 def built(node_image: str, volume: str, kubernetes: str = "v1.34.3") -> Built:

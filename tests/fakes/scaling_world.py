@@ -13,13 +13,16 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
 from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
-from kubedrill.clusters import cluster, endpoint, lifecycle, lost_volumes, outage, scaling, surroundings, up
+from kubedrill.clusters import cluster, lifecycle, surroundings, up
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.data import lost_volumes
+from kubedrill.clusters.health import outage
+from kubedrill.clusters.membership import endpoint, scaling
 from kubedrill.config.spec import load_mapping
 from kubedrill.host import facts
 from kubedrill.images import build
 from kubedrill.images.build import Built
-from kubedrill.images.store import Store
+from kubedrill.images.nodes.store import Store
 from kubedrill.kube import loadbalancer
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

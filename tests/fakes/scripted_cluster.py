@@ -32,7 +32,7 @@ from kubedrill.results import run as runs
 from kubedrill.results.run import Lane, Requirement, Run, Sample
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.run_verdict import Ending, Inconclusive, Unmet
+from kubedrill.scenario.judging.run_verdict import Ending, Inconclusive, Unmet
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 

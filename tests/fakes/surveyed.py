@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 from stored_data import Item
 
-from kubedrill.clusters import node_files
+from kubedrill.clusters.data import node_files
 from kubedrill.config import spec
 from kubedrill.errors import CommandFailed
 from kubedrill.system.shell import Result

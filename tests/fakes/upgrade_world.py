@@ -11,16 +11,19 @@ import stored_data
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import addon_manifests as manifests
-from kubedrill.clusters import cluster, drain, lifecycle, outage, status, upgrade
+from kubedrill.clusters import cluster, lifecycle
+from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.health import outage, status
+from kubedrill.clusters.membership import drain
+from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.images import build
 from kubedrill.images.build import Built
-from kubedrill.images.bundle import Bundle
-from kubedrill.images.oci import Image
-from kubedrill.images.store import Store
+from kubedrill.images.formats.oci import Image
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.nodes.store import Store
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.providers import metadata as kept
 from kubedrill.providers.base import File, NetworkSpec, NodeSpec, Role

@@ -10,8 +10,10 @@ from fake_kubernetes import ADMIN
 from fake_node import FakeNode, Stored
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters import cluster, lifecycle, outage, status, volatile
+from kubedrill.clusters import cluster, lifecycle
 from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.data import volatile
+from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.lifecycle import Seen
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ApiUnavailable, ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot

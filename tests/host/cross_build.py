@@ -17,7 +17,8 @@ from host.processors import Processor
 
 from kubedrill.config import versions
 from kubedrill.host import cache, capabilities
-from kubedrill.images import build, digest, node_image, rootfs
+from kubedrill.images import build, digest
+from kubedrill.images.nodes import node_image, rootfs
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until

@@ -14,7 +14,8 @@ from host.disk import System
 from host.machine import Host
 
 from kubedrill.host import cache, go_toolchain
-from kubedrill.images import digest, official_downloads
+from kubedrill.images import digest
+from kubedrill.images.prebuilt import official_downloads
 from kubedrill.system import paths, shell
 
 _WHEELS = "opt/wheels"

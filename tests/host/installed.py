@@ -19,7 +19,9 @@ from host.machine import Host
 
 from kubedrill import __version__
 from kubedrill.host import cache
-from kubedrill.images import digest, loaded, metallb
+from kubedrill.images import digest
+from kubedrill.images.nodes import metallb
+from kubedrill.images.saved import loaded
 from kubedrill.system import paths, shell
 
 # A file of `invoke build --save`, to be used instead of this machine's build.

@@ -20,7 +20,9 @@ from host import machine
 
 from kubedrill.config import parts
 from kubedrill.host import base_images, go_toolchain
-from kubedrill.images import components, rootfs, sources
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import rootfs
+from kubedrill.images.selection import sources
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import shell
 

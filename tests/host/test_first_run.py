@@ -18,7 +18,8 @@ from host.machine import Host
 
 from kubedrill.config import parts, versions
 from kubedrill.host import base_images
-from kubedrill.images import rootfs, sources
+from kubedrill.images.nodes import rootfs
+from kubedrill.images.selection import sources
 from kubedrill.providers import speed
 
 pytestmark = pytest.mark.host

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
 
 def shorten(node_id: str) -> str:
-    """Return pytest's id of a test without `tests/` and `cluster/` at its start."""
-    return node_id.removeprefix("tests/").removeprefix("cluster/")
+    """Return pytest's id of a test without `tests/` and `cluster/SUBJECT/` at its start."""
+    return re.sub(r"^cluster/(\w+/)?", "", node_id.removeprefix("tests/"))
 
 
 def file_of(test: str) -> str:

@@ -15,12 +15,14 @@ from typing import Any
 from kubedrill.bench.figures import Used
 from kubedrill.bench.kind import config, image
 from kubedrill.clusters.cluster import Platform
-from kubedrill.clusters.usage import DISK, MEMORY
+from kubedrill.clusters.health.usage import DISK, MEMORY
 from kubedrill.config import spec
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.host import facts
-from kubedrill.images import build, components, rootfs
+from kubedrill.images import build
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import rootfs
 from kubedrill.kube import checks, client, kubeconfig, network
 from kubedrill.kube.client import Kube
 from kubedrill.providers.docker import isolation

@@ -14,8 +14,11 @@ from kubedrill.bench.kind import storage
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
 from kubedrill.host import cache, go_toolchain, processor
-from kubedrill.images import components, digest, essentials, node_image, oci, rootfs, store
-from kubedrill.images.bundle import Bundle
+from kubedrill.images import digest
+from kubedrill.images.compiled import components
+from kubedrill.images.formats import oci
+from kubedrill.images.nodes import essentials, node_image, rootfs, store
+from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import paths, shell
 

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.errors import BuildFailed
-from kubedrill.images import essentials, oci
+from kubedrill.images.formats import oci
+from kubedrill.images.nodes import essentials
 
 # The file of kind's module that has the manifest, and where kind's node image has it.
 SOURCE, MANIFEST = "pkg/build/nodeimage/const_storage.go", "kind/manifests/default-storage.yaml"

@@ -17,13 +17,14 @@ from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import STATUS
 from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
-from kubedrill.images.store import HELLO
+from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login
-from kubedrill.scenario import remote_lab, runner
-from kubedrill.scenario.result_screen import cluster_flags
+from kubedrill.scenario import runner
+from kubedrill.scenario.other_clusters import remote_lab
+from kubedrill.scenario.output.result_screen import cluster_flags
 from kubedrill.terminal.console import Console
 
 

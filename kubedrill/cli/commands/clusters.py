@@ -15,7 +15,7 @@ from kubedrill._moved import kept_in
 from kubedrill.application import objects, omissions
 from kubedrill.cli.commands.down import down as down
 from kubedrill.clusters import cluster, fault_journals, publishing
-from kubedrill.clusters import logs as collecting
+from kubedrill.clusters.health import logs as collecting
 from kubedrill.clusters.up import up as bring_up
 from kubedrill.config import spec
 from kubedrill.config.spec import ClusterSpec
@@ -81,7 +81,7 @@ def up(
         return
     console.say(f"{asked.name} is up: Kubernetes {there.spec.version()}, {nodes}, API at {there.server}")
     if there.spec.network == "none":
-        from kubedrill.clusters.status import cluster_status
+        from kubedrill.clusters.health.status import cluster_status
 
         if waits := cluster_status(there).waits:
             console.say(waits)

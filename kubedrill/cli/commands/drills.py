@@ -30,10 +30,10 @@ from kubedrill.results import history, sentences
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, caretaker, discovery
 from kubedrill.scenario import settings as cluster_settings
-from kubedrill.scenario.elsewhere import Elsewhere, require_shared
-from kubedrill.scenario.mistakes import traced
-from kubedrill.scenario.rejudge import rejudge
-from kubedrill.scenario.watching import Watching
+from kubedrill.scenario.judging.rejudge import rejudge
+from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
+from kubedrill.scenario.output.mistakes import traced
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import live_line, locks, paths, shell
 from kubedrill.terminal.console import Console
 

@@ -17,17 +17,23 @@ from kubedrill.bench.kind import image
 from kubedrill.bootstrap import node_specs
 from kubedrill.cli.commands.clusters import typed
 from kubedrill.cli.commands.remote_doctor import show_findings
-from kubedrill.clusters import cluster, hollow_nodes, surroundings
+from kubedrill.clusters import cluster, surroundings
+from kubedrill.clusters.add_ons import hollow_nodes
 from kubedrill.config import spec
 from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.errors import EngineUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor as examination
 from kubedrill.host import libvirtd, setup_vms
 from kubedrill.host import setup as install
-from kubedrill.images import available, components, loaded, official_packages, push, rootfs, saving
 from kubedrill.images import build as building
-from kubedrill.images import pod_image as pods
 from kubedrill.images import prune as pruning
+from kubedrill.images.compiled import components
+from kubedrill.images.formats import push
+from kubedrill.images.nodes import pod_image as pods
+from kubedrill.images.nodes import rootfs
+from kubedrill.images.prebuilt import official_packages
+from kubedrill.images.saved import loaded, saving
+from kubedrill.images.selection import available
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.results import porcupine

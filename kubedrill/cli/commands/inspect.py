@@ -8,7 +8,8 @@ from dataclasses import asdict
 from kubedrill import dashboard as board
 from kubedrill import inspect
 from kubedrill.cli.commands.course import course as course
-from kubedrill.clusters import cluster, lifecycle, outage
+from kubedrill.clusters import cluster, lifecycle
+from kubedrill.clusters.health import outage
 from kubedrill.config import spec
 from kubedrill.config.parts import fingerprint
 from kubedrill.errors import InvalidSpec

@@ -12,7 +12,8 @@ from kubedrill.config import node_settings, versions
 from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
 from kubedrill.host import facts, setup_vms
-from kubedrill.images import components, digest
+from kubedrill.images import digest
+from kubedrill.images.compiled import components
 from kubedrill.matrix import config, durations, last_runs
 from kubedrill.matrix import plan as planning
 from kubedrill.matrix import run as running

@@ -7,23 +7,16 @@ import time
 from collections.abc import Iterator
 from functools import partial
 
-from kubedrill.clusters import (
-    addon_manager,
-    checkpoints,
-    cluster,
-    fault_journals,
-    lifecycle,
-    loaded_images,
-    scaling,
-    spare_images,
-    surroundings,
-    volatile,
-)
-from kubedrill.clusters import load as loading
-from kubedrill.clusters import registry as registries
-from kubedrill.clusters import upgrade as upgrades
+from kubedrill.clusters import checkpoints, cluster, fault_journals, lifecycle, surroundings
+from kubedrill.clusters.add_ons import addon_manager
+from kubedrill.clusters.add_ons.upstream import binary as upstream_binary
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.upstream import binary as upstream_binary
+from kubedrill.clusters.container_images import load as loading
+from kubedrill.clusters.container_images import loaded_images, spare_images
+from kubedrill.clusters.container_images import registry as registries
+from kubedrill.clusters.data import volatile
+from kubedrill.clusters.membership import scaling
+from kubedrill.clusters.upgrades import upgrade as upgrades
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack

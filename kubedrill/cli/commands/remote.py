@@ -9,15 +9,17 @@ from kubedrill.clusters import cluster
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import cache
-from kubedrill.images import build, push
-from kubedrill.images.store import HELLO
+from kubedrill.images import build
+from kubedrill.images.formats import push
+from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote.login import Login
 from kubedrill.scenario import measure as measuring
-from kubedrill.scenario import remote_lab, runner
-from kubedrill.scenario.result_screen import cluster_flags
-from kubedrill.scenario.watching import Watching
+from kubedrill.scenario import runner
+from kubedrill.scenario.other_clusters import remote_lab
+from kubedrill.scenario.output.result_screen import cluster_flags
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 

@@ -9,8 +9,8 @@ from kubedrill.cli.commands import host
 from kubedrill.clusters import cluster
 from kubedrill.config import spec, versions
 from kubedrill.errors import InvalidSpec
-from kubedrill.images import loaded, loading, saved_location, saving
-from kubedrill.images.saved_build import Description
+from kubedrill.images.saved import loaded, loading, saved_location, saving
+from kubedrill.images.saved.saved_build import Description
 from kubedrill.terminal.console import Console
 
 

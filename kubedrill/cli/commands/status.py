@@ -6,9 +6,10 @@ import json
 import os
 from dataclasses import asdict
 
-from kubedrill.clusters import cluster, fault_journals, outage
+from kubedrill.clusters import cluster, fault_journals
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.status import ANSWERS, ClusterStatus, cluster_status, without_address
+from kubedrill.clusters.health import outage
+from kubedrill.clusters.health.status import ANSWERS, ClusterStatus, cluster_status, without_address
 from kubedrill.errors import KubedrillError
 from kubedrill.terminal.console import Console, fail, raw
 from kubedrill.terminal.program_name import hinted

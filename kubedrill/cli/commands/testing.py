@@ -19,7 +19,7 @@ from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console, raw
 
 # The test on a cluster that runs without any flag. It makes the checks of `hello` first.
-FIRST_DRILLS = ("cluster/test_drills.py::test_the_drill_passes[ha-failover]",)
+FIRST_DRILLS = ("cluster/drills/test_drills.py::test_the_drill_passes[ha-failover]",)
 # Unit tests that only compute, so that a busy CPU cannot fail them. Without any
 # flag they take the CPU time that the other tests and the drill leave.
 BESIDE_DRILLS = (

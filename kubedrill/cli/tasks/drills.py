@@ -148,8 +148,8 @@ def scenario(
     """
     from kubedrill.cli.commands import drills
     from kubedrill.errors import InvalidSpec
-    from kubedrill.scenario.elsewhere import Elsewhere
-    from kubedrill.scenario.watching import Watching
+    from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
+    from kubedrill.scenario.user_services.watching import Watching
 
     if list:
         return drills.list_drills(console())
@@ -216,7 +216,7 @@ def measure(
         invoke measure --context prod --url https://shop.example/health
     """
     from kubedrill.cli.commands import remote
-    from kubedrill.scenario.watching import Watching
+    from kubedrill.scenario.user_services.watching import Watching
 
     return remote.measure(
         console(verbose=verbose),

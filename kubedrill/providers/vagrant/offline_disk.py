@@ -14,7 +14,7 @@ from kubedrill.host import prerequisites
 from kubedrill.providers.files import read_pieces
 from kubedrill.system import shell
 
-# Bytes before the only partition of a box (images/vagrant_box.py).
+# Bytes before the only partition of a box (images/nodes/vagrant_box.py).
 OFFSET = 2048 * 512
 # What debugfs(8) prints if a file is missing.
 _NO_FILE = "File not found by ext2_lookup"

@@ -31,8 +31,8 @@ from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Offer
 from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.plan.manifests import stub
-from kubedrill.scenario.diagnosis import PROBES, pods_of
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.user_services.diagnosis import PROBES, pods_of
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Console
 

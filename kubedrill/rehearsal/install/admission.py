@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from kubedrill.application.objects import Located
 from kubedrill.application.pods import find_containers
 from kubedrill.faults import api_server, perform
-from kubedrill.images import archives
+from kubedrill.images.formats import archives
 from kubedrill.kube import storage
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest

@@ -28,9 +28,9 @@ from kubedrill.rehearsal.plan.manifests import Manifests, stub
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.play.application import Application
+from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
-from kubedrill.scenario.run_verdict import Unmet
 from kubedrill.system import paths
 
 _REFUSED = "the API refuses the manifests"

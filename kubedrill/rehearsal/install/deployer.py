@@ -13,8 +13,8 @@ from kubedrill.rehearsal.install import adjustments, guards, refusals
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.startup import Startup
 from kubedrill.rehearsal.plan.manifests import Manifests, stub
+from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Unmet
 
 _CRD = "CustomResourceDefinition"
 _FIRST = ("Namespace", _CRD, "PriorityClass", "StorageClass")

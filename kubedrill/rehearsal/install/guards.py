@@ -11,7 +11,7 @@ from kubedrill.application.objects import Located, of_kubedrill
 from kubedrill.application.pods import find_containers
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 _NEW_CLUSTER = "without --name, a rehearsal has a cluster of its own"
 _NAMED_AT_MOST = 5

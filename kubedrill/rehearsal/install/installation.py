@@ -30,8 +30,8 @@ from kubedrill.rehearsal.play.application import Application
 from kubedrill.results import controllers
 from kubedrill.results.run import Run
 from kubedrill.scenario.controllers.workloads import is_users, name_workloads
+from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 
 
 @dataclass(frozen=True)

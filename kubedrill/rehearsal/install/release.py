@@ -27,9 +27,9 @@ from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.witness import Witness
-from kubedrill.scenario.diagnosis import PROBES
+from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive, Unmet
+from kubedrill.scenario.user_services.diagnosis import PROBES
 
 # Seconds in which requests must succeed once all pods are ready.
 _RESPONDS = 10

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
 
-from kubedrill.clusters import load, loaded_images
 from kubedrill.clusters.cluster import Cluster, lab
+from kubedrill.clusters.container_images import load, loaded_images
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.faults.errors import Unsupported
-from kubedrill.images import archives
+from kubedrill.images.formats import archives
 from kubedrill.providers.base import File, Node
 from kubedrill.rehearsal.install import adjustments, admission_api, kube_proxy
 from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan

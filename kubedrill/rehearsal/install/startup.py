@@ -24,8 +24,8 @@ from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.results import failures
+from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.system.wait import CheckResult
 
 # Crashes after which a pod is given up if nothing else runs that it could wait for.

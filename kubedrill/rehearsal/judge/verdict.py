@@ -16,8 +16,8 @@ from kubedrill.results import controllers, notes, recoveries
 from kubedrill.results.cell_sentences import CONTROLLER, SHALLOW
 from kubedrill.results.core_waits import CoreWaits
 from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
-from kubedrill.scenario import run_verdict
-from kubedrill.scenario.requirement_rules import AWAKE
+from kubedrill.scenario.judging import run_verdict
+from kubedrill.scenario.judging.requirement_rules import AWAKE
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
 # A route may only pass on the health check of its Service.

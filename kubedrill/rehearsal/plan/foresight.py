@@ -12,7 +12,7 @@ from kubedrill.application.workloads import Workload
 from kubedrill.checkup import placement
 from kubedrill.rehearsal.install import guards
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 _IN_EACH_NAMESPACE = "kube-root-ca.crt"
 # Findings that no installation gets past.

@@ -17,7 +17,7 @@ from kubedrill.results import controllers, failures, old_rehearsals
 from kubedrill.results.cell_sentences import DOWNTIME
 from kubedrill.results.controllers import ControllerRow, ReactionTime
 from kubedrill.results.run import Cell, Requirement
-from kubedrill.scenario.stop_when import Limit
+from kubedrill.scenario.safeguards.stop_when import Limit
 
 ALL = "all"
 _ACCEPTABLE = (failures.KILLED, failures.CRASHED)

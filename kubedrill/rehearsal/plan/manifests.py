@@ -16,7 +16,7 @@ from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import component, rules
 from kubedrill.checkup.findings import Disruption, Finding
 from kubedrill.checkup.gate import CheckupGate
-from kubedrill.images import archives
+from kubedrill.images.formats import archives
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import Advice
 from kubedrill.rehearsal.plan import worker_advice

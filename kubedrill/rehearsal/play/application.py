@@ -25,8 +25,8 @@ from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
 from kubedrill.results.failures import kind_of
+from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive, Unmet
 from kubedrill.system.wait import CheckResult
 
 _PATHS = {

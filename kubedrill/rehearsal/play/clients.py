@@ -23,8 +23,8 @@ from kubedrill.rehearsal.play import quotes
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
 from kubedrill.results import failures
 from kubedrill.results.run import Lane, Sample
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive
 
 # The beginning of a line in a container's log that is a result. The rest may hold a password.
 _RESULT = r"^[^ ]+ std(out|err) [FP] (ok\b|fail)"

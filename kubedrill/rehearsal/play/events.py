@@ -27,7 +27,7 @@ from kubedrill.api import (
 from kubedrill.application.metadata import is_owned_by, named, selects_pod
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
-from kubedrill.clusters.drain import require_drainable
+from kubedrill.clusters.membership.drain import require_drainable
 from kubedrill.faults import needs
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind

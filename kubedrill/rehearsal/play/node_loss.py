@@ -17,7 +17,7 @@ from kubedrill.rehearsal.install import kube_proxy
 from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.play.application import POLL, Application
 from kubedrill.report.formatting import count
-from kubedrill.scenario import bystanders
+from kubedrill.scenario.safeguards import bystanders
 
 # Seconds between NotReady, the eviction and the return of a node. Samples must tell these apart.
 _PAUSE = 2

@@ -42,10 +42,10 @@ from kubedrill.results.run import Lane, Sample, write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.controllers import audit_switch, workloads
+from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.run_verdict import Inconclusive, Unmet
+from kubedrill.scenario.sampling.monitor import Monitor
 
 _TITLE = "Play failures on your application, and measure what the clients of each Service see."
 _BASELINE_SECONDS = 2

@@ -10,7 +10,7 @@ from kubedrill.probes import in_pod, manifest
 from kubedrill.rehearsal.evidence import SLOW_PATIENCE
 from kubedrill.results.run import Sample
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.monitor import POD
+from kubedrill.scenario.sampling.monitor import POD
 from kubedrill.system.wait import CheckResult
 
 # Lines for each probe that are read from the end of the log.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.rehearsal.evidence import EventFailure
-from kubedrill.scenario.run_verdict import Unmet
+from kubedrill.scenario.judging.run_verdict import Unmet
 
 
 class Unsettled(Unmet):

@@ -14,8 +14,8 @@ from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.rehearsal.evidence import TableRow
 from kubedrill.results.failures import NO_POD
 from kubedrill.results.run import Lane, Sample
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive
 
 # Seconds between two looks at a workload. A kubelet checks readiness once a second at most.
 _INTERVAL = 0.5

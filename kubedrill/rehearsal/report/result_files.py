@@ -20,7 +20,8 @@ from kubedrill.report import cells
 from kubedrill.results import notes
 from kubedrill.results import run as runs
 from kubedrill.results.run import Run, Sample, Step
-from kubedrill.scenario import narrator, runner
+from kubedrill.scenario import runner
+from kubedrill.scenario.output import narrator
 from kubedrill.system import locks
 from kubedrill.terminal.console import Console
 

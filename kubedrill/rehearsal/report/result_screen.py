@@ -12,7 +12,7 @@ from kubedrill.rehearsal.report import result_files
 from kubedrill.report import cells
 from kubedrill.results import cell_sentences, controllers, failures
 from kubedrill.results.run import Cell, Run
-from kubedrill.scenario.result_screen import show_controllers, show_verdict
+from kubedrill.scenario.output.result_screen import show_controllers, show_verdict
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 

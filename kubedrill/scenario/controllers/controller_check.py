@@ -17,7 +17,7 @@ from kubedrill.results.controllers import (
     RestartCount,
     Unmeasured,
 )
-from kubedrill.scenario import requirement_rules, workload
+from kubedrill.scenario import workload
 from kubedrill.scenario.controllers import audit_switch, coverage, watches, workloads
 from kubedrill.scenario.controllers.api_requests import ApiRequest
 from kubedrill.scenario.controllers.audit_log import AuditLog
@@ -25,8 +25,9 @@ from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
 from kubedrill.scenario.controllers.reactions import BuiltInReactions, ReactionTimer
 from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison
 from kubedrill.scenario.controllers.workloads import is_users
+from kubedrill.scenario.judging import requirement_rules
+from kubedrill.scenario.judging.run_verdict import Inconclusive, busy
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Inconclusive, busy
 from kubedrill.system import live_line
 from kubedrill.system.wait import CheckResult
 

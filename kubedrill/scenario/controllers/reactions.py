@@ -11,7 +11,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.results.controllers import ReactionTime
-from kubedrill.scenario import dns, workload
+from kubedrill.scenario import workload
+from kubedrill.scenario.checks import dns
 from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult

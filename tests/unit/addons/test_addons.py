@@ -12,11 +12,11 @@ import upgrade_world
 import yaml
 from upgrade_world import World, made
 
-from kubedrill.clusters import addon_manager, metrics_server
-from kubedrill.clusters import addon_manifests as manifests
+from kubedrill.clusters.add_ons import addon_manager, metrics_server
+from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.faults import ManageAddOns
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
-from kubedrill.images.store import metrics_server as metrics_image
+from kubedrill.images.nodes.store import metrics_server as metrics_image
 from kubedrill.kube.network import to_yaml
 
 make = upgrade_world.make  # a fixture

@@ -6,7 +6,7 @@ import pytest
 from fake_provider import FakeProvider
 
 from kubedrill.addons import foreign
-from kubedrill.clusters import addon_manifests as manifests
+from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import File
 from kubedrill.system.shell import Result

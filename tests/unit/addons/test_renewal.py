@@ -7,8 +7,8 @@ import whole_world
 from fake_node import Call, FakeNode
 from whole_world import World
 
-from kubedrill.clusters import addon_manager
-from kubedrill.clusters import addon_manifests as manifests
+from kubedrill.clusters.add_ons import addon_manager
+from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.providers.base import File
 from kubedrill.system.shell import Result
 

@@ -1,4 +1,4 @@
-"""What the API would refuse. tests/cluster/test_refusals.py asks a real API the same."""
+"""What the API would refuse. tests/cluster/checkup/test_refusals.py asks a real API the same."""
 
 from __future__ import annotations
 

@@ -8,8 +8,8 @@ import pytest
 
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup import state
-from kubedrill.clusters import volatile
-from kubedrill.clusters.node_data import Survey
+from kubedrill.clusters.data import volatile
+from kubedrill.clusters.data.node_data import Survey
 
 Item = dict[str, Any]
 NODE = "lab-worker-1"

@@ -16,7 +16,7 @@ from scaling_world import World
 
 from kubedrill.bootstrap import control_plane_flags, init_phases, kubeadm_config, slow_nodes
 from kubedrill.bootstrap.init_phases import MANIFESTS
-from kubedrill.clusters import endpoint
+from kubedrill.clusters.membership import endpoint
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import TimedOut
 from kubedrill.kube.network import to_yaml

@@ -17,7 +17,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, Fault
 from kubedrill.faults.journal import Journal
 from kubedrill.probes import manifest
-from kubedrill.scenario import caretaker, service_lanes
+from kubedrill.scenario import caretaker
+from kubedrill.scenario.sampling import service_lanes
 from kubedrill.terminal.console import Console
 
 world = cluster_world.world  # a fixture

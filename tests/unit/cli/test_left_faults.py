@@ -14,7 +14,8 @@ from faulty_world import DEAD
 
 from kubedrill.cli.commands import drills, dropping, operations
 from kubedrill.cli.commands import status as status_command
-from kubedrill.clusters import cluster, fault_journals, lifecycle, outage, status
+from kubedrill.clusters import cluster, fault_journals, lifecycle
+from kubedrill.clusters.health import outage, status
 from kubedrill.errors import Busy, Hopeless, NotFound, TimedOut
 from kubedrill.faults.errors import BrokenJournal, HealFailed
 from kubedrill.faults.journal import Journal

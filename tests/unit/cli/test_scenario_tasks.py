@@ -19,7 +19,7 @@ from invoke.program import Program
 from kubedrill.cli import invoke
 from kubedrill.cli.commands import drills
 from kubedrill.errors import InvalidSpec
-from kubedrill.scenario.watching import Watching
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 

@@ -8,10 +8,10 @@ from cluster_world import world as world
 from fake_kubernetes import FakeApi
 from fake_node import Call, FakeNode
 
-from kubedrill.clusters import applications
-from kubedrill.clusters.applications import ALWAYS
+from kubedrill.clusters.add_ons import applications
+from kubedrill.clusters.add_ons.applications import ALWAYS
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.images import essentials
+from kubedrill.images.nodes import essentials
 from kubedrill.kube import storage
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.system.shell import Result

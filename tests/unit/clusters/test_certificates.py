@@ -14,7 +14,8 @@ from fake_node import Call, FakeNode
 from whole_world import World
 
 from kubedrill.bootstrap.kubeadm_config import KUBELET_CERTIFICATE
-from kubedrill.clusters import certificates, lifecycle
+from kubedrill.clusters import lifecycle
+from kubedrill.clusters.health import certificates
 from kubedrill.errors import KubedrillError
 from kubedrill.system import shell
 from kubedrill.system.shell import Result

@@ -10,8 +10,8 @@ from cluster_world import World
 from cluster_world import world as world
 from fake_node import Call, FakeNode
 
-from kubedrill.clusters.applications import ALWAYS
-from kubedrill.clusters.deferred_manifests import APPLIED, SCRIPT
+from kubedrill.clusters.add_ons.applications import ALWAYS
+from kubedrill.clusters.add_ons.deferred_manifests import APPLIED, SCRIPT
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.system import shell
 from kubedrill.system.shell import Result

@@ -9,8 +9,8 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from upgrade_world import budget, pod
 
-from kubedrill.clusters import drain
-from kubedrill.clusters.drain import Budget, holding
+from kubedrill.clusters.membership import drain
+from kubedrill.clusters.membership.drain import Budget, holding
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system.shell import Result

@@ -9,8 +9,8 @@ from typing import cast
 
 import pytest
 
-from kubedrill.clusters import feature_gates
-from kubedrill.clusters.feature_gates import CONFIG_MAPS, KUBELET_FLAGS, Setting, of_config_map, ways_out
+from kubedrill.clusters.upgrades import feature_gates
+from kubedrill.clusters.upgrades.feature_gates import CONFIG_MAPS, KUBELET_FLAGS, Setting, of_config_map, ways_out
 from kubedrill.providers.base import Node
 from kubedrill.system import shell
 

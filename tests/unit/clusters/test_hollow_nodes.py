@@ -15,7 +15,7 @@ import yaml
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import hollow_nodes, hollow_parts
+from kubedrill.clusters.add_ons import hollow_nodes, hollow_parts
 from kubedrill.config.spec import load
 from kubedrill.faults import SilenceHollowNodes
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, from_data, to_data

@@ -16,7 +16,9 @@ from fake_node import Call, FakeNode
 from whole_world import World, whole_as_of
 
 from kubedrill.cli.commands import clusters, inspect, operations
-from kubedrill.clusters import lifecycle, load, registry, status
+from kubedrill.clusters import lifecycle
+from kubedrill.clusters.container_images import load, registry
+from kubedrill.clusters.health import status
 from kubedrill.errors import Busy, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.journal import Journal
 from kubedrill.system.locks import Owner

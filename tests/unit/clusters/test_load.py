@@ -15,7 +15,7 @@ from fake_provider import FakeProvider
 from saved_images import Built
 from tars import tar_of_texts
 
-from kubedrill.clusters import load
+from kubedrill.clusters.container_images import load
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec
 from kubedrill.providers.docker.engine import Engine

@@ -8,7 +8,7 @@ import pytest
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import loaded_images
+from kubedrill.clusters.container_images import loaded_images
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, names
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console

@@ -12,7 +12,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from tars import tar_bytes, tar_of_texts
 
-from kubedrill.clusters import logs
+from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
 from kubedrill.system import shell

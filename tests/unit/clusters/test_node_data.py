@@ -14,8 +14,11 @@ from scaling_world import world as world
 from stored_data import Item, in_empty_dir, pod, volume
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import lost_volumes, outage, scaling, up
-from kubedrill.clusters.node_data import DataInTheWay
+from kubedrill.clusters import up
+from kubedrill.clusters.data import lost_volumes
+from kubedrill.clusters.data.node_data import DataInTheWay
+from kubedrill.clusters.health import outage
+from kubedrill.clusters.membership import scaling
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import user_data
 from kubedrill.faults.errors import FaultRefused

@@ -15,8 +15,8 @@ from typing import Any
 import fake_kubectl
 import pytest
 
-from kubedrill.clusters import node_files
-from kubedrill.clusters.node_files import EMPTY, FILES, MISSING
+from kubedrill.clusters.data import node_files
+from kubedrill.clusters.data.node_files import EMPTY, FILES, MISSING
 from kubedrill.errors import KubedrillError, NoAnswer, NotFound
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.node import DockerNode

@@ -8,7 +8,8 @@ from fake_node import Call, FakeNode
 from whole_world import World
 
 from kubedrill.cli.commands import inspect, operations
-from kubedrill.clusters import certificates, lifecycle, outage, status
+from kubedrill.clusters import lifecycle
+from kubedrill.clusters.health import certificates, outage, status
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.providers import record
 from kubedrill.system.shell import Result

@@ -18,11 +18,15 @@ from upgrade_world import NEW, made
 from upgrade_world import make as make
 
 from kubedrill.cli.commands import inspect
-from kubedrill.clusters import surroundings, upgrade_parts, upstream
+from kubedrill.clusters import surroundings
+from kubedrill.clusters.add_ons import upstream
+from kubedrill.clusters.upgrades import upgrade_parts
 from kubedrill.config import parts
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, MissingPrerequisite
-from kubedrill.images import build, official_downloads, sources
+from kubedrill.images import build
+from kubedrill.images.prebuilt import official_downloads
+from kubedrill.images.selection import sources
 from kubedrill.providers import record
 from kubedrill.results import history
 from kubedrill.terminal.console import Console

@@ -13,14 +13,15 @@ import yaml
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import registry, services
+from kubedrill.clusters.add_ons import services
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.registry import Registry
+from kubedrill.clusters.container_images import registry
+from kubedrill.clusters.container_images.registry import Registry
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults import VisitingRegistry
 from kubedrill.faults.model import Command, Plan, from_data, to_data
-from kubedrill.images import oci, push
+from kubedrill.images.formats import oci, push
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.system import shell
 from kubedrill.system.shell import Result

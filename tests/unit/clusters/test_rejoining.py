@@ -13,7 +13,8 @@ from fake_node import Call, FakeNode, Stored
 
 from kubedrill.bootstrap import deleted_nodes, reset_nodes
 from kubedrill.cli.commands import status as status_command
-from kubedrill.clusters import cluster, fault_journals, lifecycle, node_checks, status
+from kubedrill.clusters import cluster, fault_journals, lifecycle
+from kubedrill.clusters.health import node_checks, status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, KubedrillError, NoAnswer, TimedOut
 from kubedrill.providers.metadata import JOINED, READY

@@ -11,7 +11,8 @@ from fake_kubernetes import ADMIN
 from whole_world import World
 
 from kubedrill.cli.commands import clusters, operations
-from kubedrill.clusters import cluster, down, status, up
+from kubedrill.clusters import cluster, down, up
+from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import kubeconfig
 from kubedrill.providers import metadata

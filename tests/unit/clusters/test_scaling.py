@@ -11,7 +11,8 @@ from fake_node import Call, FakeNode
 from scaling_world import CONFIGURATION, World
 
 from kubedrill.bootstrap import join_phases
-from kubedrill.clusters import endpoint, scaling, up
+from kubedrill.clusters import up
+from kubedrill.clusters.membership import endpoint, scaling
 from kubedrill.config.node_kinds import Kind
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import InvalidSpec, KubedrillError

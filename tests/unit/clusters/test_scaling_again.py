@@ -12,7 +12,10 @@ from scaling_world import World
 
 from kubedrill.bootstrap import bringup
 from kubedrill.cli.commands import clusters as commands
-from kubedrill.clusters import cluster, lifecycle, outage, registry, scaling
+from kubedrill.clusters import cluster, lifecycle
+from kubedrill.clusters.container_images import registry
+from kubedrill.clusters.health import outage
+from kubedrill.clusters.membership import scaling
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images import build
 from kubedrill.images.build import Built

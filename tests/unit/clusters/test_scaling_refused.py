@@ -9,8 +9,8 @@ import pytest
 import scaling_world
 from scaling_world import World
 
-from kubedrill.clusters import scaling
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import Node

@@ -15,9 +15,9 @@ from random_layers import directory, entry
 from saved_images import Built
 from tars import tar_bytes
 
-from kubedrill.clusters import shared_images
+from kubedrill.clusters.container_images import shared_images
 from kubedrill.errors import InvalidSpec
-from kubedrill.images import archives, oci
+from kubedrill.images.formats import archives, oci
 from kubedrill.system import shell
 
 

@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
-from kubedrill.clusters import load, spare_images
-from kubedrill.images import components, store
+from kubedrill.clusters.container_images import load, spare_images
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import store
 from kubedrill.system import shell
 
 AGNHOST = "registry.k8s.io/e2e-test-images/agnhost:2.66"

@@ -14,7 +14,9 @@ from fake_provider import FakeProvider
 
 from kubedrill.cli.commands import clusters
 from kubedrill.cli.commands import status as status_command
-from kubedrill.clusters import applications, cluster, status
+from kubedrill.clusters import cluster
+from kubedrill.clusters.add_ons import applications
+from kubedrill.clusters.health import status
 from kubedrill.config.spec import load
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
 from kubedrill.providers.base import NetworkSpec, NodeSpec

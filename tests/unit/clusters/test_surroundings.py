@@ -15,7 +15,7 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import EngineUnavailable, MissingPrerequisite
 from kubedrill.host import engine_check, facts
-from kubedrill.images import node_image, rootfs
+from kubedrill.images.nodes import node_image, rootfs
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import engine_host, trial
 from kubedrill.terminal.console import Console

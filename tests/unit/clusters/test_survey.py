@@ -9,8 +9,8 @@ from stored_data import Item, in_empty_dir, pod, volume
 from surveyed import OTHER, PLANE, WORKER, Node
 from surveyed import cluster as cluster
 
-from kubedrill.clusters import node_data
-from kubedrill.clusters.node_data import Data, DataInTheWay, NoSurvey, Survey
+from kubedrill.clusters.data import node_data
+from kubedrill.clusters.data.node_data import Data, DataInTheWay, NoSurvey, Survey
 from kubedrill.config import spec
 from kubedrill.faults import user_data
 from kubedrill.kube.volumes import LOST

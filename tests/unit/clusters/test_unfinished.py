@@ -9,7 +9,8 @@ import scaling_world
 import whole_world
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import cluster, status, up
+from kubedrill.clusters import cluster, up
+from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
 from kubedrill.providers import record
 from kubedrill.providers.base import File
@@ -107,7 +108,7 @@ def test_a_load_balancer_that_is_half_built(small: scaling_world.World, monkeypa
     """Its cluster has a single control plane by its settings, so only `add-node` can continue."""
     small.up(workers=1)
     with monkeypatch.context() as patch:
-        patch.setattr("kubedrill.clusters.endpoint.move", interrupted)
+        patch.setattr("kubedrill.clusters.membership.endpoint.move", interrupted)
         with pytest.raises(KeyboardInterrupt):
             small.add(control_plane=True)
     there = small.there

@@ -10,8 +10,9 @@ import pytest
 from cluster_world import World
 
 from kubedrill.bootstrap import bringup, kubeadm_config, node_specs
-from kubedrill.clusters import cluster, hollow_nodes, lifecycle
+from kubedrill.clusters import cluster, lifecycle
 from kubedrill.clusters import up as bring_up
+from kubedrill.clusters.add_ons import hollow_nodes
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import cpu, facts

@@ -7,7 +7,8 @@ import pytest
 from cluster_world import World
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import cluster, status
+from kubedrill.clusters import cluster
+from kubedrill.clusters.health import status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 

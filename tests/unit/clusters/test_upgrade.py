@@ -9,8 +9,8 @@ import stored_data
 import upgrade_world
 from upgrade_world import AFTER, BEFORE, NEW, OLD, PROXY, SERVER, World, budget, made, pod
 
-from kubedrill.clusters import addon_manifests as manifests
-from kubedrill.clusters import upgrade, upgrade_kubelet
+from kubedrill.clusters.add_ons import addon_manifests as manifests
+from kubedrill.clusters.upgrades import upgrade, upgrade_kubelet
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.providers import metadata, record
 from kubedrill.providers.base import File

@@ -6,7 +6,9 @@ import pytest
 import upgrade_world
 from upgrade_world import AFTER, BEFORE, NEW, OLD, World, made
 
-from kubedrill.clusters import scaling, status, upgrade
+from kubedrill.clusters.health import status
+from kubedrill.clusters.membership import scaling
+from kubedrill.clusters.upgrades import upgrade
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import NodeSnapshot
 from kubedrill.providers import metadata

@@ -7,8 +7,8 @@ import upgrade_world
 from upgrade_world import AFTER, BEFORE, NEW, STORE, World, made
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import upgrade, upgrade_etcd
-from kubedrill.clusters.upgrade_etcd import settled
+from kubedrill.clusters.upgrades import upgrade, upgrade_etcd
+from kubedrill.clusters.upgrades.upgrade_etcd import settled
 from kubedrill.errors import KubedrillError
 from kubedrill.images.build import Built
 from kubedrill.system.shell import Result

@@ -11,9 +11,9 @@ import yaml
 from upgrade_world import AFTER, CONFIGURATION, PLAN, static
 
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.clusters import upgrade
-from kubedrill.images.bundle import Bundle
-from kubedrill.images.oci import Image
+from kubedrill.clusters.upgrades import upgrade
+from kubedrill.images.formats.oci import Image
+from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.kube import loadbalancer
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import usage
+from kubedrill.clusters.health import usage
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system.shell import Result
 

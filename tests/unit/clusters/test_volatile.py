@@ -13,7 +13,7 @@ from fake_node import Call, FakeNode
 from whole_world import World
 
 from kubedrill.cli.commands import operations
-from kubedrill.clusters import volatile
+from kubedrill.clusters.data import volatile
 from kubedrill.config import spec
 from kubedrill.providers import metadata
 from kubedrill.system import shell

@@ -22,7 +22,7 @@ from kubedrill.course.practice import Practice, Unnamed
 from kubedrill.course.questions import ask
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, inject
-from kubedrill.images import components
+from kubedrill.images.compiled import components
 from kubedrill.results.run import Gap
 from kubedrill.system.shell import Result
 

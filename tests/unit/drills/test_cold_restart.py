@@ -19,7 +19,7 @@ from kubedrill.faults import EngineOff, Fault
 from kubedrill.host import dockerd
 from kubedrill.kube.client import NodeSnapshot
 from kubedrill.providers.base import Node
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 

@@ -13,7 +13,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.faults import Target, user_data
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system.shell import Result
 
 ONE, TWO = "lab-worker-1", "lab-worker-2"

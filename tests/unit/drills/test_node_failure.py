@@ -14,7 +14,7 @@ from fake_provider import FakeProvider
 from kubedrill.config.spec import load
 from kubedrill.faults import KillNode, Target
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.scenario import recovery
+from kubedrill.scenario.checks import recovery
 
 ADDRESS = "172.28.0.200"
 

@@ -12,8 +12,8 @@ import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
-from kubedrill.clusters import scaling
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Partition
@@ -21,7 +21,7 @@ from kubedrill.faults.model import ShrinkBack, Whole
 from kubedrill.kube import etcd
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system.shell import Result
 
 

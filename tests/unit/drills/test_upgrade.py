@@ -15,7 +15,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults import HealFailed, user_data, whole_cluster
 from kubedrill.faults.model import PutBack
 from kubedrill.providers.base import Checkpoint
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

@@ -21,7 +21,7 @@ from kubedrill.results import failovers, history, sentences
 from kubedrill.results import run as saved
 from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import Holder, Run
-from kubedrill.scenario.run_verdict import Ending, judge
+from kubedrill.scenario.judging.run_verdict import Ending, judge
 
 make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
 KUBEADM = layout.arrange(directory.read("kubeadm"))

@@ -14,8 +14,9 @@ from fake_provider import FakeProvider
 from faulty_world import DEAD
 
 from kubedrill.cli.commands import drills, operations
-from kubedrill.clusters import checkpoints, cluster, lifecycle, scaling
+from kubedrill.clusters import checkpoints, cluster, lifecycle
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import FaultRefused, HealFailed, heal, whole_cluster

@@ -17,7 +17,7 @@ from kubedrill.host import capacity, doctor, engine_check
 from kubedrill.host import facts as host
 from kubedrill.host.go_toolchain import Choice, Toolchain
 from kubedrill.host.kernel import FEATURES, Feature
-from kubedrill.images import official_packages
+from kubedrill.images.prebuilt import official_packages
 from kubedrill.terminal.console import Console
 
 GOOD = doctor.Facts(

@@ -12,8 +12,8 @@ import pytest
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, libvirtd, prerequisites, setup_vms
-from kubedrill.images import store_disk
-from kubedrill.images.store import Store
+from kubedrill.images.nodes import store_disk
+from kubedrill.images.nodes.store import Store
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
 

@@ -18,7 +18,7 @@ import urllib3.exceptions
 
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import docker_socket, doctor, engine_relay, setup
-from kubedrill.images import official_packages
+from kubedrill.images.prebuilt import official_packages
 from kubedrill.kube.credentials import Credentials
 from kubedrill.probes import own_service
 from kubedrill.providers.docker.engine import Engine

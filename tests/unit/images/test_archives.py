@@ -16,7 +16,7 @@ from saved_images import Built
 from tars import tar_of_texts
 
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.images import archives
+from kubedrill.images.formats import archives
 
 ARM, INTEL = Built(("base", "arm"), "arm64"), Built(("base", "intel"))
 # What buildx adds: where an image comes from, as an image of no platform.

@@ -16,7 +16,9 @@ import pytest
 from kubedrill.errors import BuildFailed, KubedrillError
 from kubedrill.host import base_images, docker_socket, processor
 from kubedrill.host.base_images import DEBIAN, UBUNTU
-from kubedrill.images import bases, node_image, rootfs, vagrant_box, workshop
+from kubedrill.images import workshop
+from kubedrill.images.nodes import node_image, rootfs, vagrant_box
+from kubedrill.images.selection import bases
 from kubedrill.providers.docker import engine_host
 from kubedrill.system import shell
 

@@ -11,7 +11,8 @@ import pytest
 
 from kubedrill.bootstrap import init_phases
 from kubedrill.config import versions
-from kubedrill.images import bootstrap_objects, components
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import bootstrap_objects
 from kubedrill.system import paths, shell
 
 ROLE = {

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import BuildFailed
-from kubedrill.images import box_kernel, components, rootfs, vagrant_box
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import box_kernel, rootfs, vagrant_box
 from kubedrill.system import paths, shell
 
 VERSION = "6.8.0-90-generic"

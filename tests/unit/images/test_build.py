@@ -14,8 +14,10 @@ from kubedrill.config import versions
 from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import go_toolchain
-from kubedrill.images import build, components, node_image, rootfs
+from kubedrill.images import build
 from kubedrill.images.builder import Builder
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import node_image, rootfs
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console

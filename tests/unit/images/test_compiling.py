@@ -9,7 +9,7 @@ import pytest
 
 from kubedrill.errors import CommandFailed
 from kubedrill.host import facts
-from kubedrill.images import compiling
+from kubedrill.images.compiled import compiling
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Passing

@@ -10,7 +10,7 @@ import pytest
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import facts, go_toolchain
-from kubedrill.images import components
+from kubedrill.images.compiled import components
 from kubedrill.system import shell
 
 GO = "go version go1.26.8 linux/amd64"

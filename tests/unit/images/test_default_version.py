@@ -8,11 +8,12 @@ import pytest
 from build_world import Machine
 
 from kubedrill.bootstrap import existing
-from kubedrill.clusters import up, upgrade
+from kubedrill.clusters import up
+from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import spec, versions
 from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import InvalidSpec
-from kubedrill.images import loaded
+from kubedrill.images.saved import loaded
 
 PINNED = versions.exact("1.37")
 OUT_OF_SUPPORT = "Kubernetes 1.34.3 has been out of support since 2026-10-27; for newer ones, see: invoke build --list"

@@ -14,7 +14,7 @@ import pytest
 import requests
 
 from kubedrill.host import facts
-from kubedrill.images import oci
+from kubedrill.images.formats import oci
 
 ASSET = "github.com/some/project/releases/download/v1/asset"
 

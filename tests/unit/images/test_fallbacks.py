@@ -22,7 +22,9 @@ from kubedrill.errors import (
     StepFailed,
     TimedOut,
 )
-from kubedrill.images import build, failures, loaded
+from kubedrill.images import build
+from kubedrill.images.saved import loaded
+from kubedrill.images.selection import failures
 from kubedrill.providers.docker.refusals import Refused
 
 USUAL, LAST = ("packages", "ubuntu-noble"), ("conda-forge", "debian-bookworm")

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import BuildFailed
-from kubedrill.images import store
+from kubedrill.images.nodes import store
 from kubedrill.providers.docker.engine import BUILDER, Engine
 from kubedrill.system.shell import Result
 

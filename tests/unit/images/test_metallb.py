@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.images import components, metallb
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import metallb
 
 
 def test_one_archive_has_both_programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.images import node_image
+from kubedrill.images.nodes import node_image
 from kubedrill.providers.docker import engine as docker_engine
 from kubedrill.providers.docker.engine import Engine
 

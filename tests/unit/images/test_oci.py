@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from tars import tar_of_texts
 
-from kubedrill.images import oci
+from kubedrill.images.formats import oci
 
 NAME = "registry.k8s.io:443/kube-apiserver:v1.37.2"
 

@@ -14,8 +14,10 @@ import pytest
 
 from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed
-from kubedrill.images import components, node_image, official_packages, rootfs, store
-from kubedrill.images.essentials import policies_image
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import node_image, rootfs, store
+from kubedrill.images.nodes.essentials import policies_image
+from kubedrill.images.prebuilt import official_packages
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths
 from kubedrill.system.shell import Result

@@ -12,7 +12,7 @@ import pytest
 import requests
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.images import official_packages
+from kubedrill.images.prebuilt import official_packages
 
 SITES = tuple(f"https://{site}" for site in ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io"))
 

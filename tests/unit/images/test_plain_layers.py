@@ -1,4 +1,4 @@
-"""Which layers tar may unpack. tests/cluster/test_loaded_images.py holds the rule against containerd."""
+"""Which layers tar may unpack. tests/cluster/operations/test_loaded_images.py holds the rule against containerd."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from random_layers import Entry, directory, entry, layers_of
 from seeds import seeds
 from tars import tar_bytes
 
-from kubedrill.images import oci, plain_layers
+from kubedrill.images.formats import oci, plain_layers
 
 
 def is_plain(*entries: Entry, is_lowest: bool = False) -> bool:

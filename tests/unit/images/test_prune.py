@@ -16,7 +16,8 @@ from kubedrill.cli.commands import host
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
 from kubedrill.images import build as building
-from kubedrill.images import prune, rootfs
+from kubedrill.images import prune
+from kubedrill.images.nodes import rootfs
 from kubedrill.images.prune import Build, Files, Images, Stores
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import shell

@@ -9,8 +9,8 @@ from saved_images import Built, of_docker_24
 from tars import tar_of_texts
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.images import oci, push
-from kubedrill.images.push import Reference
+from kubedrill.images.formats import oci, push
+from kubedrill.images.formats.push import Reference
 from kubedrill.system.shell import Result
 
 

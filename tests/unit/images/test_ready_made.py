@@ -17,7 +17,8 @@ from tars import tar_of_texts
 
 from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import BuildFailed
-from kubedrill.images import conda_client, conda_forge, debian_programs, releases
+from kubedrill.images.prebuilt import conda_client, conda_forge, debian_programs
+from kubedrill.images.selection import releases
 from kubedrill.system.shell import Result
 
 HAS = ("1.33.4", "1.34.10", "1.34.3", "1.32.2")

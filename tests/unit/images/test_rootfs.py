@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.images import digest, rootfs
+from kubedrill.images import digest
+from kubedrill.images.nodes import rootfs
 from kubedrill.system import shell
 
 DEBIAN = 'PRETTY_NAME="Debian GNU/Linux 12 (bookworm)"\nID=debian\nVERSION_CODENAME=bookworm\n'

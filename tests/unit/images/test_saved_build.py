@@ -17,23 +17,15 @@ import saved_builds
 from tars import tar_of_texts
 
 from kubedrill.cli.commands import host
-from kubedrill.clusters import upstream
+from kubedrill.clusters.add_ons import upstream
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import go_toolchain, processor
-from kubedrill.images import (
-    archives,
-    build,
-    loaded,
-    loading,
-    metallb,
-    new_file,
-    push,
-    saved_build,
-    saved_location,
-    store,
-)
-from kubedrill.images.saved_location import BuildFile, InRegistry
+from kubedrill.images import build
+from kubedrill.images.formats import archives, push
+from kubedrill.images.nodes import metallb, store
+from kubedrill.images.saved import loaded, loading, new_file, saved_build, saved_location
+from kubedrill.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.system import paths, shell
 
 DIGEST = f"sha256:{'ab' * 32}"

@@ -11,7 +11,10 @@ from build_world import SUITE
 
 from kubedrill.config import parts, versions
 from kubedrill.host import processor
-from kubedrill.images import components, conda_forge, pinned, sources, store
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import store
+from kubedrill.images.prebuilt import conda_forge, pinned
+from kubedrill.images.selection import sources
 from kubedrill.system import paths
 
 DEFAULT = versions.FIXED[versions.DEFAULT]

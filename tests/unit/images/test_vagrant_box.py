@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import BuildFailed, MissingPrerequisite
-from kubedrill.images import rootfs, vagrant_box
+from kubedrill.images.nodes import rootfs, vagrant_box
 from kubedrill.system import paths, shell
 
 SUITE = rootfs.Suite("debian", "bookworm", "deb x bookworm main\n", "a test")

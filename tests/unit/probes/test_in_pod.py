@@ -14,7 +14,7 @@ from kubedrill.probes import in_pod
 from kubedrill.probes.manifest import NAMESPACE, READ, manifest
 from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.judging import requirement_rules as rules
 
 T = "2026-11-24T20:00:00.123456789Z"
 DNS = in_pod.PodLane(Lane("dns", "DNS", 0.1, "dns", "new"), "hello.default.svc.cluster.local.")

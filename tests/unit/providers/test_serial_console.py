@@ -9,7 +9,7 @@ import pytest
 import vm_world
 from vm_world import World
 
-from kubedrill.clusters import logs
+from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.providers.vagrant import node as vagrant_node
 from kubedrill.providers.vagrant import provider as vagrant

@@ -16,7 +16,7 @@ from kubedrill.clusters import surroundings
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, libvirtd, setup_vms
-from kubedrill.images import store_disk
+from kubedrill.images.nodes import store_disk
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.system import paths
 

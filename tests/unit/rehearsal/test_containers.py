@@ -11,7 +11,7 @@ from kubedrill.rehearsal.evidence import Conditions, ContainerEnd, PodLife, RowK
 from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.report import cells
 from kubedrill.results import sentences
-from kubedrill.scenario import wait_log
+from kubedrill.scenario.sampling import wait_log
 from rehearsed import CART, HIT, cell, event, judge, requests
 
 KILL = ContainerEnd(30, "main", "killed", 137)

@@ -26,7 +26,7 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.judge import verdict
 from kubedrill.results.run import Cell, Lane, Run, Sample
-from kubedrill.scenario.run_verdict import Ending
+from kubedrill.scenario.judging.run_verdict import Ending
 from rehearsed import CART, DB, DRILL, kind_of, waiting
 from seeds import seeds
 

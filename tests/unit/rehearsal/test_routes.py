@@ -14,7 +14,7 @@ from kubedrill.rehearsal.install.front_door import Statuses
 from kubedrill.rehearsal.plan import routing
 from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.scenario.run_verdict import Unmet
+from kubedrill.scenario.judging.run_verdict import Unmet
 from rehearsed import manifests
 from scripted_cluster import Item, ScriptedCluster, application
 

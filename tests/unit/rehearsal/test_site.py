@@ -9,7 +9,7 @@ from unittest import mock
 
 import pytest
 import yaml
-from kubedrill.clusters import load
+from kubedrill.clusters.container_images import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.install import site
 from kubedrill.rehearsal.plan import rehearsal_plan

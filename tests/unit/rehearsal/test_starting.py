@@ -9,7 +9,7 @@ import yaml
 from kubedrill.rehearsal.install import start_problems
 from kubedrill.results import failures
 from kubedrill.results.run import Run
-from kubedrill.scenario.run_verdict import Excuse, Inconclusive
+from kubedrill.scenario.judging.run_verdict import Excuse, Inconclusive
 from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)

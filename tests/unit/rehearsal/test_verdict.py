@@ -21,7 +21,7 @@ from kubedrill.results import notes
 from kubedrill.results import run as runs
 from kubedrill.results.run import Cell, Requirement, Run
 from kubedrill.scenario import runner
-from kubedrill.scenario.run_verdict import Ending
+from kubedrill.scenario.judging.run_verdict import Ending
 from kubedrill.terminal.console import Console
 from rehearsed import (
     CART,

@@ -14,7 +14,7 @@ from kubedrill.results import controllers
 from kubedrill.results.availability import WritesCheck
 from kubedrill.results.rulings import FAILURES, LATENCY, RequestLimit
 from kubedrill.results.run import Cell, FaultSpan, Run
-from kubedrill.scenario import requirement_rules
+from kubedrill.scenario.judging import requirement_rules
 
 API = report_demo.LANES[0]
 KILLED = FaultSpan("kill node", "lab-worker-1", "", 29.9, 40)

@@ -36,7 +36,7 @@ def test_shared_libraries_have_one_version(component: str) -> None:
         for path, version in required(component).items()
         if path in theirs and version != theirs[path] and not path.startswith(own)
     }
-    assert differ == {}, f"run: python -m kubedrill.images.align {component}"
+    assert differ == {}, f"run: python -m kubedrill.images.compiled.align {component}"
 
 
 def test_there_is_something_to_share() -> None:

@@ -12,12 +12,12 @@ from kubedrill.system import paths, shell
 LATE = {
     "kubedrill.cli.commands.drills",
     "kubedrill.results.run",
-    "kubedrill.clusters.hollow_nodes",
+    "kubedrill.clusters.add_ons.hollow_nodes",
     "kubedrill.host.setup",
-    "kubedrill.images.vagrant_box",
+    "kubedrill.images.nodes.vagrant_box",
     "kubedrill.clusters.lifecycle",
-    "kubedrill.clusters.registry",
-    "kubedrill.clusters.status",
+    "kubedrill.clusters.container_images.registry",
+    "kubedrill.clusters.health.status",
     "kubedrill.results.history",
     "kubernetes",
 }

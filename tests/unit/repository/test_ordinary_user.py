@@ -44,7 +44,7 @@ def files_with(pattern: str) -> set[str]:
         (r"Prerequisite\(", {"host_packages.py"}, "name the package in host_packages.py"),
         (
             r"rootfs\.bootstrap|of_mmdebstrap|\"mmdebstrap\"",
-            {"host_packages.py", "cluster/minimal_images.py", "cluster/debian_13.py"},
+            {"host_packages.py", "cluster/support/minimal_images.py", "cluster/fake_hosts/debian_13.py"},
             "use minimal_images.bootstrap",
         ),
     ],

@@ -149,8 +149,8 @@ def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
     [
         ("kubedrill/addons/fault.py", ["addon_drill"]),
         ("kubedrill/rehearsal/play/events.py", ["rehearse"]),
-        ("tests/cluster/test_long_pause.py", ["long_pause"]),
-        ("tests/cluster/test_rehearse.py", ["rehearse"]),
+        ("tests/cluster/operations/test_long_pause.py", ["long_pause"]),
+        ("tests/cluster/rehearsal/test_rehearse.py", ["rehearse"]),
         ("tests/cluster/test_deleted.py", []),
         ("docs/kubedrill/addons/a.md", []),
     ],
@@ -175,7 +175,7 @@ def test_no_turn_is_planned_twice() -> None:
         assert names(run.turns[3:]) == ["stock_kernel", "containerd_store", "faults_on_nodes"]
 
 
-@pytest.mark.parametrize("path", ["images/base.sh", "tests/cluster/test_stock_kernel.py"])
+@pytest.mark.parametrize("path", ["images/base.sh", "tests/cluster/builds/test_stock_kernel.py"])
 def test_a_changed_builder_requires_its_tests_however_long_they_take(path: str) -> None:
     turns = make_turns(containerd_store=20, stock_kernel=20)
     required = plan.make_plan(turns, 5, [path]).required

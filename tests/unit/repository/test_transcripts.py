@@ -1,4 +1,4 @@
-"""How transcripts are read and compared. tests/cluster/test_transcripts.py runs them."""
+"""How transcripts are read and compared. tests/cluster/course/test_transcripts.py runs them."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from seeds import seeds
 
 from kubedrill.results import availability
 from kubedrill.results.run import Gap, Lane, Sample
-from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.judging import requirement_rules as rules
 
 LANE = Lane("api-read", "API read", 0.1, "read", "new")
 

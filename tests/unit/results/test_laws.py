@@ -13,7 +13,7 @@ from seeds import seeds
 from kubedrill.results.core_waits import CoreWaits
 from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.stop_when import Limit
+from kubedrill.scenario.safeguards.stop_when import Limit
 
 LANE = Lane("own-cart", "cart", 0.1, "service", "new")
 WINDOW = (10, 50)

@@ -13,7 +13,7 @@ from kubedrill.cli.drill_summary import Line, summary
 from kubedrill.report import figures
 from kubedrill.results import notes
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, load, save
-from kubedrill.scenario.run_verdict import Ending, judge
+from kubedrill.scenario.judging.run_verdict import Ending, judge
 
 TOLD = "17 of 60, longest outage 2.50 s"
 

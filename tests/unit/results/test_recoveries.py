@@ -21,7 +21,8 @@ from kubedrill.results.core_waits import CoreWaits
 from kubedrill.results.recoveries import Period
 from kubedrill.results.rulings import DOWNTIME, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import FaultSpan, Lane, Phase, Recovery, Requirement, Run, Sample, Step
-from kubedrill.scenario import rejudge, result_screen, run_verdict
+from kubedrill.scenario.judging import rejudge, run_verdict
+from kubedrill.scenario.output import result_screen
 from kubedrill.system.paths import repository
 from kubedrill.terminal.console import Console
 

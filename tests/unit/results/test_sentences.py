@@ -13,9 +13,9 @@ from rehearsed import HIT, event, judge, requests
 from kubedrill.results import availability, notes, sentences
 from kubedrill.results.rulings import FAILURES, LATENCY, RequestLimit
 from kubedrill.results.run import Lane, Requirement, Run, Sample, Step
-from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario import run_verdict
-from kubedrill.scenario.run_verdict import Ending
+from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario.judging import run_verdict
+from kubedrill.scenario.judging.run_verdict import Ending
 
 WEB = Lane("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
 WRITES = Lane("api-write", "API write", 0.1, "write", "new")

@@ -9,8 +9,8 @@ import pytest
 
 from kubedrill.results import availability
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Sample
-from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.run_verdict import Ending, judge
+from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario.judging.run_verdict import Ending, judge
 
 LANE = Lane("api-read", "API read", 0.1, "read", "new")
 END = 30.0

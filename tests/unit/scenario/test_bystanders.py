@@ -12,8 +12,8 @@ from surveyed import cluster as cluster
 
 from kubedrill.faults import user_data
 from kubedrill.faults.errors import FaultRefused
-from kubedrill.scenario import bystanders
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
+from kubedrill.scenario.safeguards import bystanders
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 

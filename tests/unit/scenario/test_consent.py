@@ -12,8 +12,9 @@ import pytest
 
 from kubedrill import api
 from kubedrill.faults.model import PutBack
-from kubedrill.scenario import consent, discovery, scenario
-from kubedrill.scenario.rollbacks import Rollbacks
+from kubedrill.scenario import discovery, scenario
+from kubedrill.scenario.safeguards import consent
+from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 
 RESTORE = api.RestoreSnapshot("control-plane-1", ())
 

@@ -14,8 +14,8 @@ from kubedrill.probes import api_from_pod
 from kubedrill.probes.api_from_pod import PINGING, PLAIN, READS
 from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario import service_lanes
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
+from kubedrill.scenario.sampling import service_lanes
 
 make = lab_world.make  # a fixture
 SERVERS = [f"lab-control-plane-{number}" for number in (1, 2, 3)]

@@ -10,7 +10,7 @@ import pytest
 from shop_api import ShopApi, pod, policy, service
 
 from kubedrill.kube.client import Kube
-from kubedrill.scenario.diagnosis import Diagnoser, Diagnosis
+from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
 
 TIMEOUT, REFUSED = "dial tcp 10.96.0.7:80: i/o timeout", "dial tcp 10.96.0.7:80: connect: connection refused"
 OURSELVES = policy("ourselves", ingress=[{"from": [{"podSelector": {}}]}])

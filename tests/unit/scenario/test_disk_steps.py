@@ -8,8 +8,8 @@ from kubedrill.api import SlowDisk
 from kubedrill.errors import NotFound
 from kubedrill.kube import etcd_metrics
 from kubedrill.kube.etcd_metrics import EtcdMetrics
-from kubedrill.scenario import disk_steps
-from kubedrill.scenario.disk_steps import DiskStep
+from kubedrill.scenario.checks import disk_steps
+from kubedrill.scenario.checks.disk_steps import DiskStep
 
 METRICS = """\
 # TYPE etcd_disk_wal_fsync_duration_seconds histogram

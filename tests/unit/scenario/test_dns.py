@@ -8,7 +8,7 @@ import pytest
 
 from kubedrill.errors import CommandFailed
 from kubedrill.kube.client import PodSnapshot
-from kubedrill.scenario import dns
+from kubedrill.scenario.checks import dns
 from kubedrill.system.shell import Result
 
 NOW, BEFORE = "10.96.108.220", "10.96.101.45"

@@ -11,9 +11,10 @@ from remote_world import KUBECONFIG, FakeLogin, foreign
 from kubedrill.cli.commands import drills
 from kubedrill.errors import InvalidSpec
 from kubedrill.remote import rights
-from kubedrill.scenario import discovery, elsewhere
-from kubedrill.scenario.elsewhere import Elsewhere, require_shared
-from kubedrill.scenario.stop_when import Limit
+from kubedrill.scenario import discovery
+from kubedrill.scenario.other_clusters import elsewhere
+from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
+from kubedrill.scenario.safeguards.stop_when import Limit
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 

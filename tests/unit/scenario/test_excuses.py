@@ -7,8 +7,8 @@ from lab_world import FakeMonitor
 
 from kubedrill.errors import KubedrillError
 from kubedrill.results.run import LaneFigures
-from kubedrill.scenario import excuses
-from kubedrill.scenario.run_verdict import Excuse
+from kubedrill.scenario.judging import excuses
+from kubedrill.scenario.judging.run_verdict import Excuse
 
 
 def test_only_slow_nodes_are_an_excuse() -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from kubedrill.results.run import Requirement
-from kubedrill.scenario.run_verdict import (
+from kubedrill.scenario.judging.run_verdict import (
     Ending,
     Excuse,
     Inconclusive,

@@ -15,9 +15,9 @@ from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
 from kubedrill.kube.client import ApiUnavailable, PodSnapshot
 from kubedrill.results.run import FaultSpan
-from kubedrill.scenario import dns
-from kubedrill.scenario.dns import Told
-from kubedrill.scenario.run_verdict import Inconclusive, Unmet
+from kubedrill.scenario.checks import dns
+from kubedrill.scenario.checks.dns import Told
+from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

@@ -8,7 +8,7 @@ from lab_world import World
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import measure
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system.wait import until
 
 make, world = lab_world.make, lab_world.world  # fixtures

@@ -25,10 +25,10 @@ from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.probes.sampler import Sampler
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario import monitor as module
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.run_verdict import Inconclusive
-from kubedrill.scenario.trial import Free, Trial
+from kubedrill.scenario.judging.run_verdict import Inconclusive
+from kubedrill.scenario.sampling import monitor as module
+from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.scenario.sampling.trial import Free, Trial
 from kubedrill.system.wait import until
 
 

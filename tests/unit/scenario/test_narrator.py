@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kubedrill.results.run import Phase, Step
-from kubedrill.scenario.narrator import Narrator
+from kubedrill.scenario.output.narrator import Narrator
 
 
 class Story:

@@ -18,10 +18,11 @@ from kubedrill.faults.journal import Journal
 from kubedrill.kube.objects import Object
 from kubedrill.remote.node import RemoteNode
 from kubedrill.remote.switch import SelfHealing
-from kubedrill.scenario import lab, remote_lab, workload
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.narrator import Narrator
-from kubedrill.scenario.remote_lab import RemoteLab
+from kubedrill.scenario import lab, workload
+from kubedrill.scenario.other_clusters import remote_lab
+from kubedrill.scenario.other_clusters.remote_lab import RemoteLab
+from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.shell import Result
 
 EKS = [node(f"ip-10-0-0-{number}", kubelet="v1.35.4-eks-1") for number in (1, 2)]

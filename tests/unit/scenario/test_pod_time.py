@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from kubedrill.providers.base import Node
-from kubedrill.scenario import pod_time
+from kubedrill.scenario.sampling import pod_time
 
 STARTED = 1_800_000_000.0
 

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.results.run import Sample
-from kubedrill.scenario import probe_pod
+from kubedrill.scenario.sampling import probe_pod
 
 RUNNING = SimpleNamespace(name="probe", deleting=False, phase="Running")
 EVICTED = SimpleNamespace(name="probe", deleting=False, phase="Failed")

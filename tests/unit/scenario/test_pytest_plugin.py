@@ -13,7 +13,7 @@ from kubedrill.matrix import run as matrix
 from kubedrill.probes import own_service
 from kubedrill.scenario import discovery, pytest_plugin
 from kubedrill.scenario.pytest_plugin import DrillItem
-from kubedrill.scenario.watching import Watching
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system.shell import Ending
 from kubedrill.terminal import program_name
 

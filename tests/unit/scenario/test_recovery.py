@@ -10,9 +10,10 @@ from lab_world import Make, World
 
 from kubedrill.faults.model import Target
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.scenario import recovery, workload
+from kubedrill.scenario import workload
+from kubedrill.scenario.checks import recovery
+from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Unmet
 
 make = lab_world.make  # a fixture
 PLANES = [f"lab-control-plane-{number}" for number in (1, 2, 3)]

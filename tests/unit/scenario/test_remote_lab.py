@@ -20,11 +20,12 @@ from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
 from kubedrill.faults.scheduling import Drain
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
-from kubedrill.scenario import lab, remote_lab, workload
-from kubedrill.scenario.monitor import Monitor
-from kubedrill.scenario.narrator import Narrator
-from kubedrill.scenario.remote_lab import RemoteCaretaker, RemoteLab
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario import lab, workload
+from kubedrill.scenario.judging.run_verdict import Inconclusive
+from kubedrill.scenario.other_clusters import remote_lab
+from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker, RemoteLab
+from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

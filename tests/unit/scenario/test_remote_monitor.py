@@ -9,8 +9,8 @@ from lab_world import FakeKube
 from remote_world import FakeLogin, foreign
 
 from kubedrill.kube.client import EventSnapshot
-from kubedrill.scenario import remote_monitor
-from kubedrill.scenario.remote_monitor import RemoteMonitor
+from kubedrill.scenario.other_clusters import remote_monitor
+from kubedrill.scenario.other_clusters.remote_monitor import RemoteMonitor
 
 
 def test_refused_pods_are_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.report.latency import POINTS, points
 from kubedrill.results.rulings import FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.stop_when import Limit
+from kubedrill.scenario.safeguards.stop_when import Limit
 
 LANE = Lane("service", "S", 0.1, "service", "new")
 FAST = [Sample(number / 10, number / 10 + 0.01, "ok") for number in range(198)]

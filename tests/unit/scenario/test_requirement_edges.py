@@ -9,7 +9,7 @@ import pytest
 from kubedrill.results.availability import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Gap, LaneFigures, Requirement
-from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.judging import requirement_rules as rules
 
 HEALTHY = LaneFigures("api", 300, 0, 0, 0, 0, (), until=30, interval=0.1)
 

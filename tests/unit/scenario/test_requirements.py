@@ -9,8 +9,8 @@ from lab_world import WORKER, Make, World, at_least
 from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Requirement
-from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

@@ -12,9 +12,10 @@ from run_world import World, good
 from kubedrill.errors import Busy
 from kubedrill.results import availability, recoveries
 from kubedrill.results.run import Lane, Run
-from kubedrill.scenario import Scenario, result_screen, runner
-from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.judging import requirement_rules as rules
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.output import result_screen
 from kubedrill.system.locks import only_one
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console

@@ -17,8 +17,8 @@ from kubedrill.api import EtcdSnapshot, PutBack, RestoreSnapshot, ShrinkBack
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.results.run import Run
 from kubedrill.scenario import lab as lab_module
-from kubedrill.scenario import rollbacks
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.safeguards import rollbacks
 
 world = run_world.world  # a fixture
 

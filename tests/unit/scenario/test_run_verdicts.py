@@ -24,9 +24,10 @@ from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.probes import manifest
 from kubedrill.results import history, run
 from kubedrill.results.run import Requirement
-from kubedrill.scenario import discovery, rejudge, runner, workload
+from kubedrill.scenario import discovery, runner, workload
+from kubedrill.scenario.judging import rejudge
+from kubedrill.scenario.judging.run_verdict import Ending, Unmet, verdict
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Ending, Unmet, verdict
 from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture

@@ -14,7 +14,7 @@ from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Sample
-from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.judging import requirement_rules as rules
 
 LANE = Lane("own-web", "Web", 0.1, "service", "new")
 RESTORED = Restored(revision=7, at=5)

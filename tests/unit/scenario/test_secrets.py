@@ -16,8 +16,10 @@ from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.probes import in_pod
 from kubedrill.probes.own_service import located, of_service, shown
 from kubedrill.results.run import ClusterEvent
-from kubedrill.scenario import kept_secrets, remote_monitor, service_lanes
-from kubedrill.scenario.watching import Watching
+from kubedrill.scenario.other_clusters import remote_monitor
+from kubedrill.scenario.safeguards import kept_secrets
+from kubedrill.scenario.sampling import service_lanes
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 

@@ -10,7 +10,7 @@ import yaml
 from lab_world import Make, World, at_least
 
 from kubedrill.scenario import workload
-from kubedrill.scenario.run_verdict import Inconclusive
+from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

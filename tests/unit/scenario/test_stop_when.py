@@ -12,9 +12,9 @@ import run_world
 from run_world import KUBELET, World
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.run_verdict import Unmet
-from kubedrill.scenario.stop_when import Limit
+from kubedrill.scenario.safeguards.stop_when import Limit
 from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture

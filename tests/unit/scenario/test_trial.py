@@ -12,7 +12,7 @@ from kubedrill.errors import TimedOut
 from kubedrill.host import facts
 from kubedrill.host.cpu import CpuLog, CpuTime
 from kubedrill.results.run import Lane
-from kubedrill.scenario.trial import REST, Free, Trial, come_to_rest, interval
+from kubedrill.scenario.sampling.trial import REST, Free, Trial, come_to_rest, interval
 
 
 @pytest.mark.parametrize(

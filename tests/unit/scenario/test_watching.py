@@ -7,9 +7,9 @@ import pytest
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes.in_pod import PodSamples
 from kubedrill.results.run import Sample
-from kubedrill.scenario import service_lanes
-from kubedrill.scenario.stop_when import Limit
-from kubedrill.scenario.watching import Watching
+from kubedrill.scenario.safeguards.stop_when import Limit
+from kubedrill.scenario.sampling import service_lanes
+from kubedrill.scenario.user_services.watching import Watching
 
 URL, CART = "https://shop.example/health", "shop/cart:8080/ready"
 

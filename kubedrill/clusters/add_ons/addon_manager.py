@@ -1,0 +1,245 @@
+"""Keep an installed add-on manager working while its cluster grows, restarts or is upgraded.
+
+The package `addons` installs and removes the manager. `pause`, `resume`, `renew` and `spread` do
+nothing in a cluster without one.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any
+
+import yaml
+
+from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG
+from kubedrill.clusters.add_ons import addon_manifests as manifests
+from kubedrill.clusters.add_ons import metrics_server
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.container_images import spare_images
+from kubedrill.errors import KubedrillError, NotFound
+from kubedrill.kube import kubeconfig
+from kubedrill.kube.network import to_yaml
+from kubedrill.providers.base import File, Node
+from kubedrill.providers.control_planes import run_on_any, running_control_planes
+from kubedrill.providers.metadata import has_file
+from kubedrill.providers.nodes import of_role
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+
+Say = Callable[[str], None]
+ObjectsByFile = Mapping[str, list[dict[str, Any]]]
+
+KUBECTL = "kubectl --request-timeout=20s"
+# Path of the manager's static pod manifest during a pause. The manager and the kubelet ignore names
+# that start with a dot.
+PAUSED = f"{manifests.DIRECTORY}/.{manifests.NAME}.yaml"
+_PRINT_KUBECONFIG = kubeconfig.script(manifests.USER, group=manifests.GROUP, kubectl=KUBECTL)
+# Creates the manager's kubeconfig on a control plane that lacks it.
+CREDENTIALS = (
+    f"test -e {manifests.KUBECONFIG} || {{ umask 077; "
+    f"{_PRINT_KUBECONFIG} >{manifests.KUBECONFIG}.new && "
+    f"mv {manifests.KUBECONFIG}.new {manifests.KUBECONFIG}; }}"
+)
+# Seconds for one command in a node.
+_TIMEOUT = 60
+
+
+def bring_image(cluster: Cluster, say: Say) -> None:
+    """Load the image of metrics-server into the nodes that lack it. A new cluster lacks it.
+
+    Raises:
+        BuildFailed: the image could not be built.
+        KubedrillError: a node refused the image.
+    """
+    spare_images.bring(cluster, spare_images.METRICS_SERVER, say)
+
+
+def pause(cluster: Cluster) -> None:
+    """Stop the manager on all control planes, so that others may change its add-ons.
+
+    Raises:
+        TimedOut: a manager did not end.
+    """
+    for node in _control_planes(cluster):
+        if has_file(node, manifests.STATIC_POD):
+            node.run(["mv", "-f", manifests.STATIC_POD, PAUSED])
+        if has_file(node, PAUSED):
+            until(
+                partial(node.run, ["pgrep", "-x", manifests.NAME], check=False, show=False),
+                lambda result: (result.status == 1, result.output.strip()),
+                within=60,
+                every=0.5,
+                what=f"the shutdown of the add-on manager on {node.name}",
+            )
+
+
+def resume(cluster: Cluster, say: Say) -> None:
+    """Start the managers that `pause` stopped, with manifests of the add-ons as they are now.
+
+    Raises:
+        KubedrillError: the API does not respond, or an add-on is missing.
+    """
+    paused = [node for node in _control_planes(cluster) if has_file(node, PAUSED)]
+    if not paused:
+        return
+    bring_image(cluster, say)
+    texts = render_files(survey(cluster))
+    for node in paused:
+        present = _list_files(node)  # a user may have removed some
+        names = [name for name in texts if name in present]
+        node.write([File(f"{manifests.DIRECTORY}/{name}", texts[name], 0o600) for name in names])
+    for node in paused:
+        node.run(["mv", "-f", PAUSED, manifests.STATIC_POD])
+    nodes = ", ".join(node.name for node in paused)
+    say(f"restarted the add-on manager on {nodes}, with the current add-ons")
+
+
+def renew(cluster: Cluster, say: Say) -> None:
+    """Give managers new credentials if theirs have expired, or if the API has a new address.
+
+    Raises:
+        KubedrillError: the API does not respond, or a manager did not end.
+    """
+    outdated = [node for node in _managed(cluster) if not _has_valid_credentials(node)]
+    if not outdated:
+        return
+    pause(cluster)
+    for node in outdated:
+        node.run(["sh", "-c", f"rm -f {manifests.KUBECONFIG}; {CREDENTIALS}"])
+    resume(cluster, say)
+
+
+def spread(cluster: Cluster, say: Say = lambda _: None) -> None:
+    """Copy the manager to control planes that lack it, and metrics-server's image to all nodes.
+
+    The manager works on the node whose controller manager holds the lease, and this may be any
+    control plane.
+
+    Raises:
+        KubedrillError: a control plane is not running, or the API does not respond.
+    """
+    managed = _managed(cluster)
+    if not managed:
+        return
+    bring_image(cluster, say)
+    for node in _control_planes(cluster):
+        if node not in managed:
+            _copy_manager(cluster, managed[0], node)
+
+
+def survey(cluster: Cluster) -> ObjectsByFile:
+    """Return the objects that the manager takes over, by file.
+
+    If an object was deleted from the cluster, the result has the copy in the manager's directory.
+
+    Raises:
+        KubedrillError: the API does not respond, or an object is missing in both places.
+    """
+    objects: dict[str, list[dict[str, Any]]] = {}
+    for file, adopted in manifests.ADOPTED.items():
+        copies = _read_copies(cluster, file)
+        objects[file] = []
+        for kind, name in adopted:
+            objects[file].append(_get_object(cluster, kind, name) or _find_copy(copies, kind, name))
+    return objects
+
+
+def render_files(objects: ObjectsByFile) -> dict[str, str]:
+    """Return the texts of the manager's directory by file name, with that of metrics-server."""
+    texts = {name: manifests.manifest(items) for name, items in objects.items()}
+    texts[metrics_server.FILE] = manifests.manifest(metrics_server.objects())
+    return texts
+
+
+def script_to_write(path: str) -> str:
+    """Return the script that writes its input to a file in one step.
+
+    Readers of the directory ignore names that start with a dot.
+    """
+    directory, _, name = path.rpartition("/")
+    hidden = f"{directory}/.{name}"
+    return f"umask 077; mkdir -p {directory}; cat >{hidden} && mv {hidden} {path}"
+
+
+def ask(cluster: Cluster, *arguments: str, check: bool = True) -> Result:
+    """Run kubectl on the first control plane on which it works.
+
+    Raises:
+        CommandFailed: with `check`, kubectl failed on all control planes. Without it, kubectl did
+            not end.
+    """
+    argv = [*KUBECTL.split(), *arguments]
+    return run_on_any(running_control_planes(cluster), argv, timeout=_TIMEOUT, check=check)
+
+
+def _control_planes(cluster: Cluster) -> list[Node]:
+    return of_role(cluster.nodes, "control-plane")
+
+
+def _managed(cluster: Cluster) -> list[Node]:
+    return [node for node in _control_planes(cluster) if has_file(node, manifests.STATIC_POD)]
+
+
+def _list_files(node: Node) -> list[str]:
+    return node.run(["ls", manifests.DIRECTORY]).stdout.split()
+
+
+def _has_valid_credentials(node: Node) -> bool:
+    certificate = f"sed -n 's/^ *client-certificate-data: //p' {manifests.KUBECONFIG} | base64 -d"
+    server = "sed -n 's/^ *server: //p'"
+    script = (
+        f"{certificate} | openssl x509 -noout -checkend 0 && "
+        f'[ "$({server} {manifests.KUBECONFIG})" = "$({server} /etc/kubernetes/admin.conf)" ]'
+    )
+    return node.run(["sh", "-c", script], check=False, show=False).status == 0
+
+
+def _copy_manager(cluster: Cluster, source: Node, target: Node) -> None:
+    """Install the manager on a node. Its static pod comes last: that marks the copy as complete."""
+    timeout = cluster.limit(_TIMEOUT)
+
+    def write(path: str, text: str) -> None:
+        target.run(["sh", "-c", script_to_write(path)], stdin=text or None, timeout=timeout)
+
+    for name in _list_files(source):
+        path = f"{manifests.DIRECTORY}/{name}"
+        write(path, source.run(["cat", path], show=False).stdout)
+    target.run(["sh", "-c", CREDENTIALS], timeout=timeout)
+    apply = ["sh", "-c", f"{KUBECTL} apply -f -"]
+    binding = to_yaml([manifests.binding()])
+    run_on_any(running_control_planes(cluster), apply, stdin=binding, timeout=timeout)
+    write(manifests.STATIC_POD, manifests.static_pod())
+
+
+def _get_object(cluster: Cluster, kind: str, name: str) -> dict[str, Any] | None:
+    flags = ("--namespace", "kube-system", "--ignore-not-found", "-o", "json")
+    text = ask(cluster, "get", kind, name, *flags).stdout
+    item: dict[str, Any] | None = json.loads(text) if text.strip() else None
+    return item
+
+
+def _read_copies(cluster: Cluster, file: str) -> list[dict[str, Any]]:
+    """Return the objects in a file of the manager's directory, or none if there is no manager."""
+    node = _control_planes(cluster)[0]
+    try:
+        result = node.run(["cat", f"{manifests.DIRECTORY}/{file}"], check=False, show=False)
+    except NotFound:
+        return []
+    if result.status != 0:
+        return []
+    return [item for item in yaml.safe_load_all(result.stdout) if item]
+
+
+def _find_copy(copies: list[dict[str, Any]], kind: str, name: str) -> dict[str, Any]:
+    for item in copies:
+        if item["kind"].lower() == kind and item["metadata"]["name"] == name:
+            return item
+    raise KubedrillError(
+        f"there is no {kind} {name}, which kubeadm creates",
+        todo=[
+            f"on the first control plane: kubeadm init phase addon all --config {INIT_CONFIG}",
+            "or run: invoke heal",
+        ],
+    )

@@ -1,0 +1,102 @@
+"""Let systemd on a control plane apply manifests, so that `up` need not wait for them.
+
+The unit repeats until the API has taken all manifests, also after a reboot. Only then it writes the marker APPLIED.
+From then on the objects are the user's: if the user changes or removes them, they stay so.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import PurePosixPath
+
+import yaml
+
+from kubedrill.clusters.health import logs
+from kubedrill.providers.base import File, Node
+from kubedrill.terminal.console import Reporter
+
+APPLIED, SCRIPT = "applied", "apply.sh"
+_KUBECTL = "kubectl --kubeconfig=/etc/kubernetes/admin.conf"
+_APPLY = f"{_KUBECTL} apply --validate=false -f {{}}"
+# Creates missing objects, and leaves existing ones as they are.
+_CREATE = (
+    f"said=$({_KUBECTL} create --save-config --validate=false -f {{}} 2>&1) || "
+    """if echo "$said" | grep -v -e ' created$' -e '(AlreadyExists)' -e '^Warning'; then exit 1; fi"""
+)
+# Several tries are usual: MetalLB's pool needs kinds that the file before it defines.
+_UNIT = """\
+[Unit]
+Description=Apply the manifests in {directory}
+ConditionPathExists=!{directory}/{applied}
+StartLimitIntervalSec=1h
+StartLimitBurst=200
+
+[Service]
+ExecStart=/bin/sh {directory}/{script}
+Restart=on-failure
+RestartSec=1
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def apply(node: Node, directory: str, manifests: Sequence[str]) -> None:
+    """Store manifests in a directory of a control plane, and begin to apply them in their order."""
+    files = [File(f"{directory}/{number}.yaml", text) for number, text in enumerate(manifests)]
+    node.write([*files, *_service(directory, _APPLY, [file.path for file in files])])
+    _start(node, directory)
+
+
+def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
+    """Apply the manifests of a directory if that has never succeeded."""
+    texts = {PurePosixPath(path).name: text for path, text in logs.texts_of(node.read_tree(directory)).items()}
+    manifests = sorted(name for name in texts if re.fullmatch(r"\d\.yaml", name))
+    if APPLIED in texts or not manifests:
+        return
+    if SCRIPT not in texts:  # of a release that wrote no marker
+        if _was_applied(node, texts[manifests[-1]]):
+            node.write([File(f"{directory}/{APPLIED}", "")])
+            return
+        node.write(_service(directory, _CREATE, [f"{directory}/{name}" for name in manifests]))
+    console.say(f"finishing the installation of {what}")
+    _start(node, directory)
+
+
+def _was_applied(node: Node, manifest: str) -> bool:
+    """Return whether the last object of a manifest exists, or existed and was removed by the user."""
+    # Storage classes say nothing: `up` creates them in advance.
+    *_, last = (
+        document for document in yaml.safe_load_all(manifest) if document and document["kind"] != "StorageClass"
+    )
+    kind, name, namespace = last["kind"].lower(), last["metadata"]["name"], last["metadata"]["namespace"]
+    printed = f"^{kind}[.a-z]*/{name} (created|configured|unchanged)$"
+    looks = (
+        ["kubectl", "--namespace", namespace, "get", kind, name],
+        ["journalctl", "--quiet", "--identifier=sh", f"--grep={printed}"],
+    )
+    return any(node.run(look, check=False, show=False, timeout=60).status == 0 for look in looks)
+
+
+def _unit(directory: str) -> str:
+    return f"kubedrill-apply-{PurePosixPath(directory).name}.service"
+
+
+def _service(directory: str, command: str, paths: Sequence[str]) -> list[File]:
+    lines = ["set -e", *(command.format(path) for path in paths), f"touch {directory}/{APPLIED}"]
+    unit = _UNIT.format(directory=directory, applied=APPLIED, script=SCRIPT)
+    return [
+        File(f"/etc/systemd/system/{_unit(directory)}", unit),
+        File(f"{directory}/{SCRIPT}", "\n".join(lines) + "\n"),
+    ]
+
+
+def _start(node: Node, directory: str) -> None:
+    # The unit's text never changes, so systemd need not read all its units again.
+    unit = _unit(directory)
+    script = (
+        f"rm -f {directory}/{APPLIED}; systemctl reset-failed {unit} 2>/dev/null; "
+        f"systemctl enable --quiet --no-reload {unit} && systemctl restart --no-block {unit}"
+    )
+    node.run(["sh", "-c", script])

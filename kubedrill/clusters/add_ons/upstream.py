@@ -1,0 +1,106 @@
+"""Take optional parts from upstream's images, in clusters whose nodes pull: MetalLB, kwok and the registry.
+
+If an image is not available, a line says why, and the caller compiles the part as for any other cluster.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.health import logs
+from kubedrill.errors import BuildFailed, CommandFailed, KubedrillError, NotFound, TimedOut
+from kubedrill.host import cache, processor
+from kubedrill.images import digest
+from kubedrill.images.compiled import components
+from kubedrill.images.prebuilt import official_downloads
+from kubedrill.images.saved import loaded
+from kubedrill.providers.base import File, Node
+from kubedrill.providers.metadata import has_file
+from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths
+
+# Image of each component, with the version as 1.2.3, and the path of the static binary in it.
+_IMAGES = {
+    "kwok": ("registry.k8s.io/kwok/kwok:v{}", "usr/local/bin/kwok"),
+    "registry": ("ghcr.io/distribution/distribution:{}", "bin/registry"),
+}
+_FAILURES = (BuildFailed, CommandFailed, NotFound, TimedOut)
+# Seconds for one image.
+_PULL = 300
+_COPY = """
+set -eu
+at=$(mktemp -d /run/kubedrill-image.XXXXXX)
+ctr --namespace k8s.io images mount "$1" "$at" >/dev/null
+trap 'ctr --namespace k8s.io images unmount --rm "$at" >/dev/null; rmdir "$at"' EXIT
+cp "$at/$2" "$3"
+"""
+
+
+def image_of(component: str) -> tuple[str, str]:
+    """Return upstream's image of 'kwok' or 'registry', and the path of the binary in it."""
+    name, path = _IMAGES[component]
+    return name.format(components.load(component).version.removeprefix("v")), path
+
+
+def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path | None:
+    """Return upstream's binary of 'kwok' or 'registry', which a node takes out of its image. None: compile it."""
+    if not cluster.pulls or loaded.programs_of(component):
+        return None
+    image, path = image_of(component)
+    node, copy = _first(cluster), f"/var/lib/kubedrill/{component}.new"
+
+    def take(directory: Path) -> None:
+        _pull(node, image)
+        node.run(["sh", "-c", _COPY, "sh", image, path, copy], show=False)
+        logs.unpack(node.read_tree(copy), directory)
+        node.run(["rm", copy], show=False)
+        (directory / Path(copy).name).rename(directory / component)
+
+    target = paths.cache() / "packages" / f"official-{component}-{digest.content_address(image, *processor.mark())}"
+    try:
+        return cache.ensure(target, take, cache.timed(say, f"pulling {image}", f"pulled {image}")) / component
+    except _FAILURES as error:
+        say(_instead(component, error))
+        return None
+
+
+def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
+    """Return MetalLB's own manifest, once a node has pulled its images. Empty: compile MetalLB."""
+    if not cluster.pulls or loaded.programs_of("metallb"):
+        return ""
+    try:
+        published = official_downloads.pinned_text("metallb")
+        for image in re.findall(r"^ +image: (\S+)$", published, flags=re.MULTILINE):
+            say(f"pulling {image}")
+            _pull(_first(cluster), image)
+            for node in of_role(cluster.nodes, "control-plane", "worker"):
+                _point_at_mirror(node, image)
+    except _FAILURES as error:
+        say(_instead("MetalLB", error))
+        return ""
+    return published
+
+
+def _first(cluster: Cluster) -> Node:
+    return of_role(cluster.nodes, "control-plane")[0]
+
+
+def _pull(node: Node, image: str) -> None:
+    _point_at_mirror(node, image)
+    node.run(["crictl", "pull", image], timeout=_PULL, show=False)
+
+
+def _point_at_mirror(node: Node, image: str) -> None:
+    """Let a node ask KUBEDRILL_MIRROR for the registry of an image, as images/pull.sh does for those of the store."""
+    registry = image.partition("/")[0]
+    path = f"/etc/containerd/certs.d/{registry}/hosts.toml"
+    if (mirror := official_downloads.mirror()) and not has_file(node, path):
+        node.write([File(path, f'server = "{mirror}/{registry}/v2"\noverride_path = true\n')])
+
+
+def _instead(what: str, error: KubedrillError) -> str:
+    why = ": ".join([error.what, *error.evidence[-1:]])
+    return f"compiling {what}, because upstream's image is not available: {why}"

@@ -1,0 +1,1 @@
+"""Get the images of pods into a cluster: `invoke load` and `invoke registry`."""

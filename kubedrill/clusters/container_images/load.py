@@ -1,0 +1,258 @@
+"""Load an image into every node: `invoke load`."""
+
+from __future__ import annotations
+
+import contextlib
+import uuid
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+
+from kubedrill.clusters.container_images import shared_images
+from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
+from kubedrill.host import cache, processor
+from kubedrill.images.formats import archives
+from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import several
+
+# Seconds until the kubelet sees an image that containerd has. containerd tells it in an event.
+_SEEN = 30
+# Label in containerd of each name that `distribute` gives. Its value is how the user named it.
+LABEL, BY_TAG, BY_DIGEST = "kubedrill.loaded", "tag", "digest"
+CTR_IMAGES = ("ctr", "--namespace", "k8s.io", "images")
+
+
+def platform() -> str:
+    """Return what nodes run, out of the platforms in an archive."""
+    return f"linux/{processor.of_nodes()}"
+
+
+def __getattr__(name: str) -> str:
+    """Return PLATFORM, which older programs import."""
+    if name == "PLATFORM":
+        return platform()
+    raise AttributeError(name)
+
+
+def load(
+    engine: Engine, image: str, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
+) -> None:
+    """Import an image into the container runtime of nodes.
+
+    Args:
+        image: an archive, a directory with an OCI layout, or the name or ID of an image in Docker daemon.
+        nodes: load balancers and hosts of an external etcd are skipped.
+
+    Raises:
+        NotFound: no such file or image exists.
+        InvalidSpec: the file is not an image archive, or the image has no name.
+        KubedrillError: a node refused the image.
+    """
+    with found(engine, image) as archive:
+        distribute(archive, nodes, into)
+
+
+@dataclass(frozen=True)
+class Archive:
+    """OCI archive whose images all have their full names, such as docker.io/library/nginx:latest.
+
+    Args:
+        digests: for a name, the digests by which a pod may name its image, too.
+    """
+
+    file: Path
+    names: tuple[str, ...]
+    digests: Mapping[str, Sequence[str]] = field(default_factory=dict, compare=False)
+
+    def pinned_names(self, name: str) -> list[str]:
+        """Return the further names REPOSITORY@DIGEST of an image."""
+        pinned = [archives.pinned_name(name, digest) for digest in self.digests.get(name, ())]
+        return [other for other in dict.fromkeys(pinned) if other not in self.names]
+
+    def unproven_names(self) -> list[str]:
+        """Return the names with a digest that neither the archive nor Docker has for that image."""
+        pinned = [name for name in self.names if "@" in name]
+        return [name for name in pinned if name.partition("@")[2] not in self.digests.get(name, ())]
+
+    def all_names(self) -> list[str]:
+        """Return each name under which pods find the images."""
+        return [other for name in self.names for other in (name, *self.pinned_names(name))]
+
+
+@contextlib.contextmanager
+def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
+    """Find an image, and yield it as an archive that is removed at the end of the `with` block.
+
+    Args:
+        name: the image's new name; '' keeps the one that it has.
+    """
+    file = Path(image)
+    # A directory is often called like the image that is built in it.
+    if file.is_file() or (file / "index.json").is_file():
+        with _converted(file, name) as archive:
+            yield archive
+        return
+    if "/" in image and file.suffix in (".tar", ".oci", ".gz", ".tgz", ".zst"):
+        raise NotFound(f"there is no file {image}", todo=[f"create it with: docker save IMAGE --output {image}"])
+    if not engine.has_image(image):
+        evidence = ["searched the directory for a file, and Docker for an image"]
+        if file.is_dir():
+            evidence.append(f"the directory {image} is no OCI layout: it has no index.json")
+        raise NotFound(
+            f"there is no file and no image '{image}'",
+            evidence=evidence,
+            todo=["see all images: docker images; a name without a tag means :latest"],
+        )
+    pinned = list(filter(None, map(archives.full_name, engine.image_digests(image))))
+    names = [*filter(None, map(archives.full_name, engine.image_names(image))), *pinned]
+    if not name and not names:
+        raise InvalidSpec(f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"])
+    # Whoever types an ID gets the image's first name.
+    typed = archives.full_name(image)
+    with cache.workplace(paths.cache()) as directory:
+        saved = directory / "image.tar"
+        with saved.open("wb") as sink:
+            for piece in engine.export_image(image):
+                sink.write(piece)
+        with _converted(saved, name or (typed if typed in names else names[0]), trusted=True) as archive:
+            saved.unlink()  # before the kernel writes it to the disk, on which etcd waits
+            (only,) = archive.names
+            digests = [*archive.digests[only], *(other.partition("@")[2] for other in pinned)]
+            yield replace(archive, digests={only: digests})
+
+
+def archive(file: Path, nodes: Sequence[Node]) -> None:
+    """Import an image archive into the container runtime of each node, with its layers.
+
+    Args:
+        nodes: load balancers and hosts of an external etcd are skipped.
+
+    Raises:
+        InvalidSpec: the file is not an image archive, or the image has no name.
+        KubedrillError: a node refused the image.
+    """
+    with _converted(file) as converted:
+        import_into_each(converted, of_role(nodes, *KUBERNETES))
+
+
+@contextlib.contextmanager
+def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterator[Archive]:
+    with cache.workplace(paths.cache()) as directory:
+        target = directory / "image.tar"
+        digests = archives.convert_with_digests(source, target, platform(), name, trusted=trusted)
+        yield Archive(target, tuple(digests), digests)
+
+
+def distribute(
+    archive: Archive, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
+) -> str:
+    """Import an archive into the container runtime of nodes, and wait until pods there find its images.
+
+    Args:
+        nodes: load balancers and hosts of an external etcd are skipped.
+
+    Returns:
+        A line on why nodes that can share layers did not; '' if they did.
+
+    Raises:
+        InvalidSpec: `into` is given, and the archive has several names.
+        KubedrillError: a node refused the image.
+    """
+    if into:
+        if len(archive.names) > 1:
+            raise InvalidSpec(
+                "a registry takes one name at a time",
+                evidence=[f"names: {', '.join(archive.names)}"],
+                todo=["choose one: invoke load IMAGE --registry --as NAME"],
+            )
+        into(nodes, archive.file)
+        return ""
+
+    targets = of_role(nodes, *KUBERNETES)
+    images = []
+    reasons: list[str] = []
+    if targets and shared_images.are_sharing(targets):
+        try:
+            images = shared_images.unpack(archive.file, targets[0])
+        except shared_images.NotShared as error:
+            reasons.append(error.what)
+    named_by = BY_DIGEST if any("@" in name for name in archive.names) else BY_TAG
+
+    def give(node: Node) -> None:
+        problem = _try_links(node, images, named_by)
+        if problem:
+            reasons.append(problem)
+        if problem or not images:
+            _import(node, archive.file, named_by)
+        for name in archive.names:
+            if pinned := archive.pinned_names(name):
+                node.run([*CTR_IMAGES, "tag", "--local", "--force", name, *pinned], show=False)
+
+    _on_each(targets, give, archive.all_names())
+    if not reasons:
+        return ""
+    return f"containerd unpacked {archive.names[0]} itself, which is slower: {reasons[0]}"
+
+
+def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_by: str) -> str:
+    """Return why a node did not take unpacked images, or ''. A pull of the same layer may be in the way."""
+    try:
+        for image in images:
+            shared_images.link(node, image, platform(), f"{LABEL}={named_by}")
+    except CommandFailed as error:
+        return shared_images.NotShared.after(f"linking its layers on {node.name}", error).what
+    return ""
+
+
+def link_into_each(image: shared_images.LayeredImage, nodes: Sequence[Node], named_by: str) -> None:
+    """Give nodes an image that is unpacked in their shared volume."""
+    label = f"{LABEL}={named_by}"
+    _on_each(nodes, lambda node: shared_images.link(node, image, platform(), label), image.names)
+
+
+def import_into_each(archive: Archive, nodes: Sequence[Node], named_by: str = "") -> None:
+    """Let the containerd of each node unpack an archive. Its images get LABEL if it has a value."""
+    _on_each(nodes, lambda node: _import(node, archive.file, named_by), archive.names)
+
+
+def _import(node: Node, file: Path, named_by: str) -> None:
+    path = f"/var/lib/kubedrill/load-{uuid.uuid4().hex}.tar"
+    label = ["--label", f"{LABEL}={named_by}"] if named_by else []
+    try:
+        node.send(file, path)
+        command = [*CTR_IMAGES, "import", "--local", "--platform", platform(), *label, path]
+        node.run(command, timeout=600)
+    finally:
+        with contextlib.suppress(KubedrillError):  # the node may be gone
+            node.run(["rm", "-f", path], check=False, show=False)
+
+
+def _on_each(nodes: Sequence[Node], give: Callable[[Node], None], names: Sequence[str]) -> None:
+    """Give images to all nodes at once, and wait until their kubelets see them."""
+
+    def find_problem(node: Node) -> str | None:
+        try:
+            give(node)
+            for name in names:
+                look = ["crictl", "inspecti", "--quiet", name]
+                until(
+                    partial(node.run, look, check=False, show=False),
+                    lambda said: (said.status == 0, said.output.strip()),
+                    within=_SEEN,
+                    what=f"the kubelet sees {name}",
+                )
+        except KubedrillError as error:
+            return f"{node.name}: {error}"
+        return None
+
+    with ThreadPoolExecutor(max_workers=8) as pool:
+        problems = [problem for problem in pool.map(find_problem, nodes) if problem]
+    if problems:
+        have = len(nodes) - len(problems)
+        raise KubedrillError(f"{several(len(problems), 'node')} refused the image, {have} have it", evidence=problems)

@@ -1,0 +1,298 @@
+"""Run registries inside the cluster: `invoke registry`.
+
+Each registry is a systemd unit on one node: the load balancer, or the first control plane if there is none. It only
+listens on that node's address in the cluster's network. containerd reads in /etc/containerd/certs.d which registry to
+ask (docs/hosts.md of containerd).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+import yaml
+
+from kubedrill.clusters.add_ons import services
+from kubedrill.clusters.health import logs
+from kubedrill.errors import InvalidSpec, KubedrillError, NotFound, TimedOut
+from kubedrill.images.formats import push
+from kubedrill.kube.network import to_yaml
+from kubedrill.providers.base import KUBERNETES, File, Node
+from kubedrill.providers.nodes import of_role
+from kubedrill.system.wait import until
+
+FOLDER = "/etc/kubedrill/registry"
+DATA = "/var/lib/kubedrill/registry"
+UNIT = "/etc/systemd/system/kubedrill-registry@.service"
+CERTS = "/etc/containerd/certs.d"
+# The registry that users push images to. Caches have the name of their upstream registry, and the ports after this one.
+LAB = "lab"
+PORT = 5000
+# Registries whose URL differs from the name that image names begin with.
+_DOCKER = {"docker.io": "https://registry-1.docker.io"}
+_NAME = re.compile(r"[a-z0-9][a-z0-9.-]*")
+
+
+@dataclass(frozen=True)
+class Registry:
+    """A registry in the cluster.
+
+    Args:
+        name: also part of its unit's name; lower-case letters, digits, dots and dashes.
+        upstream: URL of the registry that this one caches; '' for the registry that users push images to.
+    """
+
+    name: str
+    address: str
+    port: int
+    upstream: str = ""
+
+    def __post_init__(self) -> None:
+        if not _NAME.fullmatch(self.name):
+            raise InvalidSpec(f"'{self.name}' is not the name of a registry", todo=["write it as in images: docker.io"])
+        if self.upstream and not re.fullmatch(r"https?://[A-Za-z0-9.:-]+", self.upstream):
+            raise InvalidSpec(
+                f"'{self.upstream}' is not the URL of a registry", todo=["write it like https://registry.k8s.io"]
+            )
+
+    @property
+    def url(self) -> str:
+        """URL of the registry inside the cluster's network."""
+        return f"http://{self.address}:{self.port}"
+
+    @property
+    def unit(self) -> str:
+        """Name of the registry's systemd unit."""
+        return f"kubedrill-registry@{self.name}.service"
+
+
+def config(registry: Registry) -> str:
+    """Return the configuration file of a registry.
+
+    The format is described in docs/content/about/configuration.md of the project distribution.
+    """
+    content: dict[str, object] = {
+        "version": "0.1",
+        "log": {"level": "warn", "accesslog": {"disabled": True}},
+        "storage": {"filesystem": {"rootdirectory": f"{DATA}/{registry.name}"}},
+        "http": {"addr": f"{registry.address}:{registry.port}"},
+    }
+    if registry.upstream:
+        content["proxy"] = {"remoteurl": registry.upstream}
+    return to_yaml([content])
+
+
+def unit(path: str) -> str:
+    """Return the systemd unit template of all registries."""
+    return f"""\
+[Unit]
+Description=Registry %i of the lab
+After=network-online.target
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart={path} serve {FOLDER}/%i.yml
+Environment=OTEL_TRACES_EXPORTER=none
+Restart=always
+RestartSec=1
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def hosts(source: str, lab: Registry | None, mirror: Registry | None) -> str:
+    """Return the hosts.toml that makes containerd ask registries in the cluster before the original one.
+
+    Args:
+        source: the original registry, as image names begin: 'docker.io'.
+        lab: the registry that users push images to. It stores them below the name of their original registry, so that
+            images of two registries are not mixed up.
+    """
+    blocks = []
+    if lab:
+        blocks.append(f'[host."{lab.url}/v2/{source}"]\n  capabilities = ["pull", "resolve"]\n  override_path = true\n')
+    if mirror:
+        blocks.append(f'[host."{mirror.url}"]\n  capabilities = ["pull", "resolve"]\n')
+    return "\n".join(blocks)
+
+
+def host(nodes: Sequence[Node]) -> Node:
+    """Return the node that runs the registries, or would run the first one.
+
+    Registries stay on their node if the cluster gets a load balancer later. The first one starts on the load balancer,
+    or on the first control plane if there is none.
+    """
+    able = [node for role in ("load-balancer", "control-plane") for node in nodes if node.role == role]
+    return next((node for node in able if registries_on(node)), able[0])
+
+
+def registries_on(node: Node) -> tuple[Registry, ...]:
+    """Return the registries of a node, as its configuration files describe them."""
+    registries = []
+    for path, text in sorted(_texts(node, FOLDER).items()):
+        content = yaml.safe_load(text)
+        address, _, port = content["http"]["addr"].rpartition(":")
+        upstream = content.get("proxy", {}).get("remoteurl", "")
+        registries.append(Registry(PurePosixPath(path).stem, address, int(port), upstream))
+    return tuple(registries)
+
+
+def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Path | None = None) -> None:
+    """Run a registry on a node, and wait until it answers. Repeating the call is harmless.
+
+    Args:
+        binary: upstream's binary. None: it is compiled.
+
+    Raises:
+        MissingPrerequisite: there is no Go toolchain to build the registry.
+        BuildFailed: the registry could not be built.
+        KubedrillError: the registry does not answer. A cache does not even start if its upstream cannot be reached.
+    """
+    built = binary or push.program("registry", say)
+    path = services.place(node, built)
+    node.write([File(UNIT, unit(path)), File(f"{FOLDER}/{registry.name}.yml", config(registry))])
+    services.start(node, registry.unit)
+    try:
+        until(
+            lambda: node.run(["curl", "--silent", "--fail", f"{registry.url}/v2/"], check=False, show=False),
+            lambda said: (said.status == 0, f"curl ends with {said.status}"),
+            within=30,
+            every=0.2,
+            what=f"the registry at {registry.url}",
+        )
+    except TimedOut as error:
+        said = node.run(["journalctl", "--unit", registry.unit, "--lines", "40", "--output", "cat"], check=False)
+        why = [line for line in said.stdout.splitlines() if "panic" in line or "fatal" in line]
+        # Remove the failed registry, so that no node asks it and a later try starts from the beginning.
+        node.run(["systemctl", "disable", "--now", registry.unit], check=False)
+        node.run(["rm", "-f", f"{FOLDER}/{registry.name}.yml"])
+        advice = (
+            f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: curl {registry.upstream}/v2/"
+        )
+        raise KubedrillError(
+            f"the registry {registry.name} on {node.name} does not respond",
+            evidence=[*error.evidence, *why[-1:]],
+            todo=[advice if registry.upstream else f"journalctl --unit {registry.unit}     (on {node.name})"],
+        ) from error
+
+
+def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Registry | None) -> None:
+    """Make nodes ask registries in the cluster for images first. containerd reads this setting at each pull.
+
+    Raises:
+        InvalidSpec: `source` is not the name of a registry.
+    """
+    if not push.is_registry(source):
+        raise InvalidSpec(f"'{source}' is not the name of a registry", todo=["write it as in images: docker.io"])
+    for node in nodes:
+        if node.role in KUBERNETES:
+            before = _texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
+            text = _with_hosts(
+                before, hosts(source, lab, mirror), [registry.address for registry in (lab, mirror) if registry]
+            )
+            node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
+
+
+def _with_hosts(text: str, ours: str, addresses: Sequence[str]) -> str:
+    """Return a hosts.toml with new entries for the registries at some addresses, before all others.
+
+    The rest stays. It may be the user's, with mirrors, certificates and logins.
+    """
+    for address in addresses:
+        entry = rf'^\[host\."http://{re.escape(address)}:\d+(/v2/[^"]+)?"\]\n(  (capabilities|override_path) .*\n)+\n?'
+        text = re.sub(entry, "", text, flags=re.MULTILINE)
+    # Keys without a table, such as `server`, must stay above the first table.
+    head, *tables = re.split(r"^(?=[ \t]*\[[ \t]*host\b)", text, maxsplit=1, flags=re.MULTILINE)
+    return "\n".join(f"{part.rstrip()}\n" for part in (head, ours, *tables) if part.strip())
+
+
+def point_like(node: Node, others: Sequence[Node]) -> None:
+    """Copy the registry settings of a node to nodes that joined the cluster later."""
+    files = [File(f"{PurePosixPath(CERTS).parent}/{path}", text) for path, text in _texts(node, CERTS).items()]
+    for other in others:
+        if files and other.role in KUBERNETES:
+            other.write(files)
+
+
+def forget(nodes: Sequence[Node], address: str) -> None:
+    """Make nodes ask the original registries again, since the node with this address is gone."""
+    for node in of_role(nodes, *KUBERNETES):
+        rest = {
+            f"{PurePosixPath(CERTS).parent}/{path}": _with_hosts(text, "", [address])
+            for path, text in _texts(node, CERTS).items()
+            if f"//{address}:" in text
+        }
+        if empty := [path for path, text in rest.items() if not text]:
+            node.run(["rm", "-f", *empty])
+        if others := [File(path, text) for path, text in rest.items() if text]:
+            node.write(others)
+
+
+def lab_registry(nodes: Sequence[Node], say: Callable[[str], None], binary: Path | None = None) -> Registry:
+    """Return the registry that users push images to. Start it if it is missing."""
+    node = host(nodes)
+    registry = Registry(LAB, node.address, PORT)
+    if registry not in registries_on(node) or not _is_enabled(node, registry):
+        serve(node, registry, say, binary)
+    return registry
+
+
+def mirror(
+    nodes: Sequence[Node], source: str, upstream: str, say: Callable[[str], None], binary: Path | None = None
+) -> Registry:
+    """Return the pull-through cache of a registry, which all nodes ask first. Start the cache if it is missing.
+
+    Args:
+        upstream: URL of the original registry; '' for the usual one.
+    """
+    node = host(nodes)
+    there = registries_on(node)
+    url = upstream or _DOCKER.get(source, f"https://{source}")
+    port = next(
+        (registry.port for registry in there if registry.name == source),
+        max([PORT, *(registry.port for registry in there)]) + 1,
+    )
+    registry = Registry(source, node.address, port, url)
+    if registry not in there or not _is_enabled(node, registry):
+        serve(node, registry, say, binary)
+    point(nodes, source, next((registry for registry in there if registry.name == LAB), None), registry)
+    return registry
+
+
+def bring(nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: str = "") -> push.Reference:
+    """Push an image to the cluster's registry, and make all nodes look for the image there.
+
+    Args:
+        proxy: URL of the HTTP proxy through which this host reaches the nodes; '' for none.
+
+    Raises:
+        InvalidSpec: the file is not an image archive.
+        KubedrillError: the registry could not be started, or refused the image.
+    """
+    image = push.name_of(file)
+    registry = lab_registry(nodes, say)
+    push.push(file, registry.url, f"{image.host}/{image.path}", image.tag, say, proxy)
+    point(
+        nodes,
+        image.host,
+        registry,
+        next((registry for registry in registries_on(host(nodes)) if registry.name == image.host), None),
+    )
+    return image
+
+
+def _is_enabled(node: Node, registry: Registry) -> bool:
+    """Return whether a registry runs, now and after a boot. An interrupted `serve` leaves its files alone."""
+    look = f"systemctl --quiet is-enabled {registry.unit} && systemctl --quiet is-active {registry.unit}"
+    return node.run(["sh", "-c", look], check=False, show=False).status == 0
+
+
+def _texts(node: Node, directory: str) -> dict[str, str]:
+    """Return the files in a directory of a node, running or not; none if the directory is missing."""
+    try:
+        return logs.texts_of(node.read_tree(directory))
+    except NotFound:
+        return {}

@@ -1,0 +1,300 @@
+"""Unpack a loaded image once, in a volume that all nodes of a cluster mount.
+
+containerd would copy, hash and unpack each layer on each node. Instead, one node unpacks the
+layers as overlayfs wants them. Each node then gets snapshots that are links to these directories,
+and imports only the manifest and the configuration.
+
+Links do not work for a pod with `hostUsers: false`. A node that gets one copies the layers first:
+see images/files/usr/local/sbin/kubedrill-own-layers.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import io
+import json
+import tarfile
+import uuid
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any
+
+from kubedrill.config.node_paths import LOADED_IMAGES
+from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.images.formats import oci, plain_layers
+from kubedrill.providers.base import Node
+
+_TIMEOUT = 600
+_LAYERS = f"{LOADED_IMAGES}/layers"
+_OWN_LAYERS = "/usr/local/sbin/kubedrill-own-layers"
+_SNAPSHOTS = "/var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots"
+# Arguments: the archive, then CHAIN_ID:READER:BLOB for each layer.
+# A layer marks deleted files by their names, overlayfs by devices and attributes:
+# https://github.com/opencontainers/image-spec/blob/main/layer.md#whiteouts
+UNPACK = r"""
+set -euo pipefail
+archive=$1; shift
+extract() {
+    tar --extract --numeric-owner --same-permissions --delay-directory-restore \
+        --xattrs --xattrs-include='*'
+    cat >/dev/null
+}
+exec 9>"${archive%/*}/lock"; flock 9
+for layer; do
+    IFS=: read -r chain reader blob <<<"$layer"
+    target=${archive%/*}/layers/$chain
+    [ ! -e "$target" ] || continue
+    rm -rf "$target.part"; mkdir -p -m 755 "$target.part"; cd "$target.part"
+    tar --extract --to-stdout --file="$archive" "$blob" |
+        if [ "$reader" = cat ]; then extract; else $reader | extract; fi
+    find . -name '.wh.*' -prune -print0 | while IFS= read -r -d '' mark; do
+        directory=${mark%/*} name=${mark##*/.wh.}
+        modified=$(stat --format=%.9Y "$directory")
+        rm "$mark"
+        if [ "$name" = .wh..opq ]; then
+            # Nodes have no setfattr.
+            tar --create --no-recursion --no-unquote --numeric-owner --format=pax \
+                --pax-option=SCHILY.xattr.trusted.overlay.opaque:=y "$directory" |
+                tar --extract --numeric-owner --xattrs --xattrs-include='trusted.*'
+        else
+            mknod "$directory/$name" c 0 0
+        fi
+        touch --date="@$modified" "$directory"
+    done
+    # containerd ignores a layer's entry for the root. The time says when the layer came.
+    chown "$(id -u):$(id -g)" .; chmod 00755 .; touch .
+    cd /; mv -T "$target.part" "$target"
+done
+"""
+# Arguments: the platform, the label, then the chain IDs. The input is the archive without layers.
+_LINK = rf"""
+set -euo pipefail
+platform=$1 label=$2; shift 2
+exec 9>/run/kubedrill-link.lock; flock 9
+ctr() {{ command ctr --namespace k8s.io "$@"; }}
+known=$(ctr snapshots list | awk '{{ print $1 }}')
+has() {{ [[ $'\n'$known$'\n' == *$'\n'$1$'\n'* ]]; }}
+made=() parent=
+for chain; do
+    if ! has "sha256:$chain"; then
+        if has "load-$chain"; then ctr snapshots delete "load-$chain"; fi
+        mounts=$(ctr snapshots prepare --mounts "load-$chain" $parent)
+        # The first layer's directory is the source of a bind mount. jq would take longer than ctr.
+        [[ $mounts =~ \"upperdir=([^\"]+) || $mounts =~ \"Source\":\ *\"(/[^\"]+) ]]
+        directory=${{BASH_REMATCH[1]}}
+        rmdir "$directory"
+        ln -s "{_LAYERS}/$chain" "$directory"
+        ctr snapshots commit "sha256:$chain" "load-$chain"
+        made+=("sha256:$chain")
+    fi
+    parent=sha256:$chain
+done
+flock --unlock 9; {_OWN_LAYERS}; flock 9
+base64 --decode | ctr images import --local --platform "$platform" --label "$label" -
+# ctr has exempted these from garbage collection. Now the image holds them.
+for snapshot in "${{made[@]}}"; do ctr snapshots label "$snapshot" containerd.io/gc.root=; done
+"""
+# Arguments: the age in seconds from which on all layers stay, then the others that stay.
+# Under the cluster's lock no image is being loaded, so other files are the remains of a killed run.
+_SWEEP = rf"""
+set -euo pipefail
+cd {LOADED_IMAGES}
+exec 9>lock; flock 9
+rm -rf load-*.tar layers/*.part
+[ -d layers ] || exit 0
+find layers -mindepth 1 -maxdepth 1 -newermt "$1 seconds ago" -printf '%f\n' | sort |
+    comm -23 - <(printf '%s\n' "${{@:2}}" | sort) | while read -r chain; do
+        mv -T "layers/$chain" "layers/$chain.part"; rm -rf "layers/$chain.part"
+    done
+"""
+# The program that decompresses a layer, by the end of its media type.
+_READERS = {".tar": "cat", "gzip": "zcat"}
+
+
+class NotShared(KubedrillError):
+    """The nodes cannot share the layers of an image, so the containerd of each unpacks them."""
+
+    @classmethod
+    def after(cls, step: str, error: CommandFailed) -> NotShared:
+        """Return the error for a step that failed, with the last line of its output."""
+        last_line = error.output.strip().rpartition("\n")[2]
+        return cls(f"{step} failed ({last_line or f'status {error.status}'})")
+
+
+@dataclass(frozen=True)
+class Layer:
+    """A layer of an image.
+
+    Args:
+        chain: the chain ID without its algorithm. It names a layer together with all below it.
+        reader: one of _READERS.
+    """
+
+    chain: str
+    diff_id: str
+    digest: str
+    reader: str
+
+    def __str__(self) -> str:
+        return f"{self.chain}:{self.reader}:{oci.blob_path(self.digest)}"
+
+
+@dataclass(frozen=True)
+class LayeredImage:
+    """An image whose layers tar can read.
+
+    Args:
+        descriptor: that of its manifest.
+        blobs: its manifest and its configuration.
+    """
+
+    names: tuple[str, ...]
+    descriptor: dict[str, Any]
+    blobs: tuple[bytes, bytes]
+    layers: tuple[Layer, ...]
+
+
+def are_sharing(nodes: Sequence[Node]) -> bool:
+    """Return whether all nodes can use the volume. VMs and nodes of older releases cannot."""
+    look = ["sh", "-c", f"mountpoint --quiet {LOADED_IMAGES} && test -x {_OWN_LAYERS}"]
+    try:
+        return all(node.run(look, check=False, show=False).status == 0 for node in nodes)
+    except KubedrillError:  # the import tells of a node that is down
+        return False
+
+
+def unpack(archive: Path, node: Node) -> list[LayeredImage]:
+    """Unpack the images of an OCI archive, and return them.
+
+    Raises:
+        NotShared: only containerd unpacks them right. It also has the better words for a broken
+            layer.
+    """
+    there = _list_unpacked(node)
+    images = read_images(archive, there)
+    if not images:
+        raise NotShared("a layer is not in the form that Docker writes")
+    layers = {layer.chain: str(layer) for image in images for layer in image.layers}
+    missing = [layer for chain, layer in layers.items() if chain not in there]
+    if not missing:
+        return images
+    sent = f"{LOADED_IMAGES}/load-{uuid.uuid4().hex}.tar"
+    try:
+        node.send(archive, sent)
+        node.run(["bash", "-c", UNPACK, "bash", sent, *missing], timeout=_TIMEOUT, show=False)
+    except CommandFailed as error:
+        raise NotShared.after("unpacking it once for all nodes", error) from error
+    finally:
+        with contextlib.suppress(KubedrillError):  # the node may be gone
+            node.run(["rm", "-f", sent], check=False, show=False)
+    return images
+
+
+def find(node: Node, names: Sequence[str], digest: str) -> LayeredImage | None:
+    """Return an image of a node's containerd, if the volume has all its layers."""
+
+    def read(wanted: str) -> bytes:
+        script = 'set -o pipefail; ctr --namespace k8s.io content get "$1" | base64'
+        return base64.b64decode(node.run(["bash", "-c", script, "bash", wanted], show=False).stdout)
+
+    there = _list_unpacked(node)
+    image = _read_image(names, digest, read) if there else None
+    return image if image and all(layer.chain in there for layer in image.layers) else None
+
+
+def link(node: Node, image: LayeredImage, platform: str, label: str) -> None:
+    """Give a node's containerd an image that is unpacked."""
+    chains = [layer.chain for layer in image.layers]
+    description = base64.b64encode(_describe(image)).decode()
+    command = ["bash", "-c", _LINK, "bash", platform, label, *chains]
+    node.run(command, stdin=description, timeout=_TIMEOUT, show=False)
+
+
+def list_linked(node: Node) -> set[str]:
+    """Return the chain IDs of the layers to which a node has links."""
+    links = ["-mindepth", "2", "-maxdepth", "2", "-name", "fs", "-type", "l", "-printf", r"%l\n"]
+    found = node.run(["find", _SNAPSHOTS, "-ignore_readdir_race", *links], show=False).stdout
+    return {target.rpartition("/")[2] for target in found.split()}
+
+
+def remove_layers(node: Node, *, but: Collection[str], younger_than: float) -> None:
+    """Remove the layers that were unpacked in the last seconds, except for some."""
+    command = ["bash", "-c", _SWEEP, "bash", str(int(younger_than)), *but]
+    node.run(command, timeout=_TIMEOUT, show=False)
+
+
+def read_images(archive: Path, unpacked: Collection[str] = ()) -> list[LayeredImage]:
+    """Return the images of an archive of `archives.convert`; none if a layer is not plain.
+
+    Args:
+        unpacked: chain IDs of layers that need not be examined.
+    """
+    with tarfile.open(archive) as tar:
+
+        def opened(name: str) -> IO[bytes]:
+            file = tar.extractfile(name)
+            assert file is not None, "the archive has only regular files"
+            return file
+
+        names: dict[str, list[str]] = {}
+        for descriptor in json.load(opened("index.json"))["manifests"]:
+            names.setdefault(descriptor["digest"], []).append(descriptor["annotations"][oci.NAME])
+        images = []
+        examined = set(unpacked)
+        for digest, own in names.items():
+            image = _read_image(own, digest, lambda blob: opened(oci.blob_path(blob)).read())
+            if image is None:
+                return []
+            for layer in image.layers:
+                if layer.chain not in examined and not plain_layers.is_plain(
+                    opened(oci.blob_path(layer.digest)),
+                    layer.diff_id,
+                    is_gzip=layer.reader != "cat",
+                    is_lowest=layer == image.layers[0],
+                ):
+                    return []
+                examined.add(layer.chain)
+            images.append(image)
+    return images
+
+
+def _list_unpacked(node: Node) -> set[str]:
+    return set(node.run(["ls", _LAYERS], check=False, show=False).stdout.split())
+
+
+def _read_image(names: Sequence[str], digest: str, read: Callable[[str], bytes]) -> LayeredImage | None:
+    manifest = read(digest)
+    parts = json.loads(manifest)
+    if "config" not in parts:  # an index of platforms
+        return None
+    config = read(parts["config"]["digest"])
+    diff_ids = (json.loads(config).get("rootfs") or {}).get("diff_ids") or []
+    layers = _list_layers(parts.get("layers") or [], diff_ids)
+    descriptor = oci.descriptor(parts.get("mediaType") or oci.MANIFEST, manifest)
+    return LayeredImage(tuple(names), descriptor, (manifest, config), layers) if layers else None
+
+
+def _list_layers(layers: Sequence[dict[str, Any]], diff_ids: Sequence[str]) -> tuple[Layer, ...]:
+    if len(layers) != len(diff_ids) or not all(map(oci.is_sha256, diff_ids)):
+        return ()
+    found = []
+    chain = ""
+    for layer, diff_id in zip(layers, diff_ids, strict=True):
+        reader = _READERS.get(str(layer.get("mediaType"))[-4:])
+        if reader is None or (reader == "cat" and layer["digest"] != diff_id):
+            return ()
+        chain = oci.digest(f"{chain} {diff_id}".encode()) if chain else diff_id
+        found.append(Layer(chain.removeprefix("sha256:"), diff_id, layer["digest"], reader))
+    return tuple(found)
+
+
+def _describe(image: LayeredImage) -> bytes:
+    """Return an image's archive without its layers."""
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        oci.begin(tar, [(name, image.descriptor) for name in image.names])
+        for blob in image.blobs:
+            oci.add(tar, oci.blob_path(oci.digest(blob)), blob)
+    return archive.getvalue()

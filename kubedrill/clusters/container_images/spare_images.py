@@ -1,0 +1,90 @@
+"""Build and load images that a new cluster lacks, when somebody first needs them."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.container_images import load
+from kubedrill.host import cache, go_toolchain, processor
+from kubedrill.images.compiled import kubernetes_modules
+from kubedrill.images.formats import oci
+from kubedrill.images.nodes import store
+from kubedrill.images.saved import loaded
+from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.nodes import of_role
+from kubedrill.system import paths, shell
+
+METRICS_SERVER = "metrics-server"
+AGNHOST = "agnhost"
+
+
+def named(image: str, kubernetes: str, engine: Engine) -> str | None:
+    """Return the spare image that a user means; None if there is none, or if a file or an image has that name.
+
+    Args:
+        engine: images in Docker daemon take precedence.
+    """
+    spare = next((item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None)
+    if spare is None or Path(image).exists() or engine.has_image(image):
+        return None
+    return spare if image == spare or image == full_name(spare, kubernetes) else None
+
+
+@contextlib.contextmanager
+def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[Path]:
+    """Build a spare image, and remove its archive at the end of the `with` block.
+
+    Raises:
+        BuildFailed: the program does not compile.
+    """
+    component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
+    program = loaded.program(component, say) / spare
+    image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": program}, [f"/{spare}"])
+    with cache.workplace(paths.cache()) as directory:
+        oci.archive(image, processor.of_nodes(), directory / "image.tar")
+        yield directory / "image.tar"
+
+
+def full_name(spare: str, kubernetes: str) -> str:
+    """Return the name that manifests use for a spare image."""
+    if spare == METRICS_SERVER:
+        return store.metrics_server()
+    argv, env = go_toolchain.go_command()
+    directory = kubernetes_modules.ensure(kubernetes)
+    told = shell.run([*argv, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env).stdout
+    version = (Path(json.loads(told)["Dir"]) / "test/images/agnhost/VERSION").read_text().strip()
+    return f"registry.k8s.io/e2e-test-images/agnhost:{version}"
+
+
+def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
+    """Load a spare image into the nodes that lack it. Nodes from official packages pull it themselves.
+
+    Raises:
+        BuildFailed: the program does not compile.
+        KubedrillError: a node refused the image.
+    """
+    if cluster.pulls and not loaded.programs_of(spare):
+        return
+    image = full_name(spare, cluster.spec.kubernetes)
+    nodes = of_role(cluster.nodes, *KUBERNETES)
+    with ThreadPoolExecutor(max_workers=8) as pool:
+        lacking = [
+            node
+            for node, there in zip(nodes, pool.map(lambda node: _has(node, image), nodes), strict=True)
+            if not there
+        ]
+    if not lacking:
+        return
+    with built(spare, cluster.spec.kubernetes, say) as file:
+        load.archive(file, lacking)
+    say(f"{image} is on {', '.join(node.name for node in lacking)}")
+
+
+def _has(node: Node, image: str) -> bool:
+    return node.run(["crictl", "inspecti", "--quiet", image], check=False, show=False).status == 0

@@ -1,0 +1,1 @@
+"""Find users' data on nodes, so that no command deletes it unasked."""

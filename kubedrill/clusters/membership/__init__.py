@@ -1,0 +1,1 @@
+"""Add, drain and remove nodes. Start with `scaling.py`."""

@@ -1,0 +1,1 @@
+"""Upgrade a cluster to the next Kubernetes version. Start with `upgrade.py`."""

@@ -1,0 +1,1 @@
+"""Compile the parts of nodes from Go modules."""

@@ -1,0 +1,1 @@
+"""Read, write and push container images."""

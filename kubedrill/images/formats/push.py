@@ -1,0 +1,182 @@
+"""Push an image archive to a registry."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+import tarfile
+import tempfile
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.host import cache
+from kubedrill.images.saved import loaded, new_file
+from kubedrill.providers import files
+from kubedrill.system import paths, shell
+
+# Component in images/components with the programs `registry` and `crane`.
+COMPONENT = "registry"
+# This one runs on this host, and the other one in nodes.
+CRANE = "crane"
+_TIMEOUT = 300
+# Grammar of image names (https://pkg.go.dev/github.com/distribution/reference): the path, the registry and the tag.
+_PATH = re.compile(r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*")
+_HOST = re.compile(r"[a-z0-9][a-z0-9.-]*(?::[0-9]+)?")
+_TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
+
+
+@dataclass(frozen=True)
+class Reference:
+    """Full name of an image, such as 'docker.io', 'library/nginx', '1.29'."""
+
+    host: str
+    path: str
+    tag: str
+
+    def __str__(self) -> str:
+        return f"{self.host}/{self.path}:{self.tag}"
+
+    @classmethod
+    def of(cls, name: str) -> Reference:
+        """Return the full name for a short one: 'nginx' gives docker.io/library/nginx:latest.
+
+        Raises:
+            InvalidSpec: the text is no name of an image.
+        """
+        first, _, rest = name.partition("/")
+        is_host = bool(rest) and ("." in first or ":" in first or first == "localhost")
+        host, path = (first, rest) if is_host else ("docker.io", name)
+        path, colon, tag = path.partition(":")
+        if host == "docker.io" and "/" not in path:
+            path = f"library/{path}"
+        tag = tag if colon else "latest"
+        if not (is_registry(host) and _PATH.fullmatch(path) and _TAG.fullmatch(tag)):
+            raise InvalidSpec(f"'{name}' is not the name of an image", todo=["write REGISTRY/PATH:TAG"])
+        return cls(host, path, tag)
+
+
+def is_registry(name: str) -> bool:
+    """Return whether a text can be the registry in an image's name, such as 'docker.io' or 'localhost:5000'."""
+    return _HOST.fullmatch(name) is not None
+
+
+def name_of(archive: Path) -> Reference:
+    """Return the name of the image in an archive.
+
+    Raises:
+        InvalidSpec: the file is no such archive, or does not contain exactly one name of an image.
+    """
+    try:
+        with tarfile.open(archive) as tar:
+            listed = _read(tar, "manifest.json")
+            names = [tag for image in listed or () for tag in image["RepoTags"] or ()]
+            if listed is None:
+                index = _read(tar, "index.json") or {"manifests": []}
+                notes = [manifest.get("annotations") or {} for manifest in index["manifests"]]
+                kinds = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
+                names = [next((note[kind] for kind in kinds if note.get(kind)), "") for note in notes]
+    except (tarfile.TarError, OSError, EOFError, ValueError, LookupError, TypeError, AttributeError) as error:
+        raise InvalidSpec(
+            f"{archive} is not an image archive",
+            evidence=[f"{type(error).__name__}: {error}"],
+            todo=["create one with: docker save IMAGE --output FILE.tar"],
+        ) from error
+    if len(names) != 1:
+        raise InvalidSpec(
+            f"{archive} contains {len(names)} image names, not one",
+            evidence=names,
+            todo=["save one image with one name: docker save IMAGE:TAG --output FILE.tar"],
+        )
+    return Reference.of(names[0])
+
+
+def push(archive: Path, url: str, path: str, tag: str, say: Callable[[str], None], proxy: str = "") -> None:
+    """Push an image to a registry. Content that the registry has already is not sent again.
+
+    Args:
+        archive: an OCI archive, or one that `docker save` wrote, with one image.
+        url: the registry, as http://ADDRESS:PORT, or https:// for one whose certificate must be right.
+        path: the image's path in the registry, without the tag.
+        proxy: URL of the HTTP proxy on the way; '' for the one that this host uses.
+
+    Raises:
+        CommandFailed: the registry does not answer or refuses the image.
+        BuildFailed: crane could not be built.
+    """
+    with _as_crane_reads(archive) as source:
+        scheme, _, host = url.partition("://")
+        insecure = ["--insecure"] if scheme == "http" else []
+        # Without a limit: the image of nodes that are pods may take an hour on a slow line.
+        _crane(say, "push", str(source), f"{host}/{path}:{tag}", *insecure, proxy=proxy, timeout=None)
+
+
+def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], None]) -> Reference | None:
+    """Write an image to an archive, or push it to a registry and return its name there. Replace what exists.
+
+    Args:
+        target: a file that ends with .tar, or the name that the image gets in a registry.
+        write: writes the image's archive to a file. Called only if the target is valid.
+
+    Raises:
+        InvalidSpec: the target is neither.
+        CommandFailed: the registry refuses the image.
+    """
+    if target.endswith(".tar"):
+        with new_file.written(Path(target), overwrite=True) as file:
+            write(file)
+        return None
+    name = Reference.of(target)
+    with cache.workplace(paths.cache()) as directory:
+        archive = directory / "image.tar"
+        write(archive)
+        push(archive, f"https://{name.host}", name.path, name.tag, say)
+    return name
+
+
+def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:
+    """Return the paths of all images in a registry. `proxy` as for `push`.
+
+    Raises:
+        CommandFailed: the registry does not answer.
+        BuildFailed: crane could not be built.
+    """
+    return sorted(_crane(say, "catalog", url.removeprefix("http://"), "--insecure", proxy=proxy).split())
+
+
+def program(name: str, say: Callable[[str], None]) -> Path:
+    """Return the path of the program 'registry' or 'crane'. Build the program if it is missing.
+
+    Raises:
+        MissingPrerequisite: no Go toolchain is usable.
+        BuildFailed: the program could not be built.
+    """
+    return loaded.program(COMPONENT, say, here=name == CRANE) / name
+
+
+def _crane(say: Callable[[str], None], *words: str, proxy: str, timeout: float | None = _TIMEOUT) -> str:
+    environment = {"HTTP_PROXY": proxy, "NO_PROXY": "", "no_proxy": ""} if proxy else None
+    return shell.run([str(program(CRANE, say)), *words], env=environment, timeout=timeout).stdout
+
+
+@contextlib.contextmanager
+def _as_crane_reads(archive: Path) -> Iterator[Path]:
+    """Yield the image in the form that crane reads: the archive of `docker save`, or the unpacked OCI archive."""
+    with tarfile.open(archive) as tar:
+        if "manifest.json" in {name.removeprefix("./") for name in tar.getnames()}:
+            yield archive
+            return
+        with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
+            files.extract(tar, Path(directory))
+            yield Path(directory)
+
+
+def _read(tar: tarfile.TarFile, name: str) -> Any:
+    """Return the content of a JSON file in an archive. None if the file is missing."""
+    for member in tar:
+        if member.name.removeprefix("./") == name and (stream := tar.extractfile(member)):
+            return json.load(stream)
+    return None

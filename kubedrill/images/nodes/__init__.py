@@ -1,0 +1,1 @@
+"""Put parts together: the node image, the image store and the Vagrant box."""

@@ -1,0 +1,53 @@
+"""MetalLB for clusters that ask for it: an image with its programs, and the manifest that its project publishes."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from kubedrill.host import go_toolchain, processor
+from kubedrill.images.compiled import components
+from kubedrill.images.formats import oci
+from kubedrill.images.saved import loaded
+from kubedrill.system import paths, shell
+
+COMPONENT = "metallb"
+# File beside the programs of a loaded build.
+MANIFEST = "manifest.yaml"
+
+
+def image_name() -> str:
+    """Return the name of the image, which no registry has."""
+    return f"kubedrill.local/{COMPONENT}:{components.load(COMPONENT).version}"
+
+
+@contextlib.contextmanager
+def built(say: Callable[[str], None]) -> Iterator[Path]:
+    """Build the image, and remove its archive at the end of the `with` block.
+
+    Returns:
+        The archive, for `load.archive`.
+
+    Raises:
+        MissingPrerequisite: no Go toolchain is usable.
+        BuildFailed: a program does not compile.
+    """
+    directory = loaded.program(COMPONENT, say)
+    image = oci.Image(image_name(), {f"/{name}": directory / name for name in ("controller", "speaker")})
+    with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=f".{COMPONENT}-") as place:
+        archive = Path(place) / "image.tar"
+        oci.archive(image, processor.of_nodes(), archive)
+        yield archive
+
+
+def published_manifest() -> str:
+    """Return the manifest for `kube.metallb.metallb_manifest`. It is in the module that the image is built from."""
+    if brought := loaded.programs_of(COMPONENT):
+        return (brought / MANIFEST).read_text()
+    argv, env = go_toolchain.go_command()
+    directory = components.load(COMPONENT).folder
+    told = shell.run([*argv, "mod", "download", "-json", "go.universe.tf/metallb"], cwd=directory, env=env).stdout
+    return (Path(json.loads(told)["Dir"]) / "config/manifests/metallb-native.yaml").read_text()

@@ -1,0 +1,71 @@
+"""Build the image of nodes that are pods: the node image with an image store in it.
+
+Containers mount the store from a volume of their Docker daemon. Hosts of pods have no such volume, but each keeps one
+copy of an image, however many pods run from it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from kubedrill.config import versions
+from kubedrill.errors import BuildFailed
+from kubedrill.images import digest
+from kubedrill.images.build import Built
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import node_image, rootfs, store
+from kubedrill.images.nodes.node_image import ENTRANCE
+from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.provider import STORES
+from kubedrill.providers.files import tar_of
+
+# No registry has this name, so nobody else's image can take the place of this one.
+IMAGE = "kubedrill.local/pod"
+_COPY = """
+set -eu
+mkdir -p "$1"
+cp -a /store/. "$1/"
+# A host's overlay file system takes such a device for the mark of a deleted file.
+found=$(find "$1" -type c | head -n 3)
+[ -z "$found" ] || { echo "files that no image can hold: $found" >&2; exit 1; }
+"""
+
+
+def name(node_image: str, store: str, compiler: str) -> str:
+    """Return the name of the image for these inputs."""
+    entrance = components.key(components.load(ENTRANCE), compiler)
+    return f"{IMAGE}:{digest.content_address(node_image, store, entrance, _COPY)}"
+
+
+def names(suite: rootfs.Suite, compiler: str) -> list[str]:
+    """Return the names of the images that this checkout makes or would make from Go modules."""
+    node = node_image.name(suite, compiler)
+    return [name(node, store.name(minor, suite, compiler), compiler) for minor in versions.kubernetes_minors()]
+
+
+def ensure(engine: Engine, built: Built, compiler: str, say: Callable[[str], None]) -> str:
+    """Return the name of the image. Build the image if it is missing.
+
+    Raises:
+        BuildFailed: the build failed.
+    """
+    tag = name(built.node_image, built.store.volume, compiler)
+    if engine.has_image(tag):
+        return tag
+    program = components.build(ENTRANCE, compiler, say) / ENTRANCE
+    say("building the image of nodes that are pods")
+    result, _ = engine.run_once(
+        built.node_image,
+        ["sh", "-c", _COPY, "sh", f"{STORES}/{built.store.kubernetes}"],
+        host={"binds": [f"{built.store.volume}:/store:ro"]},
+        labels={BUILDER: "pod"},
+        archives=[("/", tar_of({f"usr/local/bin/{ENTRANCE}": (program.read_bytes(), 0o755)}))],
+        keep=tag,
+    )
+    if result.status != 0:
+        raise BuildFailed(
+            "the image of pods could not be built",
+            evidence=result.output.splitlines()[-5:],
+            todo=["check that there is free disk space: docker system df", "or build from modules: --source modules"],
+        )
+    return tag

@@ -1,0 +1,412 @@
+"""Build the image store: one volume for each Kubernetes version, with unpacked images and programs."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+import tarfile
+import time
+import uuid
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from filelock import FileLock
+
+from kubedrill._moved import kept_in
+from kubedrill.config import parts as node_parts
+from kubedrill.config import versions
+from kubedrill.config.parts import NodePart
+from kubedrill.errors import BuildFailed
+from kubedrill.host import cache, processor
+from kubedrill.images import digest, workshop
+from kubedrill.images.compiled import components
+from kubedrill.images.formats import oci
+from kubedrill.images.nodes import bootstrap_objects, essentials, rootfs
+from kubedrill.images.selection import sources
+from kubedrill.providers.docker import engine_host, isolation
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.files import tar_of
+from kubedrill.system import paths
+
+LABEL = "kubedrill.store"
+# File in a finished store with a copy of its record. The record is in the cache of the user who filled the store, and
+# other users of Docker read this copy.
+FINISHED = "finished.json"
+FLANNEL = "ghcr.io/flannel-io/flannel"
+KUBERNETES = "k8s.io/kubernetes"
+HELLO = "kubedrill.local/hello:1"
+ADDON_MANAGER = "kubedrill.local/addon-manager:1"
+CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+# Programs that kube-proxy and flannel call. The directory holds iptables' matches and targets.
+FIREWALL = (
+    "iptables",
+    "ip6tables",
+    "iptables-save",
+    "iptables-restore",
+    "ip6tables-save",
+    "ip6tables-restore",
+    "nft",
+    "conntrack",
+    "ipset",
+    "ip",
+    "xtables-nft-multi",
+    "/usr/lib/*/xtables",
+)
+# Programs that drills call inside a pod, and a shell to run them.
+DIAGNOSIS = ("sh", "nping", "curl", "dig", "ip", "ping", "openssl", "cat", "sleep", "grep", "/etc/ssl/certs")
+# Empty files in hello's image. runc cannot create them for a pod with `hostUsers: false`: containerd maps the owners
+# of layers by a mount, which the links into the store leave.
+_MOUNT_POINTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
+NODE_BINARIES = ("kubeadm", "kubelet", "kubectl")
+# Binary of nodes that delays packets. It is built with the network policies, whose packet queue it shares.
+DELAY = "kubedrill-delay"
+
+
+@dataclass(frozen=True)
+class Store:
+    """Image store that is ready for use.
+
+    Args:
+        kubernetes: the exact Kubernetes version, such as v1.37.2.
+        etcd_tag: the tag of registry.k8s.io/etcd in the store. None: kubeadm's default.
+        dns_tag: the tag of registry.k8s.io/coredns/coredns in the store. None: kubeadm's default.
+        parts: what the store and its node image are made of. Empty in stores of older releases.
+    """
+
+    volume: str
+    kubernetes: str
+    etcd_tag: str | None
+    dns_tag: str | None
+    flannel_image: str
+    sandbox_image: str
+    images: tuple[str, ...]
+    parts: tuple[NodePart, ...] = ()
+
+
+@dataclass(frozen=True)
+class Programs:
+    """Directories with the programs that the images of a store are made of.
+
+    Args:
+        etcd_tag: the version of etcd, by which kubeadm chooses its flags.
+        is_static: whether Kubernetes and etcd need no C library.
+    """
+
+    etcd_tag: str
+    kubernetes: Path
+    etcd: Path
+    coredns: Path
+    flannel: Path
+    own: Path
+    volumes: Path
+    policies: Path
+    is_static: bool = field(default=True, kw_only=True)
+
+    def of_nodes(self) -> dict[str, Path]:
+        """Return kubeadm, kubelet and kubectl: {name: file on this host}."""
+        return {program: self.kubernetes / program for program in NODE_BINARIES}
+
+
+def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
+    """Return the name of the volume of the source 'modules'."""
+    return name_of(kubernetes, sources.usual(sources.MODULES, kubernetes, suite))
+
+
+def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
+    """Return the name of the volume for a list of parts. The name ends with their content address."""
+    scripts = [(paths.repository() / "images" / script).read_text() for script in ("store.sh", "pull.sh", "collect.sh")]
+    lists = json.dumps([FIREWALL, DIAGNOSIS, _MOUNT_POINTS, HELLO, FLANNEL, ADDON_MANAGER, bootstrap_objects.REQUEST])
+    inputs = digest.content_address(node_parts.to_json(listed), *scripts, lists)
+    return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{inputs}"
+
+
+def find(engine: Engine, volume: str) -> Store | None:
+    """Return the finished store in a volume. None if the cache has no record of it, or if the volume was replaced."""
+    try:
+        return _recorded(engine, volume, _record(volume).read_text())
+    except FileNotFoundError:
+        return None
+
+
+def _recorded(docker: Engine, volume: str, text: str) -> Store | None:
+    """Return the store that a record describes. None if the volume was replaced, or if the record was cut off."""
+    try:
+        saved = json.loads(text)
+    except ValueError:
+        return None
+    there = [found for found in docker.volumes(f"{LABEL}={saved['build']}") if found["Name"] == volume]
+    if not there:
+        return None
+    fields = saved["store"]
+    listed = node_parts.from_plain(fields.get("parts", ()))
+    return Store(**{**fields, "images": tuple(fields["images"]), "parts": listed})
+
+
+def is_finished(engine: Engine, volume: str, node_image: str) -> bool:
+    """Return whether this user or another one of this Docker daemon has finished the store and the node image."""
+    return engine.has_image(node_image) and (
+        find(engine, volume) is not None or adopt(engine, volume, node_image) is not None
+    )
+
+
+@dataclass(frozen=True)
+class Built:
+    """Node image and image store for the nodes of a cluster, and the source that they were made from."""
+
+    node_image: str
+    store: Store
+    source: str = sources.MODULES
+
+
+def find_or_fill(engine: Engine, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]) -> Store:
+    """Return the store in a volume.
+
+    If no user of this Docker daemon has finished one, fill it with the node image's help.
+    """
+    if found := find(engine, volume):
+        return found
+    with FileLock(paths.cache() / f"{volume}.lock"):
+        if found := find(engine, volume):
+            return found
+        image = node_image()
+        return adopt(engine, volume, image) or new(image)
+
+
+def fill(
+    engine: Engine,
+    store: Store,
+    images: Sequence[oci.Image | Path],
+    binaries: Mapping[str, Path],
+    node_image: str,
+    missing: frozenset[str],
+    say: Callable[[str], None],
+    pull: Sequence[str] = (),
+    objects: str = "",
+) -> Store:
+    """Create the volume of a store and unpack images into it.
+
+    Args:
+        images: images to write, or archives to use as they are.
+        node_image: an image with containerd, which unpacks the images.
+        pull: names of further images, which are pulled from their registries.
+        objects: the result of bootstrap_objects.print_objects for this version. Empty if unknown.
+
+    Raises:
+        BuildFailed: an image could not be pulled or unpacked. The evidence is the end of the output.
+    """
+    say(f"filling the image store of Kubernetes {store.kubernetes}")
+    started = time.monotonic()
+    build = uuid.uuid4().hex  # tells this volume from a later one of the same name
+    engine.remove_builders(store.volume)
+    engine.remove_volume(store.volume)
+    engine.create_volume(store.volume, {LABEL: build})
+    with cache.workplace(paths.cache()) as directory:
+        load = directory / "load.tar"
+        texts = {
+            "sandbox-image": store.sandbox_image,
+            "pull": "".join(f"{image}\n" for image in pull),
+            "bootstrap-objects": objects,
+        }
+        _pack(load, images, binaries, texts, directory)
+        online = isolation.ONLINE if pull else {}
+        host = {**engine_host.rights(engine, missing), **online, "binds": [f"{store.volume}:/store"]}
+        with load.open("rb") as opened:
+            result, _ = engine.run_once(
+                node_image,
+                ["/pull.sh" if pull else "/store.sh"],
+                host=host,
+                labels={"kubedrill.builder": "store"},
+                archives=[("/", opened)],
+            )
+    if result.status != 0:
+        engine.remove_volume(store.volume)
+        raise BuildFailed(
+            f"the image store of Kubernetes {store.kubernetes} could not be filled",
+            evidence=result.output.splitlines()[-15:],
+            todo=["check that there is free disk space: docker system df", "see images/store.sh and images/pull.sh"],
+        )
+    text = json.dumps({"build": build, "store": asdict(store)}, indent=1)
+    engine.run_once(
+        node_image,
+        ["true"],
+        host={"binds": [f"{store.volume}:/store"]},
+        labels={"kubedrill.builder": "record"},
+        archives=[("/store", tar_of({FINISHED: (text.encode(), 0o644)}))],
+    )
+    paths.write_whole(_record(store.volume), text)
+    say(f"filled the image store in {time.monotonic() - started:.0f} s")
+    return store
+
+
+def adopt(engine: Engine, volume: str, node_image: str) -> Store | None:
+    """Return a store that another user of this Docker daemon has finished. None if there is no such store.
+
+    The store is recorded in the cache, so that `find` finds it from now on.
+    """
+    if not any(found["Name"] == volume for found in engine.volumes(LABEL)):
+        return None
+    read, _ = engine.run_once(
+        node_image,
+        ["cat", f"/store/{FINISHED}"],
+        host={"binds": [f"{volume}:/store:ro"]},
+        labels={"kubedrill.builder": "record"},
+    )
+    if read.status != 0:
+        return None
+    with contextlib.suppress(OSError):  # without the record, the next command asks Docker again
+        paths.write_whole(_record(volume), read.stdout)
+    return _recorded(engine, volume, read.stdout)
+
+
+def metrics_server() -> str:
+    """Return the name of metrics-server's image."""
+    version = versions.component_version("metrics-server", "sigs.k8s.io/metrics-server")
+    return f"registry.k8s.io/metrics-server/metrics-server:{version}"
+
+
+def addon_manager(program: Path, kubectl: Path, base: bytes | None = None) -> oci.Image:
+    """Return the image of the add-on manager.
+
+    Args:
+        kubectl: the program that the add-on manager calls. Its version must be that of the cluster.
+        base: a tar with the C library, if kubectl needs one.
+    """
+    files = {"/usr/local/bin/addon-manager": program, "/usr/local/bin/kubectl": kubectl}
+    return oci.Image(ADDON_MANAGER, files, ["addon-manager"], base)
+
+
+def own_images(own: Path, kubectl: Path, bases: Mapping[str, bytes], library: bytes | None = None) -> list[oci.Image]:
+    """Return the images of hello and of the add-on manager. `library` is a tar with the C library for kubectl."""
+    hello = {f"/usr/local/bin/{name}": own / name for name in ("hello", "probe")}
+    hello |= dict.fromkeys(_MOUNT_POINTS, Path("/dev/null"))
+    return [
+        oci.Image(HELLO, hello, ["hello"], bases["diagnosis"]),
+        addon_manager(own / "addon-manager", kubectl, library),
+    ]
+
+
+def flannel_image() -> str:
+    """Return the name of flannel's image."""
+    return f"{FLANNEL}:{components.load('flannel').version}"
+
+
+def parts(kubernetes: str) -> tuple[str, ...]:
+    """Return the components that a store of the source 'modules' is made of."""
+    return (f"kubernetes-{kubernetes}", "etcd", "coredns", "flannel", "kubedrill", *essentials.PARTS)
+
+
+def _record(volume: str) -> Path:
+    return paths.cache() / "stores" / f"{volume}.json"
+
+
+def sandbox_among(images: Sequence[str]) -> str:
+    """Return the sandbox image among those that kubeadm lists.
+
+    Raises:
+        BuildFailed: the list has none.
+    """
+    for image in images:
+        if "/pause:" in image:
+            return image
+    raise BuildFailed("kubeadm lists no sandbox image", evidence=images)
+
+
+def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, bytes]) -> tuple[Store, list[oci.Image]]:
+    """Return a store and its images, made from programs of any source.
+
+    Args:
+        version: the exact Kubernetes version, 'v1.37.2'.
+    """
+    registry, firewall = "registry.k8s.io", bases["firewall"]
+    kubeadm = programs.kubernetes / "kubeadm"
+    listed = workshop.output(kubeadm, "config", "images", "list", "--kubernetes-version", version)
+    sandbox = sandbox_among(listed.split())
+    dns_tag = components.load("coredns").version
+    flannel = flannel_image()
+    # The base of the firewall's programs has the C library, too.
+    library = None if programs.is_static else firewall
+
+    def program(image: str, directory: Path, *names: str, base: bytes | None = None) -> oci.Image:
+        return oci.Image(image, {f"/usr/local/bin/{name}": directory / name for name in names}, [names[0]], base)
+
+    images = [
+        *(program(f"{registry}/{name}:{version}", programs.kubernetes, name, base=library) for name in CONTROL_PLANE),
+        program(f"{registry}/kube-proxy:{version}", programs.kubernetes, "kube-proxy", base=firewall),
+        program(f"{registry}/etcd:{programs.etcd_tag}", programs.etcd, "etcd", "etcdctl", "etcdutl", base=library),
+        oci.Image(f"{registry}/coredns/coredns:{dns_tag}", {"/coredns": programs.coredns / "coredns"}, ["/coredns"]),
+        oci.Image(flannel, {"/opt/bin/flanneld": programs.flannel / "flanneld"}, ["/opt/bin/flanneld"], firewall),
+        oci.Image(sandbox, {"/pause": programs.own / "pause"}, ["/pause"]),
+        *own_images(programs.own, programs.kubernetes / "kubectl", bases, library),
+        *essentials.images(programs.volumes, programs.policies, firewall),
+    ]
+    names = tuple(image.name for image in images)
+    return Store(volume, version, programs.etcd_tag, dns_tag, flannel, sandbox, names), images
+
+
+def collect_bases(engine: Engine, rootfs_image: str) -> Mapping[str, bytes]:
+    """Return the base layers for images, collected from a rootfs."""
+    return {
+        name: collect(engine, rootfs_image, wanted)
+        for name, wanted in (("firewall", FIREWALL), ("diagnosis", DIAGNOSIS))
+    }
+
+
+def collect(engine: Engine, image: str, wanted: Sequence[str]) -> bytes:
+    """Return a base layer for images: a tar of programs from another image, with all files that they need to run.
+
+    Args:
+        wanted: names of programs, and patterns of directories.
+
+    Raises:
+        BuildFailed: a program could not be collected. The evidence is the end of the output.
+    """
+    script = (paths.repository() / "images" / "collect.sh").read_bytes()
+    result, fetched = engine.run_once(
+        image,
+        ["/bin/sh", "/collect.sh", *wanted],
+        host={},
+        labels={"kubedrill.builder": "collect"},
+        archives=[("/", tar_of({"collect.sh": (script, 0o755)}))],
+        fetch="/collected.tar",
+    )
+    if result.status != 0:
+        raise BuildFailed(
+            "a base for images could not be collected from the rootfs",
+            evidence=[f"wanted: {' '.join(wanted)}", *result.output.splitlines()[-15:]],
+            todo=["see images/collect.sh and images/packages.txt"],
+        )
+    with tarfile.open(fileobj=io.BytesIO(fetched)) as outer:
+        member = outer.extractfile("collected.tar")
+        assert member is not None  # Docker either sends the requested file or fails
+        return member.read()
+
+
+def _pack(
+    target: Path,
+    images: Sequence[oci.Image | Path],
+    binaries: Mapping[str, Path],
+    texts: Mapping[str, str],
+    directory: Path,
+) -> None:
+    """Write one tar with all inputs of store.sh and pull.sh. An empty text gets no file."""
+    with tarfile.TarFile(target, "w", copybufsize=2**20) as tar:
+        tar.add(paths.repository() / "images" / "store.sh", "store.sh")
+        tar.add(paths.repository() / "images" / "pull.sh", "pull.sh")
+        for name, path in binaries.items():
+            tar.add(path, f"build/bin/{name}")
+        for name, text in texts.items():
+            if text:
+                (directory / name).write_text(text)
+                tar.add(directory / name, f"build/{name}")
+        for number, image in enumerate(images):
+            archive = image if isinstance(image, Path) else directory / "image.tar"
+            if isinstance(image, oci.Image):
+                oci.archive(image, processor.of_nodes(), archive)
+            tar.add(archive, f"build/{number:02d}.tar")
+
+
+if not TYPE_CHECKING:  # else type checkers would accept any name in this module
+    __getattr__ = kept_in("kubedrill.images._released", ensure="ensure_store", contents="contents")

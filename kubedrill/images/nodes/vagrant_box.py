@@ -1,0 +1,347 @@
+"""Build the Vagrant box."""
+
+from __future__ import annotations
+
+import json
+import platform
+import shutil
+import tarfile
+import time
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal, get_args
+
+from filelock import FileLock
+
+from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
+from kubedrill.host import cache, facts, prerequisites
+from kubedrill.images import digest
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import box_kernel, node_image, rootfs
+from kubedrill.system import paths, shell
+
+# Size that the disk of a VM can grow to. The file system has this size from the start, so that nothing must grow at
+# boot.
+DISK_GIB = 20
+LABEL = "kubedrill"
+# Ubuntu's 'virtual' is the kernel of its cloud images: 'generic' without the firmware and drivers of real hardware.
+KERNELS = {"debian": "linux-image-{architecture}", "ubuntu": "linux-image-virtual"}
+_ARCHITECTURES = {"x86_64": "amd64"}
+GRUB = Path("/usr/lib/grub/i386-pc")
+# The boot loader is between the partition table and the first partition. `grub_script` is its only configuration.
+_FIRST_SECTOR = 2048
+_SECTOR = 512
+# mitigations: only the user runs programs here, and under emulation mitigations cost a lot.
+# tsc: an emulated processor does not promise that its counter is constant. So Linux would read the time from an
+# emulated device, and Go programs ask for the time constantly. In one case the system used half of the processor's
+# time.
+# norandmaps: the emulator translates code for the address that the code is at. With random addresses, it translates a
+# program again at each start. 50 starts of a shell take 3.3 to 5.4 s and 788,000 translated blocks with random
+# addresses, 0.8 to 0.9 s and 97,000 blocks without.
+# no_timer_check: Linux panics at boot if too few timer interrupts come within some processor cycles, as on a busy host.
+# psi: the kernel would do accounting at each change of process.
+COMMAND_LINE = (
+    f"root=LABEL={LABEL} ro net.ifnames=0 console=tty0 console=ttyS0 loglevel=4 systemd.show_status=no "
+    "systemd.unified_cgroup_hierarchy=1 tsc=reliable norandmaps mitigations=off apparmor=0 selinux=0 audit=0 "
+    "nowatchdog no_timer_check psi=0"
+)
+_MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot", "serial", "terminal")
+# A kernel that does not depend on initramfs-tools may be set up before that package, and then gets no initramfs.
+_CREATE_INITRAMFS = """\
+for kernel in "$1"/boot/vmlinuz-*; do
+    version=${kernel##*/vmlinuz-}
+    if [ -e "$kernel" ] && [ ! -e "$1/boot/initrd.img-$version" ]; then
+        chroot "$1" update-initramfs -c -k "$version" || exit
+    fi
+done"""
+
+Say = Callable[[str], None]
+Kind = Literal["libvirt", "virtualbox"]
+
+
+@dataclass(frozen=True)
+class Box:
+    """Vagrant box that is built.
+
+    Args:
+        key: the private key for SSH to a VM that was just created from the box.
+    """
+
+    name: str
+    file: Path
+    key: Path
+
+
+def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
+    """Return the packages that a VM needs in addition to those of a container.
+
+    Raises:
+        MissingPrerequisite: boxes cannot be built for this architecture.
+    """
+    architecture = _ARCHITECTURES.get(machine)
+    if architecture is None:
+        raise MissingPrerequisite(
+            f"a box cannot be built on {machine}",
+            evidence=["its boot loader needs x86-64"],
+            todo=["use containers: invoke up"],
+        )
+    listed = rootfs.packages((paths.repository() / "images" / "box-packages.txt").read_text())
+    return (KERNELS[suite.distribution].format(architecture=architecture), *listed)
+
+
+def _for_vms(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
+    """Return the suite itself, or one for mmdebstrap in place of an image: a box needs mmdebstrap's hooks."""
+    return rootfs.of_mmdebstrap(extra=lambda one: packages(one, machine)) if suite.image else suite
+
+
+def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt") -> str:
+    """Return the content address of the box for these inputs."""
+    suite, images = _for_vms(suite, machine), paths.repository() / "images"
+    programs = [components.key(components.load(part), compiler) for part in (*node_image.RUNTIME, node_image.CNI)]
+    scripts = [(images / name).read_text() for name in ("box.sh", "box-initramfs.conf", "box-initramfs.modules")]
+    trees = [digest.of_tree(images / "files"), digest.of_tree(images / "box")]
+    settings = [grub_script(), *_MODULES, str(DISK_GIB), *([] if kind == "libvirt" else [kind])]
+    return digest.content_address(rootfs.key(suite, packages(suite, machine)), *programs, *scripts, *trees, *settings)
+
+
+def names(suite: rootfs.Suite, compiler: str) -> list[str]:
+    """Return the content addresses of the boxes and their rootfs. Empty if this architecture can have no boxes."""
+    machine = platform.machine()
+    if machine not in _ARCHITECTURES:
+        return []
+    suite = _for_vms(suite, machine)
+    boxes = [key(suite, compiler, machine, kind) for kind in get_args(Kind)]
+    return [*boxes, rootfs.key(suite, packages(suite, machine))]
+
+
+def find(suite: rootfs.Suite, compiler: str, machine: str | None = None, kind: Kind = "libvirt") -> Box | None:
+    """Return the box for these inputs. None if it is not built."""
+    name = f"kubedrill-{key(suite, compiler, machine or platform.machine(), kind)}"
+    directory = paths.cache() / "boxes"
+    found = Box(name, directory / f"{name}.box", directory / f"{name}.key")
+    return found if found.file.exists() and found.key.exists() else None
+
+
+def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt") -> Box:
+    """Return the box. Build the box if it is missing.
+
+    Raises:
+        MissingPrerequisite: this user is not root, or this host lacks a program or has the wrong architecture.
+        BuildFailed: a build failed. The evidence is the end of its output.
+    """
+    machine = platform.machine()
+    suite = _for_vms(suite, machine)
+    name = f"kubedrill-{key(suite, compiler, machine, kind)}"
+    directory = paths.cache() / "boxes"
+    directory.mkdir(parents=True, exist_ok=True)
+    with FileLock(directory / f"{name}.lock"):
+        found = find(suite, compiler, machine, kind)
+        if found:
+            return found
+        _check(kind)
+        base = rootfs.build(suite, say, extra=packages(suite, machine), hooks=_initramfs_hooks())
+        with cache.workplace(directory) as place:
+            try:
+                kernel = _unpack(base, place / "root")
+                programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
+                plugins = components.build(node_image.CNI, compiler, say)
+                say(f"building the box: {suite.distribution} {suite.codename} with Linux {kernel.version}")
+                began = time.monotonic()
+                _build(place, kernel, programs, plugins, kind)
+            except CommandFailed as error:
+                raise BuildFailed(
+                    "the box could not be built", evidence=error.evidence, todo=["see images/box.sh and images/box/"]
+                ) from error
+            (place / "key").rename(directory / f"{name}.key")
+            (place / "box").rename(directory / f"{name}.box")
+        size = (directory / f"{name}.box").stat().st_size >> 20
+        say(f"built the box ({size} MiB) in {time.monotonic() - began:.0f} s")
+    return Box(name, directory / f"{name}.box", directory / f"{name}.key")
+
+
+def boot_sectors(boot: bytes, core: bytes) -> bytes:
+    """Return the start of a disk: GRUB's first sector with an empty partition table, followed by GRUB's core.
+
+    By default GRUB's boot.img expects the core in the next sector, and the core contains its own length. So neither
+    needs changes (GRUB manual, 'BIOS installation').
+
+    Raises:
+        BuildFailed: the core does not fit before the first partition.
+    """
+    if len(core) > (_FIRST_SECTOR - 1) * _SECTOR:
+        raise BuildFailed("the boot loader does not fit before the first partition", evidence=[f"{len(core)} bytes"])
+    return boot[:440] + bytes(_SECTOR - 440) + core
+
+
+def grub_script(kernel: str = "/vmlinuz", initramfs: str = "/initrd.img") -> str:
+    """Return the boot loader's configuration: one kernel, no menu, and messages on the serial console."""
+    console = "serial --unit=0 --speed=115200\nterminal_output serial\n"
+    return f"{console}set root=(hd0,msdos1)\nlinux {kernel} {COMMAND_LINE}\ninitrd {initramfs}\nboot\n"
+
+
+def metadata(kind: Kind = "libvirt") -> str:
+    """Return the box's metadata for Vagrant."""
+    if kind == "virtualbox":
+        return json.dumps({"provider": kind})
+    return json.dumps({"provider": "libvirt", "format": "qcow2", "virtual_size": DISK_GIB})
+
+
+def _check(kind: Kind) -> None:
+    if kind == "virtualbox" and not _which("VBoxManage"):
+        raise MissingPrerequisite(
+            "VirtualBox is not installed",
+            evidence=["there is no VBoxManage"],
+            todo=["install it: https://www.virtualbox.org/wiki/Linux_Downloads", "or use libvirt: vm: {driver: auto}"],
+        )
+    if not facts.is_root():
+        raise MissingPrerequisite(
+            "only root can build a box",
+            evidence=["files of all owners are written into its file system"],
+            todo=[f"run: {paths.as_root('invoke build --box')}"],
+        )
+    tools = [
+        "grub-mkimage",
+        "grub-fstest",
+        "sfdisk",
+        "mke2fs",
+        "ssh-keygen",
+        *(["qemu-img"] if kind == "libvirt" else []),
+    ]
+    lacking = [name for name in tools if not _which(name)]
+    if lacking or not (GRUB / "boot.img").exists():
+        raise MissingPrerequisite(
+            "tools that build a box are missing",
+            evidence=lacking or [f"there is no {GRUB}/boot.img"],
+            todo=["run: invoke setup --provider vagrant"],
+        )
+
+
+def _initramfs_hooks() -> list[str]:
+    images = paths.repository() / "images"
+    return [
+        '--essential-hook=mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/usr/share/initramfs-tools/modules.d"',
+        f"--essential-hook=upload {images / 'box-initramfs.conf'} /etc/initramfs-tools/conf.d/kubedrill",
+        f"--essential-hook=upload {images / 'box-initramfs.modules'} /usr/share/initramfs-tools/modules.d/kubedrill",
+        f"--customize-hook={_CREATE_INITRAMFS}",
+    ]
+
+
+def _unpack(base: Path, root: Path) -> box_kernel.Kernel:
+    """Unpack the rootfs, and return its kernel.
+
+    Raises:
+        BuildFailed: a VM would not boot. The rootfs is removed from the cache, so that the next build makes a new one.
+    """
+    root.mkdir()
+    unpack = ["tar", "--extract", "--file", str(base), "--directory", str(root), "--numeric-owner"]
+    shell.run([*unpack, "--preserve-permissions", "--xattrs", "--xattrs-include=*"])
+    images = paths.repository() / "images"
+    try:
+        kernel = box_kernel.find(root)
+        box_kernel.require_drivers(
+            root,
+            kernel,
+            lambda initramfs: _run_in(root, ["lsinitramfs", initramfs]).splitlines(),
+            early=rootfs.packages((images / "box-initramfs.modules").read_text()),
+            later=rootfs.packages((images / "box/etc/modules-load.d/kubedrill.conf").read_text()),
+        )
+    except BuildFailed as error:
+        base.unlink()
+        todo = [
+            f"see what mmdebstrap installed: {paths.state() / 'build-rootfs.log'}",
+            "or use containers, which need no kernel of their own: invoke up",
+        ]
+        raise BuildFailed(error.what, evidence=error.evidence, todo=todo) from error
+    return kernel
+
+
+def _run_in(root: Path, argv: list[str], stdin: str | None = None) -> str:
+    """Run a program of the box, and return its output. This host's TMPDIR may be missing in the box."""
+    env = {**prerequisites.with_system_path(), "TMPDIR": "/tmp", "LC_ALL": "C"}
+    return shell.run(["chroot", str(root), *argv], stdin=stdin, env=env).stdout
+
+
+def _build(place: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins: Path, kind: Kind) -> None:
+    images, root, disk = paths.repository() / "images", place / "root", place / "disk.raw"
+    for source, target in (
+        (images / "files", ""),
+        (images / "box", ""),
+        *((program, "usr/local/bin") for program in programs),
+        (plugins, "opt/cni/bin"),
+    ):
+        (root / target).mkdir(parents=True, exist_ok=True)
+        shell.run(["cp", "--recursive", "--preserve=mode", "--no-target-directory", str(source), str(root / target)])
+    shell.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "kubedrill box", "-f", str(place / "key")])
+    shutil.copy(images / "box.sh", root / "box.sh")
+    _run_in(root, ["/bin/sh", "/box.sh"], stdin=(place / "key.pub").read_text())
+    (root / "box.sh").unlink()
+    _write_disk(root, disk, kernel)
+    # GRUB has its own driver for ext4, which may not know a feature that this host's mke2fs turns on.
+    for file in (kernel.image, kernel.initramfs):
+        shell.run(["grub-fstest", str(disk), "cmp", f"(loop0,msdos1){file}", f"{root}{file}"])
+    _pack(place, disk, kind)
+
+
+def _pack(place: Path, disk: Path, kind: Kind) -> None:
+    """Turn a disk into the file `box`."""
+    files = _appliance(place, disk) if kind == "virtualbox" else _image(place, disk)
+    disk.unlink()
+    (place / "metadata.json").write_text(metadata(kind))
+    with tarfile.open(place / "box", "w") as tar:
+        for name in ("metadata.json", *files):
+            tar.add(place / name, name)
+
+
+def _image(place: Path, disk: Path) -> list[str]:
+    """Convert the disk to libvirt's format."""
+    convert = ["qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2", "-o", "compression_type=zstd"]
+    shell.run([*convert, str(disk), str(place / "box.img")])
+    return ["box.img"]
+
+
+def _appliance(place: Path, disk: Path) -> list[str]:
+    """Export a VM with the disk from VirtualBox. This project's CI never runs this."""
+    name = f"kubedrill-box-{uuid.uuid4().hex[:8]}"
+
+    def manage(*words: str) -> None:
+        shell.run(["VBoxManage", *words])
+
+    manage("convertfromraw", str(disk), str(place / "box.vdi"), "--format", "VDI")
+    manage("createvm", "--name", name, "--ostype", "Debian_64", "--register", "--basefolder", str(place))
+    try:
+        manage("modifyvm", name, "--memory", "1024", "--rtcuseutc", "on", "--nic1", "nat")
+        manage("storagectl", name, "--name", "SATA Controller", "--add", "sata", "--portcount", "4")
+        attach = ["storageattach", name, "--storagectl", "SATA Controller", "--port", "0", "--device", "0"]
+        manage(*attach, "--type", "hdd", "--medium", str(place / "box.vdi"))
+        manage("export", name, "--output", str(place / "box.ovf"))
+    finally:
+        manage("unregistervm", name, "--delete")
+    return ["box.ovf", *(file.name for file in place.glob("box-disk*.vmdk"))]
+
+
+def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
+    """Write a disk with one partition. mke2fs copies the files into the file system, so nothing must be mounted."""
+    with disk.open("wb") as opened:
+        opened.truncate(DISK_GIB << 30)
+    env = prerequisites.with_system_path()
+    table = f"label: dos\nstart={_FIRST_SECTOR}, type=83, bootable\n"
+    shell.run(["sfdisk", "--quiet", str(disk)], stdin=table, env=env)
+    size = (DISK_GIB << 20) - _FIRST_SECTOR * _SECTOR // 1024
+    options = f"offset={_FIRST_SECTOR * _SECTOR},lazy_itable_init=1,lazy_journal_init=1"
+    make = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", LABEL, "-i", "65536", "-m", "1", "-d", str(root), "-E", options]
+    shell.run([*make, str(disk), f"{size}k"], env=env)
+    script, core = root.parent / "grub.cfg", root.parent / "core.img"
+    script.write_text(grub_script(kernel.image, kernel.initramfs))
+    image = ["grub-mkimage", "--directory", str(GRUB), "--format", "i386-pc", "--prefix", "(hd0,msdos1)/boot/grub"]
+    shell.run([*image, "--config", str(script), "--output", str(core), *_MODULES])
+    begin = boot_sectors((GRUB / "boot.img").read_bytes(), core.read_bytes())
+    with disk.open("r+b") as opened:
+        opened.write(begin[:440])
+        opened.seek(_SECTOR)
+        opened.write(begin[_SECTOR:])
+
+
+def _which(program: str) -> str | None:
+    return prerequisites.program_path(program)

@@ -1,0 +1,1 @@
+"""Fetch the parts of nodes from the official sites, conda-forge and Debian."""

@@ -1,0 +1,103 @@
+"""Get containerd, etcd and the CNI plugins prebuilt from Debian's archive, as images/pinned.toml pins them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+
+from kubedrill.config import parts
+from kubedrill.errors import BuildFailed, CommandFailed
+from kubedrill.host import cache, facts, processor
+from kubedrill.images import digest, workshop
+from kubedrill.images.nodes import rootfs
+from kubedrill.images.prebuilt import pinned
+from kubedrill.providers.files import unpack
+from kubedrill.system import paths, shell
+
+# The release of Debian for which the packages were made.
+RELEASE = "forky"
+PACKAGES = ("containerd", "containernetworking-plugins", "etcd-client", "etcd-server")
+# Binaries in the packages of each part.
+PROGRAMS = {
+    "containerd": ("usr/bin/containerd", "usr/bin/containerd-shim-runc-v2", "usr/bin/ctr"),
+    "cni-plugins": tuple(
+        f"usr/lib/cni/{name}" for name in ("bandwidth", "bridge", "host-local", "loopback", "portmap", "ptp")
+    ),
+    "etcd": ("usr/bin/etcd", "usr/bin/etcdctl", "usr/bin/etcdutl"),
+}
+
+
+def sources(etc: Path = Path("/etc")) -> str:
+    """Return this host's apt source of its distribution, but for RELEASE. Empty if this is not Debian."""
+    system = facts.distribution(os_release=etc / "os-release")
+    if system.id != "debian" or not system.codename or not processor.is_the_same():
+        return ""
+    # The first source that has the distribution itself: security updates are elsewhere.
+    for source in re.split(r"\n\s*\n|\n(?=deb )", rootfs.own_sources(etc, system.codename)):
+        if re.search(rf"(^Suites:.*| ){system.codename}( |$)", source, flags=re.MULTILINE):
+            renamed = re.sub(r"^Suites:.*$", f"Suites: {RELEASE}", source.strip(), flags=re.MULTILINE)
+            return re.sub(rf"^(deb .*? ){system.codename} .*$", rf"\g<1>{RELEASE} main", renamed) + "\n"
+    return ""
+
+
+def key(part: str = "") -> str:
+    """Return the content address of the binaries of a part, or of all parts."""
+    pins = pinned.of(parts.DEBIAN)
+    return digest.content_address(
+        *(f"{pins[program].digest()} {PROGRAMS[program]}" for program in PROGRAMS if part in ("", program))
+    )
+
+
+def binaries(part: str, say: Callable[[str], None]) -> Path:
+    """Return the directory with the binaries of a part. Fetch its packages if the cache lacks them.
+
+    Raises:
+        BuildFailed: the archive lacks a package, does not respond, or sends one with another checksum.
+    """
+    pin = pinned.of(parts.DEBIAN)[part]
+    what = f"{part} {pin.version}"
+    target = paths.cache() / "packages" / f"debian-{part}-{pin.version}-{key(part)}"
+    report = cache.timed(say, f"fetching {what} from Debian's archive", f"fetched {what}")
+    try:
+        return cache.ensure(target, lambda directory: _fetch(part, pin, directory, say), report)
+    except CommandFailed as error:
+        raise BuildFailed(
+            f"{what} could not be fetched from Debian's archive",
+            evidence=error.evidence,
+            todo=["check that `apt-get update` works", "if the archive has replaced it: see images/pinned.toml"],
+        ) from error
+
+
+def programs(say: Callable[[str], None]) -> Path:
+    """Return a directory with a link to the `binaries` of each part."""
+
+    def link(directory: Path) -> None:
+        directory.mkdir()
+        for part in PROGRAMS:
+            (directory / part).symlink_to(binaries(part, say))
+
+    return cache.ensure(paths.cache() / "packages" / f"debian-{key()}", link)
+
+
+def etcd_version(folder: Path) -> str:
+    """Return the version of the etcd that `programs` fetched, such as '3.5.30'."""
+    return pinned.of(parts.DEBIAN)[parts.ETCD].version
+
+
+def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None]) -> None:
+    """Let apt fetch and verify the packages: here if this is Debian, else in a container."""
+    if not pin.files:
+        raise BuildFailed(f"images/pinned.toml has no {part} for {processor.of_nodes()}")
+    files = target.parent / "files"
+    script = paths.repository() / "images" / "debian-packages.sh"
+    packages = [word for package in pin.files.items() for word in package]
+    archive = re.search(r"^(?:URIs:|deb(?: +\[.*?\])?) +(\S+)", sources(), flags=re.MULTILINE)
+    if archive and workshop.has("apt-get", "dpkg-deb"):
+        shell.run(["sh", str(script), str(files), archive[1], *packages])
+    else:
+        argv = ["sh", "/script.sh", "/files", "", *packages]
+        unpack(workshop.run(argv, {"/script.sh": script.read_bytes()}, say, fetch="/files"), files)
+    target.mkdir()
+    for file in PROGRAMS[part]:
+        (files / file).rename(target / Path(file).name)

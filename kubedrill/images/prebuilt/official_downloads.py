@@ -1,0 +1,125 @@
+"""Fetch parts from the official sites, or from a mirror of them.
+
+tests/cluster/builds/test_official_packages.py runs this module against a fake of the sites, with the files and names
+that these pages describe:
+https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/ ("Without a package manager")
+https://github.com/containerd/containerd/blob/main/docs/getting-started.md
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import requests
+
+from kubedrill.config import parts
+from kubedrill.config.parts import NodePart
+from kubedrill.config.versions import OFFICIAL
+from kubedrill.errors import BuildFailed, InvalidSpec
+from kubedrill.host import cache, processor, tls
+from kubedrill.images import digest
+from kubedrill.images.prebuilt import pinned
+from kubedrill.providers.docker import isolation
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.files import tar_of, unpack
+from kubedrill.system import connection_errors, paths
+
+# Environment variable with the URL of a mirror that replaces all official sites. With https://mirror.example/sites,
+# files of https://dl.k8s.io/release come from https://mirror.example/sites/dl.k8s.io/release.
+MIRROR = "KUBEDRILL_MIRROR"
+# Parts that images/fetch.sh fetches. The other official parts are images.
+BINARIES = (parts.KUBERNETES, parts.CONTAINERD, parts.RUNC, parts.CRI_TOOLS, parts.CNI)
+_URL = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]+)?(/[A-Za-z0-9._~-]+)*")
+
+
+def mirror() -> str:
+    """Return the URL of the mirror, which has a directory for each official site. Empty if no mirror is set.
+
+    Raises:
+        InvalidSpec: KUBEDRILL_MIRROR is not a URL.
+    """
+    url = os.environ.get(MIRROR, "").rstrip("/")
+    if url and not _URL.fullmatch(url):
+        raise InvalidSpec(f"{MIRROR} is not the URL of a mirror", todo=["set it like https://mirror.example/sites"])
+    return url
+
+
+def sites() -> tuple[str, ...]:
+    """Return the URLs that must answer: the mirror's, or those of the official sites."""
+    at = mirror()
+    return (at,) if at else tuple(f"https://{site}" for site in OFFICIAL)
+
+
+def key(name: str, version: str) -> str:
+    """Return the content address of the binaries of a release."""
+    return digest.content_address(name, version, _script(), *processor.mark())
+
+
+def binaries(docker: Engine, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
+    """Return the directory with the binaries of a part. Fetch them in a container of `base` if the cache lacks them.
+
+    Beside the directory of Kubernetes lies the file `images`, with the names of the images that its kubeadm uses.
+
+    Raises:
+        BuildFailed: a file is not available, or differs from its published checksum.
+    """
+    what = f"{part.name} {part.version}"
+
+    def fetch(directory: Path) -> None:
+        result, fetched = docker.run_once(
+            base,
+            ["/bin/sh", "/fetch.sh", "/fetched", mirror(), part.name, f"v{part.version}"],
+            host=isolation.ONLINE,
+            labels={"kubedrill.builder": "fetch"},
+            archives=[("/", tar_of({"fetch.sh": (_script(), 0o755)}))],
+            fetch="/fetched",
+        )
+        if result.status != 0:
+            raise BuildFailed(
+                f"{what} could not be fetched",
+                evidence=result.output.splitlines()[-15:],
+                todo=[
+                    f"check that containers reach {', '.join(sites())}; for a proxy, set HTTPS_PROXY; "
+                    f"for a mirror, {MIRROR}",
+                    "if curl refuses a certificate: containers do not trust a CA that only your machine has",
+                    "or use another source: invoke build --source conda-forge",
+                ],
+            )
+        unpack(fetched, directory)
+
+    target = paths.cache() / "packages" / f"official-{part.name}-{part.version}-{part.digest}"
+    return cache.ensure(target, fetch, cache.timed(say, f"fetching {what}", f"fetched {what}")) / "bin"
+
+
+def pinned_text(name: str) -> str:
+    """Return the text of a file that images/pinned.toml pins at an official site.
+
+    Raises:
+        BuildFailed: the site does not respond, or sends another file.
+    """
+    ((path, sha256),) = pinned.of(parts.OFFICIAL)[name].files.items()
+    url = f"{mirror() or 'https:/'}/{path}"
+    try:
+        answer = tls.session().get(url, timeout=30)
+    except requests.RequestException as error:
+        raise BuildFailed(f"{url} could not be fetched", evidence=[connection_errors.plain(error)]) from error
+    if hashlib.sha256(answer.content).hexdigest() != sha256:
+        raise BuildFailed(f"{url} is not the pinned file", evidence=[f"HTTP status {answer.status_code}"])
+    return answer.content.decode()
+
+
+def pull_lines(images: Sequence[str]) -> list[str]:
+    """Return images in the form that pull.sh reads.
+
+    With a mirror, each image is followed by the URL of its registry's API there.
+    """
+    at = mirror()
+    return [f"{image} {at}/{image.partition('/')[0]}/v2" if at else image for image in images]
+
+
+def _script() -> bytes:
+    return (paths.repository() / "images" / "fetch.sh").read_bytes()

@@ -1,0 +1,1 @@
+"""Saved builds: `invoke build --save` and `--load`."""

@@ -1,0 +1,127 @@
+"""Find the builds that `invoke build --load` has installed. Nothing here needs Go, apt or a network.
+
+Docker holds the node image and the store. A directory in the cache holds the description and the programs. It appears
+last, so a load that was interrupted is never found.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pydantic import TypeAdapter
+
+from kubedrill.config import versions
+from kubedrill.host import processor
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes.store import Built
+from kubedrill.images.saved import saved_build
+from kubedrill.images.saved.saved_build import Description
+from kubedrill.system import paths
+
+if TYPE_CHECKING:
+    from kubedrill.providers.docker.engine import Engine
+
+# Directory of the cache.
+DIRECTORY = "loaded"
+
+
+@dataclass(frozen=True)
+class Loaded:
+    """Loaded build. The description names the image and the volume that it has here."""
+
+    directory: Path
+    description: Description
+
+    def built(self) -> Built:
+        """Return the node image and the store."""
+        return built_of(self.description)
+
+
+def built_of(description: Description) -> Built:
+    """Return the build in a description.
+
+    Raises:
+        ValueError: the description does not have the fields of a build.
+    """
+    return TypeAdapter(Built).validate_python(description.built)
+
+
+def builds() -> list[Loaded]:
+    """Return the loaded builds that fit this checkout and Docker's architecture: of each version, the last loaded."""
+    last = {build.description.kubernetes: build for build in _recorded() if _is_current(build)}
+    return [last[version] for version in sorted(last, key=versions.number, reverse=True)]
+
+
+def is_outdated(wanted: str) -> bool:
+    """Return whether a Kubernetes version was loaded, but only for other versions of kubedrill."""
+    found = [build for build in _recorded() if is_wanted(wanted, build.description.kubernetes)]
+    return bool(found) and not any(map(_is_current, found))
+
+
+def _recorded() -> list[Loaded]:
+    """Return the loaded builds for Docker's architecture, in the order of their loading."""
+    found: list[tuple[float, Loaded]] = []
+    for file in (paths.cache() / DIRECTORY).glob(f"v*/{saved_build.DESCRIPTION}"):
+        with contextlib.suppress(OSError, ValueError):  # another version of kubedrill wrote it, or `prune` is at work
+            found.append((file.stat().st_mtime, Loaded(file.parent, Description.model_validate_json(file.read_text()))))
+    ordered = (build for _, build in sorted(found, key=lambda pair: pair[0]))
+    return [build for build in ordered if build.description.architecture == processor.of_nodes()]
+
+
+def _is_current(one: Loaded) -> bool:
+    return (one.description.format, one.description.recipes) == (saved_build.FORMAT, saved_build.recipes())
+
+
+def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
+    """Return the loaded build of a Kubernetes version. None if there is none, or if Docker no longer has it."""
+    from kubedrill.images.nodes import store
+
+    for build in builds():
+        if source in ("auto", build.description.source) and is_wanted(wanted, build.description.kubernetes):
+            built = build.built()
+            if store.is_finished(engine, built.store.volume, built.node_image):
+                return built
+    return None
+
+
+def is_wanted(wanted: str, version: str) -> bool:
+    """Return whether an exact version, such as 'v1.34.3', is the one that a user wants."""
+    return versions.fits(wanted, version.removeprefix("v"))
+
+
+def programs_of(component: str) -> Path | None:
+    """Return the directory with a component's programs for nodes. None if no loaded build brought them."""
+    return next((build.directory / component for build in builds() if component in build.description.programs), None)
+
+
+def program(component: str, say: Callable[[str], None], *, here: bool = False) -> Path:
+    """Return the directory with a component's programs. Compile them unless a loaded build brought them.
+
+    Args:
+        here: the programs run on this machine, not in nodes.
+
+    Raises:
+        MissingPrerequisite: no Go toolchain is usable.
+        BuildFailed: the build failed.
+    """
+    if (found := programs_of(component)) and (not here or processor.is_the_same()):
+        return found
+    return components.build(component, components.go_version_here() if here else components.go_version(), say)
+
+
+def needed_by(in_use: Collection[str]) -> list[str]:
+    """Return the directories of the loaded builds whose stores have one of these content addresses."""
+    return [build.directory.name for build in builds() if build.built().store.volume.rpartition("-")[2] in in_use]
+
+
+def names() -> list[str]:
+    """Return the names of everything that belongs to the loaded builds. Each name contains a content address."""
+    return [
+        name
+        for build in builds()
+        for name in (build.directory.name, build.built().node_image, build.built().store.volume)
+    ]

@@ -1,0 +1,188 @@
+"""Install a saved build: `invoke build --load`.
+
+The names of the image and the volume are made from the checksums of their contents, never taken from the file. So a
+load cannot replace anything else, and loading the same build again changes nothing.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import shlex
+import tarfile
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any
+
+from filelock import FileLock
+from pydantic import TypeAdapter
+
+from kubedrill.config import versions
+from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, NotFound
+from kubedrill.host import cache
+from kubedrill.images import digest
+from kubedrill.images.build import Built
+from kubedrill.images.nodes import store
+from kubedrill.images.saved import loaded, saved_build, saving
+from kubedrill.images.saved.saved_build import NODE, PROGRAMS, STORE, Description
+from kubedrill.images.saved.saved_location import BuildFile, InRegistry
+from kubedrill.providers import files
+from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.system import paths
+
+_PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+# tar only warns if the file system refuses an attribute, so any message is a failure. The record comes last.
+_UNPACK = f"""
+set -eu
+told=$({saving.TAR} --extract --gzip --warning=no-timestamp --directory /store --file /{STORE} \\
+    --anchored --exclude ./{store.FINISHED} 2>&1) && [ -z "$told" ] || {{ echo "$told" >&2; exit 1; }}
+sync --file-system /store
+printf %s "$1" >/store/{store.FINISHED}
+"""
+
+
+def load(engine: Engine, origin: BuildFile | InRegistry, wanted: str, say: Callable[[str], None]) -> Description:
+    """Check a saved build, and install it for this user.
+
+    Args:
+        wanted: the Kubernetes version that the build must have. With DEFAULT, any version is loaded.
+
+    Raises:
+        KubedrillError: the build is missing, damaged, or does not fit. Nothing was changed.
+        BuildFailed: the store could not be unpacked.
+    """
+    with cache.workplace(paths.cache()) as directory:
+        file = (
+            origin if isinstance(origin, BuildFile) else BuildFile(_pull(engine, origin, directory / "pulled.tar", say))
+        )
+        description, sums = _read(file, directory, str(origin))
+        if wanted != versions.DEFAULT and not loaded.is_wanted(wanted, description.kubernetes):
+            raise InvalidSpec(
+                f"{origin} holds Kubernetes {description.kubernetes}, not {wanted}; nothing was changed",
+                todo=["to load it anyway, leave out --kubernetes"],
+            )
+        built = _named_here(description, sums, str(origin))
+        description = description.model_copy(update={"built": TypeAdapter(Built).dump_python(built, mode="json")})
+        with FileLock(paths.cache() / f"{built.store.volume}.lock"):
+            if not engine.has_image(built.node_image):
+                say("importing the node image")
+                engine.load_image(_node_archive(description, built.node_image, directory / NODE))
+            if not store.is_finished(engine, built.store.volume, built.node_image):
+                say(f"unpacking the image store of Kubernetes {description.kubernetes}")
+                _unpack_store(engine, built, directory / STORE)
+        name = f"{description.kubernetes}-{digest.content_address(*sums.values())}"
+        place = cache.ensure(
+            paths.cache() / loaded.DIRECTORY / name, functools.partial(_record, engine, description, directory)
+        )
+        (place / saved_build.DESCRIPTION).touch()  # of two builds of one version, the last loaded counts
+    return description
+
+
+def configuration() -> dict[str, Any]:
+    """Return the node image's configuration, from images/Dockerfile. A saved build holds only the image's files."""
+    lines = [line.partition(" ") for line in (paths.repository() / "images" / "Dockerfile").read_text().splitlines()]
+    last = {word: rest for word, _, rest in lines}
+    variables = [variable for word, _, rest in lines if word == "ENV" for variable in shlex.split(rest)]
+    return {"Env": [_PATH, *variables], "StopSignal": last["STOPSIGNAL"], "Entrypoint": json.loads(last["ENTRYPOINT"])}
+
+
+def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[bytes]:
+    """Yield an archive for `docker load`. `docker import` of Docker 20.10 cannot set an image's stop signal."""
+    config = {
+        "architecture": description.architecture,
+        "os": "linux",
+        # A fixed date gives each import the same ID. Otherwise a repeated import leaves the first image nameless.
+        "created": "1970-01-01T00:00:00Z",
+        "config": configuration(),
+        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{description.node_layer}"]},
+        "history": [{"created_by": "invoke build --load"}],
+    }
+    manifest = [{"Config": "config.json", "RepoTags": [tag], "Layers": [NODE]}]
+    for name, content in (("config.json", config), ("manifest.json", manifest)):
+        entry, data = tarfile.TarInfo(name), json.dumps(content).encode()
+        entry.size = len(data)
+        yield entry.tobuf() + data + bytes(-entry.size % tarfile.BLOCKSIZE)
+    yield from files.tar_stream(layer, NODE)
+
+
+def _pull(docker: Engine, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
+    exact = origin.digest or docker.digest_in_registry(origin.image())
+    image = f"{origin.repository}@{exact}"  # a pull by tag would move that tag away from the user's own image
+    say(f"pulling {image}")
+    with docker.pulled(image), file.open("wb") as sink:
+        try:
+            docker.copy_from_image(image, f"/{saved_build.DIRECTORY}", sink, {BUILDER: "load"})
+        except NotFound as error:
+            raise saved_build.foreign(str(origin)) from error
+    return file
+
+
+def _read(file: BuildFile, directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
+    with file.path.open("rb") as opened:
+        if file.digest and (found := f"sha256:{saved_build.sha256(opened)}") != file.digest:
+            raise KubedrillError(
+                f"{name} does not have the digest that you gave; nothing was changed",
+                evidence=[f"expected {file.digest}", f"found    {found}"],
+                todo=["check that the digest is that of this file", "if it is, download or copy the file again"],
+            )
+        opened.seek(0)
+        return saved_build.read(opened, directory, name)
+
+
+def _named_here(description: Description, sums: Mapping[str, str], name: str) -> Built:
+    """Return the build of a description, with the names that its image and its volume get here."""
+    try:
+        built = loaded.built_of(description)
+    except ValueError as error:
+        raise saved_build.foreign(name) from error
+    if (built.store.kubernetes, built.source) != (description.kubernetes, description.source):
+        raise saved_build.foreign(name)
+    volume = f"kubedrill-store-{description.kubernetes}-{digest.content_address(STORE, sums[STORE])}"
+    image = f"kubedrill/node:{digest.content_address(description.node_layer, json.dumps(configuration()))}"
+    return replace(built, node_image=image, store=replace(built.store, volume=volume))
+
+
+def _unpack_store(docker: Engine, built: Built, packed: Path) -> None:
+    volume, build = built.store.volume, uuid.uuid4().hex
+    if any(item["Name"] == volume and store.LABEL not in (item["Labels"] or {}) for item in docker.volumes()):
+        raise KubedrillError(
+            f"Docker has a volume {volume} that is not an image store",
+            todo=[f"see it: docker volume inspect {volume}", "remove it if you do not need it, and load again"],
+        )
+    docker.remove_builders(volume)
+    docker.remove_volume(volume)  # an interrupted load left it; Docker refuses if a node uses it
+    docker.create_volume(volume, {store.LABEL: build})
+    result, _ = docker.run_once(
+        built.node_image,
+        ["bash", "-c", _UNPACK, "bash", json.dumps({"build": build, "store": asdict(built.store)}, indent=1)],
+        host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
+        labels={BUILDER: "load"},
+        archives=[("/", files.tar_stream(packed, STORE))],
+    )
+    if result.status != 0 or not store.is_finished(docker, volume, built.node_image):
+        docker.remove_volume(volume)
+        raise BuildFailed(
+            f"could not unpack the image store of Kubernetes {built.store.kubernetes}",
+            evidence=result.output.splitlines()[-10:],
+            todo=["check that there is free disk space: docker system df"],
+        )
+
+
+def _record(docker: Engine, description: Description, directory: Path, target: Path) -> None:
+    """Fill the directory of a loaded build: its programs, kubectl for this machine, and its description."""
+    target.mkdir()
+    with tarfile.open(directory / PROGRAMS, "r:gz") as tar:
+        files.extract(tar, target)
+    built = loaded.built_of(description)
+    docker.run_once(
+        built.node_image,
+        ["true"],
+        host={"binds": [f"{built.store.volume}:/store:ro"]},
+        labels={BUILDER: "load"},
+        fetch="/store/bin/kubectl",
+        into=target / "kubectl",
+    )
+    (target / "kubectl").chmod(0o755)
+    (target / saved_build.DESCRIPTION).write_text(description.model_dump_json(indent=1))

@@ -1,0 +1,168 @@
+"""Save a build to a file or a registry: `invoke build --save`."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import re
+import tarfile
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from pydantic import TypeAdapter
+
+from kubedrill.errors import BuildFailed, KubedrillError, NotFound
+from kubedrill.host import cache, processor
+from kubedrill.images import build
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import metallb, store
+from kubedrill.images.saved import loaded, new_file, saved_build
+from kubedrill.images.saved.saved_location import BuildFile, InRegistry
+from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.system import paths
+
+# Components that are compiled at first use. A saved build holds those that are compiled already.
+AT_FIRST_USE = ("kwok", "metallb", "metrics-server", "porcupine", "registry")
+# Label of the image that Docker pushes. Only a killed push leaves such an image.
+LABEL = "kubedrill.saved-build"
+# A snapshot marks replaced directories with trusted.* attributes, and only this capability reads or writes them.
+TRUSTED_ATTRIBUTES: Mapping[str, Any] = {"cap_add": ["SYS_ADMIN"]}
+# SELinux labels belong to one machine.
+TAR = (
+    "tar --numeric-owner --xattrs --xattrs-include='trusted.overlay.*' --xattrs-include='user.*' "
+    "--xattrs-include=security.capability"
+)
+_LOGIN_IN_URL = r'://[^/@" ]+@'
+# The node's files are taken from a container, so that the image's history and environment stay behind: they may name
+# a proxy with its password. Docker mounts the three files in /etc, with this machine's names in them.
+# images/base.sh says why /proc and /sys are left out whole.
+_PACK_NODE = f"""
+set -euo pipefail
+rm -rf /etc/apt/auth.conf /etc/apt/auth.conf.d/* /root/.netrc
+find /var/log -type f -exec truncate --size 0 {{}} +
+find /etc/apt /etc/environment -type f ! -name '*.gpg' ! -name '*.asc' \\
+    -exec sed -i -E -e '/(::|_)proxy/Id' -e 's#{_LOGIN_IN_URL}#://#g' {{}} + 2>/dev/null || [ ! -e /etc/environment ]
+mkdir /packed
+{TAR} --create --directory / --one-file-system --anchored --exclude ./packed --exclude ./.dockerenv \\
+    --exclude ./etc/hosts --exclude ./etc/hostname --exclude ./etc/resolv.conf --exclude './*sbin/docker-init' \\
+    --exclude './dev/*' --exclude ./proc --exclude ./sys . | gzip -3 >/packed/tar
+"""
+_PACK_STORE = f"""
+set -euo pipefail
+if grep -rlE '{_LOGIN_IN_URL}' /store/certs.d 2>/dev/null; then
+    echo 'the address of the mirror in this file contains a login' >&2
+    exit 1
+fi
+mkdir /packed
+{TAR} --create --directory /store --anchored --exclude ./{store.FINISHED} . | gzip -3 >/packed/tar
+"""
+
+
+def require_free(docker: Engine, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
+    """Raise if `save` would refuse a target. This check is quick, so it comes before the build."""
+    if isinstance(target, BuildFile):
+        new_file.require_free(target.path, overwrite=overwrite)
+        return
+    if docker.has_image(target.image()) and LABEL not in docker.image_labels(target.image()):
+        raise KubedrillError(
+            f"Docker has another image named {target.image()}; nothing was changed", todo=["give another tag"]
+        )
+    try:
+        docker.digest_in_registry(target.image())
+    except NotFound:
+        return
+    if not overwrite:
+        raise new_file.exists(target)
+
+
+def save(
+    engine: Engine, built: build.Built, target: BuildFile | InRegistry, say: Callable[[str], None], *, overwrite: bool
+) -> tuple[str, saved_build.Description]:
+    """Save a build with the programs that are compiled already.
+
+    Returns:
+        The location with its digest, for `--load`, and the description.
+
+    Raises:
+        KubedrillError: the target exists or refuses the build, or the build contains a login.
+    """
+    with cache.workplace(paths.cache()) as directory:
+        description = _pack(engine, built, directory)
+        if isinstance(target, BuildFile):
+            with new_file.written(target.path, overwrite=overwrite) as file, file.open("w+b") as sink:
+                saved_build.write(description, directory, sink)
+                sink.seek(0)
+                digest = saved_build.sha256(sink)
+            return f"{target}@sha256:{digest}", description
+        with (directory / "layer.tar").open("wb") as sink:
+            saved_build.write(description, directory, sink)
+        require_free(engine, target, overwrite=overwrite)
+        say(f"pushing {target.image()}")
+        engine.remove_image(target.image())
+        try:
+            engine.import_configured(directory / "layer.tar", target.image(), [f"LABEL {LABEL}=1"])
+            digest = engine.push(target.image())
+        finally:
+            engine.remove_image(target.image())
+        return str(InRegistry(target.repository, target.tag, digest)), description
+
+
+def _pack(docker: Engine, built: build.Built, directory: Path) -> saved_build.Description:
+    programs, fields = _compiled(), TypeAdapter(build.Built).dump_python(built, mode="json")
+    if re.search(_LOGIN_IN_URL, json.dumps(fields)):
+        raise KubedrillError(
+            "the list of this build's parts has an address with a login; nothing was saved",
+            todo=["build from a mirror whose address contains no login"],
+        )
+    mounted = {**TRUSTED_ATTRIBUTES, "binds": [f"{built.store.volume}:/store:ro"]}
+    _pack_in_container(docker, built.node_image, _PACK_STORE, mounted, directory / saved_build.STORE)
+    _pack_in_container(docker, built.node_image, _PACK_NODE, {}, directory / saved_build.NODE)
+    _pack_programs(programs, directory)
+    with gzip.open(directory / saved_build.NODE) as layer:
+        return saved_build.Description(
+            architecture=processor.of_nodes(),
+            kubernetes=built.store.kubernetes,
+            source=built.source,
+            recipes=saved_build.recipes(),
+            node_layer=saved_build.sha256(layer),
+            built=fields,
+            programs=tuple(programs),
+        )
+
+
+def _pack_in_container(docker: Engine, image: str, script: str, host: Mapping[str, Any], into: Path) -> None:
+    result, _ = docker.run_once(
+        image, ["bash", "-c", script], host=host, labels={BUILDER: "save"}, fetch="/packed/tar", into=into
+    )
+    if result.status != 0:
+        raise BuildFailed(
+            f"could not pack {into.name}; nothing was saved",
+            evidence=result.output.splitlines()[-10:],
+            todo=["if the disk is full, see: docker system df"],
+        )
+
+
+def _compiled() -> dict[str, Path]:
+    """Return the directories of those components in AT_FIRST_USE that are loaded or compiled."""
+    compiler = build.compiler_or_none()
+    found = {}
+    for name in AT_FIRST_USE:
+        if brought := loaded.programs_of(name):
+            found[name] = brought
+        elif compiler and (cached := components.cached(name, compiler)).is_dir():
+            found[name] = cached
+    return found
+
+
+def _pack_programs(programs: Mapping[str, Path], directory: Path) -> None:
+    files = {f"{name}/{file.name}": file for name, place in programs.items() for file in sorted(place.iterdir())}
+    if metallb.COMPONENT in programs:
+        (directory / metallb.MANIFEST).write_text(metallb.published_manifest())
+        files[f"{metallb.COMPONENT}/{metallb.MANIFEST}"] = directory / metallb.MANIFEST
+    with tarfile.open(directory / saved_build.PROGRAMS, "w:gz", compresslevel=3) as tar:
+        for name, file in files.items():
+            entry = tarfile.TarInfo(name)  # without the name of this user
+            entry.size, entry.mode = file.stat().st_size, 0o755
+            with file.open("rb") as opened:
+                tar.addfile(entry, opened)

@@ -1,0 +1,128 @@
+"""Try sources and bases one after another, until a build succeeds.
+
+Most users take a way that the tests cannot take: Ubuntu's image, and the official sites. So no
+failure ends a build while another way is left.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TypeVar
+
+from kubedrill.config import parts
+from kubedrill.errors import InvalidSpec
+from kubedrill.host import facts
+from kubedrill.images.builder import Builder
+from kubedrill.images.nodes import rootfs
+from kubedrill.images.selection import bases, failures, sources
+from kubedrill.images.selection.choices import AUTO, BUILT, AvailableSources, SourceChoice, choose
+
+# Minutes of one core that it takes to compile Kubernetes.
+_COMPILING = 18
+_T = TypeVar("_T")
+
+
+def compiling_minutes() -> int:
+    """Return about how long it takes to compile a Kubernetes version. The speed of the cores is not known."""
+    return max(1, round(_COMPILING / facts.cores()))
+
+
+class Attempts:
+    """The attempts of one build, and what has failed in them."""
+
+    def __init__(self, found: AvailableSources) -> None:
+        self._sources, self._say = found, found.say
+        self._failed: set[parts.NodePart] = set()
+        self._tried: set[parts.Parts] = set()
+        self._last: tuple[Builder, Exception] | None = None
+
+    def make(self, wanted: str, source: str, prefer: str, make: Callable[[str, Builder], _T]) -> _T:
+        """Return what `make` returns for the first builder with which it succeeds.
+
+        Raises:
+            InvalidSpec: no source has the version.
+            KubedrillError: all attempts failed. This is the error of the last one.
+        """
+        choose(source, False, ())  # fail on an unknown name before doing anything else
+        for choice in self._sources.choices(wanted, source, prefer):
+            for builder in self._builders(choice):
+                self._announce(choice, builder)
+                try:
+                    return make(choice.name, builder)
+                except failures.FAILURES as error:
+                    if failures.ends_all(error):
+                        raise
+                    self._note(choice, builder, error)
+        if self._last:
+            raise self._last[1]
+        reason = "no source has it" if source == AUTO else f"the source {source} does not have it"
+        raise InvalidSpec(
+            f"Kubernetes {wanted} is not available here; nothing was created",
+            evidence=[reason],
+            todo=["see what is available: invoke build --list"],
+        )
+
+    def _builders(self, choice: SourceChoice) -> Iterator[Builder]:
+        """Yield the builders of a choice that may still succeed: a finished one, then base by base."""
+        finished = self._sources.finished(choice)
+        if finished and self._may_succeed(finished):
+            yield finished
+        for suite in self._bases():
+            builders = self._sources.builders(choice, suite)
+            yield from filter(self._may_succeed, builders)
+            if all(map(self._lacks_binaries, builders)):  # another base would lack them, too
+                return
+
+    def _bases(self) -> Iterator[rootfs.Suite]:
+        postponed = []
+        for suite in bases.in_order():
+            if rootfs.key(suite) in self._sources.suspects.bases:
+                postponed.append(suite)
+            else:
+                yield suite
+        yield from postponed
+
+    def _may_succeed(self, builder: Builder) -> bool:
+        return builder.parts not in self._tried and self._failed.isdisjoint(builder.parts)
+
+    def _lacks_binaries(self, builder: Builder) -> bool:
+        return any(part in self._failed for part in builder.parts if part.name != parts.BASE)
+
+    def _note(self, choice: SourceChoice, builder: Builder, error: Exception) -> None:
+        self._last = builder, error
+        self._failed.update(builder.failed)
+        if not builder.failed:  # the parts do not work together, and any of them may be the cause
+            self._tried.update(other.parts for other in self._sources.builders(choice, builder.suite))
+
+    def _announce(self, choice: SourceChoice, builder: Builder) -> None:
+        """Say what nodes are made from and why, and how they differ from the usual ones of that source."""
+        usual = sources.usual(choice.name, choice.kubernetes, builder.suite)
+        what = _described(choice, builder, usual)
+        if self._last:
+            failed, error = self._last
+            if rootfs.key(failed.suite) != rootfs.key(builder.suite):
+                what += f" on {bases.title(builder.suite)}"
+            self._say(f"the nodes' software comes from {what} instead: {failures.logged(error)}")
+        else:
+            self._say(f"the nodes' software comes from {what}: {self._reason(choice)}")
+        for line in sources.losses(builder.parts):
+            self._say(line)
+        if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual:
+            minutes = compiling_minutes()
+            self._say(f"the first time, compiling Kubernetes {choice.kubernetes} takes about {minutes} min")
+
+    def _reason(self, choice: SourceChoice) -> str:
+        """Return why a source is the first choice. If a suspect was passed over, say how to take it."""
+        if choice.why in (BUILT, "as requested") or self._sources.is_suspect(choice):
+            return choice.why
+        for name in sources.NAMES[: sources.NAMES.index(choice.name)]:
+            if any(suspect == name for suspect, _ in self._sources.suspects.sources):
+                return f"the first cluster from {name} did not come up; to try it again, add --source {name}"
+        return choice.why
+
+
+def _described(choice: SourceChoice, builder: Builder, usual: parts.Parts) -> str:
+    if not sources.is_complete(builder.parts):
+        return f"{choice.name} without the compiled parts"
+    others = ", ".join(part.words() for part in builder.parts if part not in usual)
+    return f"{choice.name} with {others}" if others else choice.name

@@ -1,0 +1,186 @@
+"""Choose the source and the Kubernetes version of nodes, and find what is built already."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, field, replace
+
+from kubedrill.config import versions
+from kubedrill.config.versions import DEFAULT, PREVIOUS
+from kubedrill.errors import KubedrillError
+from kubedrill.host import go_toolchain
+from kubedrill.images.builder import Builder
+from kubedrill.images.nodes import rootfs, store
+from kubedrill.images.prebuilt import official_packages
+from kubedrill.images.selection import bases, releases, sources
+from kubedrill.images.selection.first_clusters import Suspects
+from kubedrill.images.selection.sources import CONDA_FORGE, MODULES, PACKAGES
+from kubedrill.providers.docker.engine import Engine
+
+AUTO = "auto"
+SOURCES = (AUTO, *sources.NAMES)
+BUILT = "built already"
+
+
+@dataclass(frozen=True)
+class SourceChoice:
+    """Name of the chosen source, and the reason for the choice.
+
+    Args:
+        kubernetes: the version that the source has, '1.37' or '1.34.3'.
+    """
+
+    name: str
+    why: str
+    kubernetes: str = ""
+
+    def version(self) -> str:
+        """Return the exact version, such as 'v1.37.2'."""
+        return versions.kubernetes_version(self.kubernetes)
+
+
+def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: bool = False) -> SourceChoice:
+    """Choose the source that nodes are made from.
+
+    Args:
+        built: the sources from which everything is built already.
+        ready_made: whether conda-forge has the version.
+
+    Raises:
+        KubedrillError: the source is unknown.
+    """
+    if source not in SOURCES:
+        raise KubedrillError(
+            f"there is no source '{source}' to make nodes from", todo=[f"choose one of: {', '.join(SOURCES)}"]
+        )
+    if source != AUTO:
+        return SourceChoice(source, "as requested")
+    for name in sources.NAMES:
+        if name in built:
+            return SourceChoice(name, BUILT)
+    sites = "the mirror" if official_packages.mirror() else "the official sites"
+    if reachable:
+        return SourceChoice(PACKAGES, f"reached {sites}")
+    return SourceChoice(CONDA_FORGE if ready_made else MODULES, f"no response from {sites}")
+
+
+@dataclass(frozen=True)
+class AvailableSources:
+    """The sources as this machine finds them.
+
+    Args:
+        suspects: builds that do not count as built, and sources whose turn comes last.
+    """
+
+    engine: Engine
+    missing: frozenset[str] = frozenset()
+    say: Callable[[str], None] = lambda _: None
+    reachable: Callable[[], bool] = official_packages.reachable
+    suspects: Suspects = field(default_factory=Suspects)
+
+    def choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
+        """Yield the sources that have a version, the quickest first. Each is asked when its turn comes."""
+        postponed = []
+        for choice in self._choices(wanted, source, prefer):
+            if choice.why != BUILT and self.is_suspect(choice):
+                postponed.append(choice)
+            else:
+                yield choice
+        yield from postponed
+
+    def is_suspect(self, choice: SourceChoice) -> bool:
+        """Return whether a first cluster from this source and version did not come up."""
+        return (choice.name, choice.version()) in self.suspects.sources
+
+    def built(self, wanted: str, source: str = AUTO) -> SourceChoice | None:
+        """Return the source and the version that are built already. No other machine is asked."""
+        at_hand = self.at_hand()
+        fitting = [version for version in at_hand if versions.fits(wanted, version)]
+        names = [name for name in sources.NAMES if source in (AUTO, name)]
+        candidates = []
+        for name in names:
+            candidates += [SourceChoice(name, BUILT, versions.parse(version)) for version in fitting]
+        # These two follow the source, so that compiling another version does not change them.
+        if wanted not in (DEFAULT, PREVIOUS):
+            candidates.sort(key=lambda choice: versions.number(choice.version()), reverse=True)
+        return next(filter(self.finished, candidates), None)
+
+    def finished(self, choice: SourceChoice) -> Builder | None:
+        """Return the builder of a finished build of a choice, on any base."""
+        volumes = {volume["Name"] for volume in self.engine.volumes(store.LABEL)}
+        usable = volumes - self.suspects.stores
+        for suite in bases.at_hand() if usable else ():
+            for builder in self.builders(choice, suite):
+                if builder.store_name in usable and _is_ready(builder):
+                    return builder
+        return None
+
+    def builders(self, choice: SourceChoice, suite: rootfs.Suite) -> list[Builder]:
+        """Return a builder for each list of parts of a source, the best first."""
+        version = choice.kubernetes
+        return [
+            Builder(self.engine, version, suite, listed, self.missing, self.say)
+            for listed in sources.lists(choice.name, version, suite)
+        ]
+
+    def at_hand(self) -> list[str]:
+        """Return the exact versions that have an image store, the newest first."""
+        found = set()
+        for volume in self.engine.volumes(store.LABEL):
+            if match := re.match(r"kubedrill-store-v(\d+\.\d+\.\d+)-", str(volume["Name"])):
+                found.add(match[1])
+        return sorted(found, key=versions.number, reverse=True)
+
+    def _choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
+        if wanted.startswith(versions.ABOUT):
+            exact = wanted.removeprefix(versions.ABOUT)
+            yield from self._choices(exact, source)
+            self.say(f"{exact} is not available here: another patch version replaces it")
+            yield from self._choices(versions.minor_of(wanted), source)
+            return
+        if source == AUTO and prefer in sources.NAMES:
+            yield from self._of_cluster(wanted, prefer)
+        found = self.built(wanted, source)
+        if found and not self._is_outdated(wanted, found):
+            yield found
+        if source == PACKAGES or (source == AUTO and self.reachable()):
+            yield from _with_versions(choose(source, True, ()), [releases.of_packages(wanted)])
+        if source in (AUTO, CONDA_FORGE):
+            choice = choose(source, False, (), ready_made=True)
+            yield from _with_versions(choice, releases.all_of_conda_forge(wanted))
+        if source in (AUTO, MODULES):
+            if not versions.in_components(wanted):  # only Go can list the patch versions
+                go_toolchain.go_command(self.say)
+            yield from _with_versions(choose(source, False, ()), [releases.of_modules(wanted)])
+
+    def _of_cluster(self, wanted: str, source: str) -> Iterator[SourceChoice]:
+        """Yield what the source of an existing cluster has."""
+        if found := self.built(wanted, source):
+            yield found
+        elif source != PACKAGES or self.reachable():
+            for choice in self._choices(wanted, source):
+                yield replace(choice, why="as the cluster's nodes")
+
+    def _is_outdated(self, wanted: str, found: SourceChoice) -> bool:
+        """Return whether an official build is out of support, and the sites have a better one for that word."""
+        if wanted not in (DEFAULT, PREVIOUS) or found.name != PACKAGES:
+            return False
+        if not versions.support_ended(found.version()):
+            return False
+        ask = releases.default_of_packages if wanted == DEFAULT else releases.previous_of_packages
+        offered = ask()
+        return offered is not None and not versions.support_ended(offered)
+
+
+def _with_versions(choice: SourceChoice, found: Collection[str | None]) -> Iterator[SourceChoice]:
+    for version in found:
+        if version:
+            yield replace(choice, kubernetes=versions.parse(version))
+
+
+def _is_ready(builder: Builder) -> bool:
+    """Return whether a list is built. One without the compiled parts counts only while Go is missing."""
+    if not builder.ready():
+        return False
+    return sources.is_complete(builder.parts) or not go_toolchain.is_at_hand()

@@ -1,0 +1,1 @@
+"""What drills check of the control plane, DNS, disks and the API endpoint."""

@@ -1,0 +1,90 @@
+"""Check that a cluster works before any fault: a drill on a broken cluster proves nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.errors import TimedOut
+from kubedrill.kube import client, kubeconfig
+from kubedrill.kube.client import Kube
+from kubedrill.kube.network import API_PORT
+from kubedrill.probes import manifest as probes
+from kubedrill.scenario import workload
+from kubedrill.scenario.checks import dns
+from kubedrill.scenario.judging.run_verdict import Excuse, Inconclusive
+from kubedrill.scenario.observer import Observer
+from kubedrill.scenario.sampling.monitor import Monitor
+
+# Seconds in which each probe must succeed again if it fails at the end of the baseline.
+AGAIN = 30
+
+
+def await_cluster(lab: Observer, cluster: Cluster) -> None:
+    """Wait until every API server is ready, and every pod of CoreDNS knows the drill's Service."""
+    servers = list_servers(lab, cluster)
+    lab.expect(
+        "every API server is ready", lambda: client.unready(servers), lambda bad: (not bad, "; ".join(bad)), within=120
+    )
+    # On a shared cluster, a request to each pod of CoreDNS would need permissions in its namespace.
+    if not lab.shared and any(not pod.deleting for pod in lab.read(lambda: lab.pods(dns.SERVICE))):
+        lab.expect("every pod of CoreDNS knows the Service of this drill", lambda: _names(lab), dns.right, within=90)
+
+
+def require_probe_pods(lab: Observer) -> None:
+    """Raise Inconclusive if a node has rejected the pod that samples from inside."""
+    for pod in lab.read(lambda: lab.api.pods(probes.NAMESPACE)):
+        if pod.phase == "Failed":  # it has a node already, so nobody would schedule it elsewhere
+            reason = f"{pod.node} does not run the pod that samples from inside: {pod.why}"
+            raise Inconclusive(reason)
+
+
+def require_good(
+    lab: Observer,
+    monitor: Monitor,
+    *,
+    slowness: Callable[[], Excuse | None],
+    stolen_cpu: Callable[[], Excuse | None],
+) -> None:
+    """Require that every probe succeeds at the end of the baseline.
+
+    Args:
+        slowness: returns what may explain a probe that began to fail, such as a busy CPU.
+        stolen_cpu: returns what may explain a probe that has never succeeded: only CPU time that
+            the hypervisor took away.
+
+    Raises:
+        Inconclusive: the cluster does not work even before any fault.
+    """
+
+    def silent() -> list[str]:
+        return [name for name in monitor.names() if not monitor.works(name)]
+
+    try:
+        lab.expect_quietly(silent, lambda names: (not names, ", ".join(names)), within=AGAIN)
+    except TimedOut as error:
+        failing = silent()
+        if not failing:  # they succeed by now
+            return
+        excuse = slowness() if all(map(monitor.has_worked, failing)) else stolen_cpu()
+        reason = f"before any fault, all requests failed on: {', '.join(failing)}"
+        raise Inconclusive(reason, excuse) from error
+
+
+def list_servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
+    """Return the API of each control plane: behind the load balancer, one that has failed would go unnoticed."""
+    if lab.shared:
+        return {"the API": lab.api}
+    planes = [node for node in cluster.nodes if node.role == "control-plane"]
+    if len(planes) == 1:
+        return {planes[0].name: lab.api}
+    admin, urls = cluster.admin_conf(), {node.name: f"https://{node.address}:{API_PORT}" for node in planes}
+    return {
+        name: Kube(kubeconfig.standalone(name, admin, url, cluster.proxy), timeout=cluster.limit(2))
+        for name, url in urls.items()
+    }
+
+
+def _names(lab: Observer) -> dns.Told:
+    servers = lab.api.pods("kube-system", "k8s-app=kube-dns")
+    return dns.ask(lab.kubectl, workload.NAMESPACE, lab.pods(dns.SERVICE), servers)

@@ -1,0 +1,1 @@
+"""Turn samples and requirements into a verdict. Start with `run_verdict.py`."""

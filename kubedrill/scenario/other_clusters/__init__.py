@@ -1,0 +1,1 @@
+"""Run drills on clusters that kubedrill did not create. Start with `elsewhere.py`."""

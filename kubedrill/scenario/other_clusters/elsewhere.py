@@ -1,0 +1,103 @@
+"""Run drills on a cluster that kubedrill did not create: `invoke scenario drain --context NAME`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.images.nodes.store import HELLO
+from kubedrill.remote import cluster as foreign
+from kubedrill.remote import obstacles, rights
+from kubedrill.remote.login import Login
+from kubedrill.results.run import Run
+from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.other_clusters.remote_lab import PARTS, RemoteLab
+from kubedrill.scenario.output import result_screen
+from kubedrill.scenario.safeguards.stop_when import Limit
+from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.terminal.console import Console
+
+
+@dataclass(frozen=True)
+class Elsewhere:
+    """A cluster of the user's, and how drills may treat it.
+
+    Args:
+        context: name of the context; '' for the current one of `kubeconfig`.
+        kubeconfig: a file; '' for the files that kubectl reads.
+        image: name of the image with the programs `hello` and `probe`; '' for the name that kubedrill gives it.
+        pull_secret: name of the Secret with which nodes pull the image; '' for none.
+        stop_when: 'LANE SECONDS'; '' for no limit.
+        allow: 'nodes' for drills that break nodes; 'api' or '' for the others alone.
+    """
+
+    context: str
+    kubeconfig: str = ""
+    image: str = ""
+    pull_secret: str = ""
+    stop_when: str = ""
+    allow: str = ""
+
+    def check(self, watching: Watching) -> None:
+        """Raise if the cluster cannot be used. The errors are those of `run`."""
+        if self.stop_when:
+            Limit.of(self.stop_when, watching.services)
+        rights.drills(self.allow)
+        Login.of(self.context, self.kubeconfig).begin()  # pytest, which runs the drill, has no terminal
+
+    def options(self) -> list[str]:
+        """Return the options of pytest that mean this cluster."""
+        return [f"--drill-{key.replace('_', '-')}={value}" for key, value in asdict(self).items() if value]
+
+    def run(
+        self, drill: Scenario, console: Console, *, slow: bool = False, watching: Watching | None = None
+    ) -> tuple[Run, Path]:
+        """Run a drill there. See `runner.run`.
+
+        Raises:
+            InvalidSpec: the drill needs a cluster of kubedrill's own.
+            NotFound: there is no such context.
+            KubedrillError: the API does not answer, the user lacks a right that the drill needs, or the cluster lacks
+                something else.
+        """
+        require_shared([drill], self.allow)
+        services = watching.services if watching else ()
+        limit = Limit.of(self.stop_when, services) if self.stop_when else None
+        login = Login.of(self.context, self.kubeconfig)
+        there = foreign.attach(login, self.image or HELLO, self.pull_secret)
+        if drill.name in rights.drills(self.allow):
+            rights.require(login.kubectl, drill.name)
+            obstacles.require_none(login.kubectl, drill.name)
+        foreign.remember(login, there.image, there.pull_secret)
+        there = replace(there, on_nodes=self.allow == rights.BREAK_NODES)
+        parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
+        where = result_screen.cluster_flags("", self.context, self.kubeconfig)
+        return runner.run(drill, there, console, slow=slow, parts=parts, watching=watching, cluster_flags=where)
+
+
+def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
+    """Raise if a drill cannot run on a cluster that others use, too.
+
+    Args:
+        allow: see `Elsewhere`.
+
+    Raises:
+        InvalidSpec: a drill breaks nodes without the user's leave, the control plane, or what all pods need.
+    """
+    if breaking := [drill.name for drill in drills if drill.name in rights.ON_NODES and allow != rights.BREAK_NODES]:
+        raise InvalidSpec(
+            f"{', '.join(breaking)} breaks a node, which others use, too",
+            todo=["see what that takes: invoke doctor --allow nodes --context NAME", "then allow it: --allow nodes"],
+        )
+    if refused := [drill.name for drill in drills if not drill.shared]:
+        raise InvalidSpec(
+            f"{', '.join(refused)} cannot run on a cluster that kubedrill did not create",
+            evidence=["it breaks nodes, the control plane or what all pods need, and others use them, too"],
+            todo=[
+                f"run it on a cluster of kubedrill's own: invoke scenario {refused[0]}",
+                "or change your cluster yourself, and measure that: invoke measure --context NAME",
+            ],
+        )

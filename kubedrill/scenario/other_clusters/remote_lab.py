@@ -1,0 +1,211 @@
+"""Run drills and measurements on a cluster that kubedrill did not create, and that others use, too."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from kubedrill.errors import CommandFailed, KubedrillError
+from kubedrill.faults.entering import must_be_entered
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.model import Fault, OnNode
+from kubedrill.host.cpu import Taken
+from kubedrill.kube.client import Kube, PodSnapshot
+from kubedrill.kube.network import to_yaml
+from kubedrill.kube.refusals import ReadOnlyHint
+from kubedrill.probes.manifest import NAMESPACE
+from kubedrill.providers.base import Node
+from kubedrill.remote import hand, objects, rights
+from kubedrill.remote.cluster import ForeignCluster
+from kubedrill.remote.doctor import list_nodes
+from kubedrill.remote.faults import SilenceNode, for_shared_cluster
+from kubedrill.remote.node import RemoteComputers, RemoteNode
+from kubedrill.remote.objects import OWNER, adapted
+from kubedrill.remote.safeguards import needed, refusals
+from kubedrill.remote.switch import SelfHealing
+from kubedrill.results.run import Run
+from kubedrill.scenario.caretaker import Caretaker
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.other_clusters.remote_monitor import LABEL, RemoteMonitor
+from kubedrill.scenario.runner import Parts
+from kubedrill.scenario.safeguards.stop_when import Limit
+from kubedrill.scenario.sampling.monitor import POD
+from kubedrill.system.shell import Result
+
+# Nodes that pods of a drill prefer: a few are enough.
+_PREFERRED = 10
+
+
+class RemoteLab(Lab):
+    """A lab whose cluster is known by a kubeconfig alone.
+
+    All objects are in one namespace, and their pods pass the Pod Security level `restricted`. If the user allows faults
+    on nodes, the nodes heal themselves after a while, whatever happens to kubedrill.
+
+    Args:
+        limit: the longest outage that a fault may cause; None for no limit. The other arguments are those of `Lab`.
+    """
+
+    namespace, shared = NAMESPACE, True
+
+    def __init__(self, cluster: ForeignCluster, *parts: Any, limit: Limit | None = None, **named: Any) -> None:
+        super().__init__(cluster, *parts, **named)
+        self._foreign, self._limit, self._told = cluster, limit, False
+        spared = refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
+        self.computers = RemoteComputers.of(cluster, spared)
+        self._journal = SelfHealing(self._journal, self.computers)
+        # The API may be far away.
+        self.api = Kube(cluster.admin_conf(), timeout=10)
+
+    def workers(self) -> list[Node]:
+        """Return the workers on which faults are possible; if there are none, all."""
+        return self._breakable() or super().workers()
+
+    def _breakable(self) -> list[Node]:
+        workers = [node.name for node in super().workers()]
+        return [node for node in self.computers.nodes if isinstance(node, RemoteNode) and node.name in workers]
+
+    def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
+        """Run the user's kubectl on this host.
+
+        Raises:
+            CommandFailed: kubectl's exit status was not 0 (only with `check`).
+        """
+        return self._foreign.login.kubectl(*arguments, stdin=stdin, check=check, timeout=timeout)
+
+    def apply(self, *made: dict[str, Any]) -> None:
+        """Apply objects in kubedrill's namespace. They are removed at the end of the run."""
+        self._need_namespace()
+        # Pods prefer nodes that can bear a fault, so that a drill finds one under them.
+        able = [node.name for node in self._breakable()]
+        prefer = able[:_PREFERRED] if len(able) < len(self.cluster.nodes) else ()
+        self.kubectl_retrying(
+            "apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign, prefer) for item in made])
+        )
+
+    def pods(self, name: str) -> tuple[PodSnapshot, ...]:
+        """Return the pods of one of the drill's workloads. If their image is missing, tell once how to bring it."""
+        found = super().pods(name)
+        if not self._told and any("ImagePull" in pod.why for pod in found):
+            self._told = True
+            self.say(
+                f"nodes cannot pull {self._foreign.image}; push it to a registry of theirs, then name it with --image: "
+                "invoke build --image REGISTRY/PATH:TAG"
+            )
+        return found
+
+    def baseline(self, seconds: float, *, inside: str | None = "", every: float = 0.1, dense: bool = False) -> None:
+        """Sample the healthy cluster for a while. `inside` chooses no node: the scheduler does."""
+        super().baseline(seconds, inside=None if inside is None else "any", every=every, dense=dense)
+
+    @must_be_entered
+    def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
+        """Inject faults as `Lab.fault` does, if the cluster can bear them, and in the form in which it can.
+
+        Raises:
+            FaultRefused: a node is not Ready, or no other node would take pods.
+            Unmet: users felt the fault for longer than they may. It was undone.
+        """
+        gentle = [for_shared_cluster(fault, self._foreign) for fault in faults]
+        for fault in gentle:
+            if isinstance(fault, OnNode) and (why := needed(self.read(self.api.nodes), fault.subject)):
+                raise FaultRefused(f"no fault on {fault.subject} now: {why}", todo=["see: kubectl get nodes"])
+        for fault in gentle:
+            if isinstance(fault, SilenceNode) and self.services.watched.on(fault.subject):
+                self.note(f"only the kubelet of {fault.subject} was stopped: your pods there kept running")
+        kept = self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
+        with kept, super().fault(*gentle, role=role):
+            yield
+
+    def _missing(self, early: bool) -> KubedrillError | None:
+        """Return why pods are missing. What keeps them away is there for others, so nothing says how to remove it."""
+        found = super()._missing(early)
+        if found is None or (found.todo and all(isinstance(hint, ReadOnlyHint) for hint in found.todo)):
+            return found
+        return type(found)(found.what, todo=["others may need it this way: ask the administrator of the cluster"])
+
+    def _await_probes(self) -> None:
+        def probes() -> tuple[PodSnapshot, ...]:
+            self._awaited.add(POD)
+            return self.api.pods(NAMESPACE, f"app={LABEL}")
+
+        if isinstance(self.monitor, RemoteMonitor) and self.monitor.without_secret:
+            self.say(f"you may not create Secrets in {NAMESPACE}, so headers and URLs stand in the probe pods there")
+
+        def has_started(pods: tuple[PodSnapshot, ...]) -> tuple[bool, str]:
+            return any(pod.started for pod in pods), "none has started"
+
+        with self.folded(""):
+            self.expect("a probe pod runs", probes, has_started, within=300)
+
+    def context(self) -> str:
+        """Return the name of the cluster's context in the user's kubeconfig."""
+        return self._foreign.login.context
+
+    def has_lane(self, name: str) -> bool:
+        """Return whether a probe is sampled here. If not, the report says so."""
+        there = name in [probe.name for probe in self.monitor.lanes()]
+        if not there:
+            self.fact(f"not measured on this cluster: {name}", "it needs the addresses of nodes")
+        return there
+
+    def _need_namespace(self) -> None:
+        """Create the namespace if it is missing. An administrator may have created it for a user with few rights."""
+        said = self.kubectl("get", "namespace", NAMESPACE, "--ignore-not-found", "--output=name", check=False)
+        if said.status or said.stdout:
+            return
+        space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": OWNER}}
+        try:
+            self.kubectl("create", "-f", "-", stdin=to_yaml([space]))
+        except CommandFailed as error:
+            raise KubedrillError(
+                f"the namespace {NAMESPACE} cannot be created",
+                evidence=error.output.splitlines()[-3:],
+                todo=[f"let an administrator run: kubectl create namespace {NAMESPACE}"],
+            ) from error
+
+
+class RemoteCaretaker(Caretaker):
+    """Looks after a cluster that others use, too: touches nothing but kubedrill's own objects."""
+
+    def __init__(self, cluster: ForeignCluster, console: Any) -> None:
+        super().__init__(cluster, console)
+        self._foreign = cluster
+
+    def settings(self) -> Mapping[str, Any]:
+        """Return what the report says about the cluster."""
+        planes, workers = self.cluster.spec.control_planes, self.cluster.spec.workers
+        counts = {"controlPlanes": planes, "workers": workers} if self.cluster.nodes else {}
+        return {"context": self._foreign.login.context, "server": self.cluster.server, **counts}
+
+    def prepare(self, lab: Lab) -> None:
+        """Remove what a killed run left."""
+        self.clear(lab)
+
+    def unhealthy(self, lab: Lab) -> list[str]:
+        """Return nothing: others may be working on the cluster."""
+        return []
+
+    def keep_logs(self, folder: Path) -> None:
+        """Keep nothing: the API has no logs of nodes."""
+
+    def record(self, run: Run, taken: Taken) -> None:
+        """Record nothing: trends compare clusters of kubedrill's own."""
+
+    def clear(self, lab: Lab) -> None:
+        """Remove all objects of kubedrill, and the namespaces that kubedrill created."""
+        # The privileged pod undoes whatever is still armed on its node.
+        removals = {NAMESPACE: objects.remove, **({rights.NODES: hand.remove} if self._foreign.on_nodes else {})}
+        for namespace, remove in removals.items():
+            try:
+                remove(lab.kubectl)
+            except KubedrillError as error:
+                self.console.say(
+                    f"kubedrill's objects could not be removed: {error.what}; the next run removes them, or: "
+                    f"kubectl --context {self._foreign.login.context} delete namespace {namespace}"
+                )
+
+
+PARTS = Parts(RemoteLab, RemoteMonitor, RemoteCaretaker)

@@ -1,0 +1,1 @@
+"""What a drill prints: its event log, its result, and mistakes in its code."""

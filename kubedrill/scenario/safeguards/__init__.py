@@ -1,0 +1,1 @@
+"""Keep a drill from harming the user's pods, data and secrets."""

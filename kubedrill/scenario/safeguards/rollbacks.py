@@ -1,0 +1,171 @@
+"""Tell what of the user's a drill has lost by restoring a snapshot of etcd, or a checkpoint."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import NamedTuple, Protocol, TypeVar
+
+from kubedrill.clusters.data import node_files
+from kubedrill.errors import KubedrillError
+from kubedrill.faults.etcd import EtcdSnapshot, LoseQuorum
+from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, PutBack
+from kubedrill.kube import inventory, storage
+from kubedrill.kube.client import Kube
+from kubedrill.kube.inventory import CLAIM, Change, ClusterObjects, Identity
+from kubedrill.kube.volumes import is_below
+from kubedrill.providers.base import Node
+from kubedrill.system import live_line
+
+T = TypeVar("T")
+_SNAPSHOT, _CHECKPOINT = "snapshot", "checkpoint"
+# A note names so many objects. The report has all.
+_NAMED_AT_MOST = 10
+# Seconds for which an inventory waits for the API. A drill may have broken it for good.
+_SECONDS = 10
+_OUTCOMES: Mapping[Change, str] = {
+    "created": "gone",
+    "changed": "back in their old state",
+    "deleted": "back again",
+}
+
+
+class _RestoringLab(Protocol):
+    """What `Rollbacks` needs of `Lab`."""
+
+    api: Kube
+    shared: bool
+    facts: dict[str, str]
+
+    def control_planes(self) -> list[Node]: ...
+
+    def workers(self) -> list[Node]: ...
+
+    def read(self, read: Callable[[], T], *, within: float = ...) -> T: ...
+
+    def fact(self, name: str, value: object) -> None: ...
+
+    def say(self, text: str) -> None: ...
+
+
+class _Rollback(NamedTuple):
+    """The cluster when it was saved, and just before its restore; None if that is unknown."""
+
+    source: str
+    saved: ClusterObjects | None
+    last: ClusterObjects | None
+
+
+class Rollbacks:
+    """The restores of one run. `Lab` reports each fault here, so no drill has to."""
+
+    def __init__(self, lab: _RestoringLab) -> None:
+        self._lab = lab
+        # Raises if the user has not allowed such a change of this cluster: see consent.py.
+        self.require_consent: Callable[[Fault | ClusterUndo], None] = lambda _: None
+        self._at_snapshot: ClusterObjects | None = None
+        self._rollbacks: list[_Rollback] = []
+
+    def prepare(self, fault: Fault) -> None:
+        """Record the user's objects if the next fault saves or restores etcd."""
+        if isinstance(fault, LeftOut):
+            fault = fault.fault
+        self.require_consent(fault)
+        if self._lab.shared:  # such a cluster refuses these faults
+            return
+        if isinstance(fault, EtcdSnapshot):
+            self._at_snapshot = self._take()
+        elif isinstance(fault, LoseQuorum):
+            self._rollbacks.append(_Rollback(_SNAPSHOT, self._at_snapshot, self._take()))
+
+    @contextlib.contextmanager
+    def watching(self, undo: ClusterUndo) -> Iterator[None]:
+        """Record the user's objects around a block, if its undo restores a checkpoint."""
+        if not isinstance(undo, PutBack):
+            yield
+            return
+        saved = self._take()
+        try:
+            yield
+        finally:
+            self._rollbacks.append(_Rollback(_CHECKPOINT, saved, self._take()))
+
+    def describe(self) -> list[str]:
+        """Return a note for each kind of loss. Call this once all faults are undone."""
+        notes = []
+        now = self._take() if self._rollbacks else None
+        for source, saved, last in self._rollbacks:
+            if saved is None or last is None:
+                notes.append(f"changes after the {source} are lost; the API did not tell which")
+                continue
+            lost = inventory.list_lost(saved, last, now)
+            notes += self._describe_objects(source, lost)
+            if source == _SNAPSHOT:  # a checkpoint restores the nodes' disks, too
+                notes += self._describe_claims(lost, saved, last)
+            if unread := ", ".join(sorted(saved.unread | last.unread)):
+                notes.append(f"changes after the {source} are lost, and not listed for: {unread}")
+            found = "no loss of yours was found" if not lost else "losses of yours were found"
+            self._lab.say(f"{found}; writes while the {source} was restored are lost unlisted")
+        return notes
+
+    def _take(self) -> ClusterObjects | None:
+        lab = self._lab
+        with contextlib.suppress(KubedrillError), live_line.running("a list of your objects"):
+            return lab.read(lambda: inventory.take(lab.api), within=_SECONDS)
+        return None
+
+    def _describe_objects(self, source: str, lost: Mapping[Identity, Change]) -> Iterator[str]:
+        for change, outcome in _OUTCOMES.items():
+            names = [str(identity) for identity in lost if lost[identity] == change]
+            if not names:
+                continue
+            title = f"{change} after the {source}, and now {outcome}"
+            earlier = self._lab.facts.get(title)
+            self._lab.fact(title, ", ".join([earlier, *names] if earlier else names))
+            if len(names) > _NAMED_AT_MOST:
+                names[_NAMED_AT_MOST:] = [f"and {len(names) - _NAMED_AT_MOST} more in the report"]
+            yield f"{title}: {', '.join(names)}"
+
+    def _describe_claims(
+        self, lost: Mapping[Identity, Change], saved: ClusterObjects, last: ClusterObjects
+    ) -> list[str]:
+        claims = [identity for identity in lost if identity.kind == CLAIM]
+        if not claims:
+            return []
+        try:
+            directories = self._list_directories()
+        except KubedrillError as error:
+            return [f"volumes may no longer match their claims, and were not read: {error.what}"]
+        notes: list[str] = []
+        for claim in claims:
+            notes += _describe_claim(claim, saved, last, directories)
+        return notes
+
+    def _list_directories(self) -> list[str]:
+        """Return NODE:PATH of each volume that has files."""
+        directories = []
+        for node in (*self._lab.control_planes(), *self._lab.workers()):
+            for path in node_files.filled(node, storage.FOLDER):
+                directories.append(f"{node.name}:{path}")
+        return directories
+
+
+def _describe_claim(
+    claim: Identity, saved: ClusterObjects, last: ClusterObjects, directories: Sequence[str]
+) -> Iterator[str]:
+    """Yield how a claim and its data have parted. A directory's name has the uid of its claim."""
+    old, new = saved.objects.get(claim), last.objects.get(claim)
+    if old and new and old.uid == new.uid:
+        return
+    for directory in directories:
+        if new and new.uid in directory:
+            yield f"the files of the lost {claim} stay in {directory}"
+    volume = saved.volumes.get(old.uid) if old else None
+    if old is None or volume is None or volume.policy != "Delete":
+        return
+    has_files = any(old.uid in directory for directory in directories)
+    is_emptied = is_below(volume.path, storage.FOLDER) and not has_files
+    if is_emptied or old.uid not in last.volumes:
+        yield f"the {claim} is Bound again, but its data was deleted"
+    else:
+        yield f"the {claim} is Bound again, but its data may have been deleted"

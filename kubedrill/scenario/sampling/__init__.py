@@ -1,0 +1,1 @@
+"""Start the probes of a run, and collect their samples. Start with `monitor.py`."""

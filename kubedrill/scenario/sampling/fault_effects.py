@@ -1,0 +1,36 @@
+"""Tell the probes and the watched Services which nodes and Services a fault has hit."""
+
+from __future__ import annotations
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.faults.delay import SlowNetwork, SlowService
+from kubedrill.faults.model import Fault, LeftOut
+from kubedrill.faults.network import DropForward, PacketLoss, Partition
+from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode, nodes_of
+from kubedrill.faults.service_down import ServiceDown
+from kubedrill.faults.vms import KernelPanic, PowerCut
+from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.scenario.user_services.watched import Watched
+
+# Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
+_OFF = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPanic | EngineOff
+_CUT = Partition | PacketLoss | DropForward | SlowNetwork
+
+
+def record(
+    fault: Fault,
+    lasted: tuple[float, float],
+    cluster: Cluster,
+    monitor: Monitor,
+    watched: Watched,
+) -> None:
+    """Record the effect of a fault. `lasted` ends at infinity if the fault was not undone."""
+    done = fault.fault if isinstance(fault, LeftOut) else fault
+    if isinstance(done, _OFF):
+        for name in nodes_of(done):
+            monitor.was_down(name, *lasted)
+    if isinstance(done, _OFF | _CUT):
+        nodes = [cluster.node(name).name for name in nodes_of(done)]
+        watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
+    if isinstance(done, SlowService | ServiceDown):
+        watched.slowed(done.service)

@@ -1,0 +1,454 @@
+"""Start and stop all samplers of a run.
+
+Each sampler fills one probe: the samples of one kind of request, such as reads of the API.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.config import ipv6
+from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.host.clock import RunClock
+from kubedrill.probes import api_from_pod, in_pod, manifest
+from kubedrill.probes.access import Access, access
+from kubedrill.probes.base import Probe
+from kubedrill.probes.cpu import Cores
+from kubedrill.probes.http import Link
+from kubedrill.probes.operations import Operations
+from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.read import ApiRead, HttpService
+from kubedrill.probes.sampler import Recording, RunPace, Sampler, stop_all
+from kubedrill.probes.watch import Watch
+from kubedrill.probes.write import ApiWrite, ledger, save_found
+from kubedrill.providers import speed
+from kubedrill.results import availability, linearizability, porcupine
+from kubedrill.results.availability import Restored, WritesCheck
+from kubedrill.results.linearizability import Judgement
+from kubedrill.results.recoveries import CALM
+from kubedrill.results.run import Lane, LaneFigures, Sample, write_samples
+from kubedrill.scenario import workload
+from kubedrill.scenario.judging.run_verdict import Inconclusive, busy
+from kubedrill.scenario.sampling import engine_cores, pod_time, service_lanes, wait_log
+from kubedrill.scenario.sampling.trial import REST, SHORTEST, Trial, come_to_rest, interval
+from kubedrill.system.wait import until
+
+# Seconds between two requests of a probe, unless there is a reason for fewer requests.
+INTERVAL = SHORTEST
+# Nothing uses these two. Programs that were written for released versions may import them.
+MINIMUM_SAMPLES, MAX_STALL = 30, 1.0
+# Seconds in which the API must answer after the end of a drill, so that the writes can be read back.
+READ_BACK = 60
+READ_ALL = 10  # for one attempt to read them; both limits are longer on slow nodes
+# Share of a core that a probe may use. The cluster that it measures might feel a larger share.
+MAX_OVERHEAD = 0.10
+POD = "probe"
+# The probes of pods without those of the user's own services. Programs for released versions may import them.
+INSIDE = ("pod-service", "pod-dns")
+
+
+class Monitor:
+    """The samplers of a run: some ask the cluster from outside, one from a pod inside.
+
+    Args:
+        run: names the run's objects in the cluster: lower-case letters, digits, dashes.
+        now: returns seconds since the start of the run.
+        started: start of the run, in seconds since 1970.
+        clock: the clock behind `now`, if it notices sleeps and steps of the wall clock.
+
+    Attributes:
+        namespace: holds the Service `hello`, which pods call.
+        node_port: port of that Service on all nodes.
+        address: the address that a load balancer gave to the pods of `hello`; '' for none.
+        own: services of the user's to sample, too.
+        api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
+        dense: whether `hello` is requested as often as the drill wants, even on a busy host. That costs little.
+        comfort: of the pod that samples from inside.
+        waits: for how long the nodes waited for a core while they were sampled.
+    """
+
+    namespace = workload.NAMESPACE
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        run: str,
+        now: Callable[[], float],
+        started: float,
+        folder: Path,
+        kubectl: Callable[..., object],
+        clock: RunClock | None = None,
+    ) -> None:
+        self._cluster, self._run, self._now, self._started = cluster, run, now, started
+        self._directory, self._kubectl, self._clock = folder, kubectl, clock
+        # Slow nodes get fewer requests, and more time to answer. Otherwise the requests would be most of their work.
+        self._interval, self._timeout = INTERVAL * cluster.slow, cluster.limit(1.0)
+        self.node_port, self.address = workload.NODE_PORT, ""
+        self.own: list[OwnService] = []
+        self.api_servers: list[str] = []
+        self.dense, self._wanted = False, self._interval
+        self.comfort = in_pod.ProbePodTuning()
+        self._samplers: dict[str, Sampler] = {}
+        self._recordings: dict[str, Recording] = {}
+        # Probes that ended before the others: when, and what they recorded.
+        self._ended: dict[str, float] = {}
+        self._early: dict[str, Recording] = {}
+        self._inside = ""
+        self._end = 0.0
+        self._writer: ApiWrite | None = None
+        # All reads and writes of the lists of numbers, for the linearizability checker.
+        self._history = Operations(now)
+        self._found: dict[str, tuple[int, ...]] | None = None
+        self._doubts: list[str] = []
+        self._lacking: list[str] = []
+        self._off: list[tuple[float, float]] = []
+        self.cores = engine_cores.log_of(cluster, now)
+        self.waits = wait_log.WaitLog((), now)
+        self._noting: Sampler | None = None
+
+    def names(self) -> list[str]:
+        """Return the names of the probes that this process samples. The pod's probes are known only at the end."""
+        return list(self._samplers)
+
+    def lanes(self) -> list[Lane]:
+        """Return all probes, in the order of the report."""
+        asked = [replace(sampler.lane, ended=self._ended.get(name)) for name, sampler in self._samplers.items()]
+        return asked + [probe.lane for probe in self._pod_probes()]
+
+    def lane(self, name: str) -> Lane:
+        """Return a probe by its name."""
+        return next(lane for lane in self.lanes() if lane.name == name)
+
+    def start(self, inside: str, every: float = INTERVAL) -> str:
+        """Create the objects that the probes need in the cluster, and start sampling.
+
+        Sampling starts once this host is at rest and each probe has answered.
+
+        Args:
+            inside: the node of the pod that samples from inside; '' for no such pod.
+            every: seconds between two requests of a probe, at least.
+
+        Returns:
+            How often each probe is sampled, and why.
+
+        Raises:
+            Inconclusive: a probe never answers.
+        """
+        self._inside = inside
+        way = access(self._cluster.admin_conf())
+        why = self._fit(way, every)
+        self._create(service_lanes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else "")
+        for probe in self._probes(way, self._run):
+            self._sampler(probe)
+        self._noting = Sampler(Cores(self.cores), RunPace(self._now))
+        self._noting.start()
+        self.waits = wait_log.of_containers(self._containers(), self._now)
+        self.waits.start()
+        # Start the probes one after another: simultaneous requests would wait for each other.
+        for number, sampler in enumerate(self._samplers.values()):
+            sampler.start(after=self._interval * number / len(self._samplers))
+        return why
+
+    def _containers(self) -> list[str]:
+        """Return the names of the nodes that are containers on this host."""
+        return [node.name for node in self._cluster.nodes] if self._cluster.shares_kernel else []
+
+    def _create(self, pod: str = "") -> None:
+        """Create the objects that the probes need, and the pod that samples from inside if its manifest is given."""
+        objects = manifest.manifest() + (pod and f"---\n{pod}")
+        # kubectl would spend a second on the API's schema, which our own objects do not need.
+        self._kubectl("apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects)
+
+    def _fit(self, way: Access, every: float) -> str:
+        """Choose the interval of the probes, and return it with the reason, in words.
+
+        The interval is as short as the drill wants and this host can bear, and always longer on slow nodes.
+        """
+        slow = self._cluster.slow
+        self._create()
+        free = come_to_rest(self.cores, self._now)
+        began = self._now()
+        with closing(Trial(self._probes(way, f"{self._run}-trial"), self._timeout)) as trial:
+            try:
+                cost = trial.cost(speed.patience(slow))
+            except TimedOut as error:
+                why = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
+                raise Inconclusive(why, busy(self.cores.taken([(began, self._now())]))) from error
+            # A probe with kept connections or slow requests sends fewer of them, and costs little.
+            intervals = [pod_probe.lane.interval for pod_probe in self._pod_probes()]
+            lanes = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
+        # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear that.
+        self._wanted = every * (slow / speed.patience(slow))
+        self._interval = max(interval(self._work(cost), lanes, free.cores), every * slow)
+        probes = "is 1 probe" if lanes == 1 else f"are {lanes} probes"
+        but = f" (the Service: {self._wanted:g} s)" if self._hello_interval() < self._interval else ""
+        return (
+            f"every {self._interval:g} s{but}: a request takes {1000 * cost:.0f} ms, there {probes}, and "
+            f"{free.cores:.1f} cores are free{'' if free.settled else f', with other work still ending after {REST} s'}"
+        )
+
+    def _hello_interval(self) -> float:
+        return self._wanted if self.dense else self._interval
+
+    def _work(self, took: float) -> float:
+        """Return the seconds of one core of this host that a request takes, from the time until its answer."""
+        return took
+
+    def add(self, name: str, title: str, server: str) -> None:
+        """Start to sample one more way to the API: reads, each over a new connection."""
+        probe = Lane(name, title, self._interval, "read", "new")
+        way = access(self._cluster.admin_conf())
+        lists = self._writer.lists() if self._writer else ()
+        self._sampler(ApiRead(probe, way.endpoint(server), lists, self._history)).start()
+
+    def end(self, name: str) -> None:
+        """End a probe before the others, because its target is about to disappear.
+
+        This is harmless if the probe has ended or never began.
+        """
+        if name in self._samplers and name not in self._ended and not self._recordings:
+            self._ended[name] = self._now()
+            self._early[name] = self._samplers[name].stop()
+
+    def _sampler(self, probe: Probe) -> Sampler:
+        file = self._directory / "samples" / f"{probe.lane.name}.jsonl"
+        made = Sampler(probe, RunPace(self._now), file, timeout=self._timeout)
+        self._samplers[probe.lane.name] = made
+        return made
+
+    def stop(self) -> None:
+        """End all sampling. A second call is harmless."""
+        if self._recordings or not self._samplers:
+            return
+        self._end = self._now()
+        going_on = [sampler for name, sampler in self._samplers.items() if name not in self._ended]
+        self._recordings = {**stop_all(going_on), **self._early}
+        if self._noting is not None:
+            self._noting.stop()
+        self.waits.stop()
+        for name, recording in self._recordings.items():
+            self._doubts += [f"the probe of {name} broke: {what}" for what in recording.broken]
+
+    def complete(self) -> None:
+        """Fetch the samples of the pod, and read back the writes, once sampling has ended.
+
+        A second call repeats only what failed.
+        """
+        if self._recordings:
+            self._lacking = [*self._take_from_the_pod(), *self._read_back()]
+
+    def _read_back(self) -> list[str]:
+        if self._writer is None or self._found is not None:
+            return []
+        read_back = partial(self._writer.read_back, self._cluster.limit(READ_ALL))
+        try:
+            # If the API was down when the drill ended, it is on its way back: the fault was undone a moment ago.
+            self._found = until(
+                read_back,
+                lambda _: (True, "read"),
+                within=self._cluster.limit(READ_BACK),
+                what="what was written",
+                transient=(KubedrillError,),
+            )
+        except KubedrillError as error:
+            return [f"the writes could not be read back: {'; '.join([error.what, *error.evidence])}"]
+        save_found(self._found, self._directory / "writes-found.json")
+        linearizability.save(self._history.all(), self._directory)
+        return []
+
+    def works(self, name: str) -> bool:
+        """Return whether any of the newest samples of a probe succeeded."""
+        newest = self._samplers[name].samples()[-5:]
+        return any(sample.outcome == "ok" for sample in newest)
+
+    def is_calm(self, name: str) -> bool:
+        """Return whether so many of a probe's newest requests succeeded that it has recovered."""
+        sampler = self._samplers[name]
+        # Requests that were sent between the newest good ones may still time out.
+        count = CALM + 1 + round(2 * self._timeout / sampler.lane.interval)
+        return all(sample.outcome == "ok" for sample in sampler.samples()[-count:])
+
+    def use_connection(self, name: str, link: Link) -> None:
+        """Let a probe that keeps its connection go on over this one."""
+        probe = self._samplers[name].probe
+        assert isinstance(probe, ApiRead | Watch), name
+        probe.use(link)
+
+    def has_worked(self, name: str) -> bool:
+        """Return whether any sample of a probe succeeded."""
+        return any(sample.outcome == "ok" for sample in self._samplers[name].samples())
+
+    def silent_for(self, name: str) -> float:
+        """Return the seconds since the last successful answer on a probe.
+
+        If the probe's interval is longer than usual, the extra wait is subtracted. So a probe that always answers is
+        not silent for longer just because it is sampled less often.
+        """
+        last = next((sample.end for sample in reversed(self._samplers[name].samples()) if sample.outcome == "ok"), 0.0)
+        return max(0.0, self._now() - last - (self._interval - INTERVAL))
+
+    def was_down(self, nodes: str, start: float, end: float) -> None:
+        """Record that nodes were down. The pod that samples from inside may have been on one of them.
+
+        Args:
+            nodes: their names, separated by commas or spaces, with or without the name of the cluster in front.
+            start: in seconds of the run.
+            end: when the nodes were started again, in seconds of the run; infinite if they were not.
+        """
+        if self._inside in [self._cluster.node(name).name for name in nodes.replace(",", " ").split()]:
+            self._off.append((start, end))
+
+    @property
+    def pod_node(self) -> str:
+        """The node of the pod that samples from inside; '' if there is no such pod."""
+        return self._inside
+
+    def unasked(self, name: str) -> str:
+        """Return why a probe has no samples for a part of the run; '' if nothing but a busy host explains that."""
+        off = self._off and name in self.inside_names()
+        return f"{self._inside}, whose pod samples this probe, was down" if off else ""
+
+    def samples(self) -> dict[str, Sequence[Sample]]:
+        """Return all samples, by probe."""
+        return {name: recording.samples for name, recording in self._recordings.items()}
+
+    def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> LaneFigures:
+        """Return the figures of a probe, calculated from its samples.
+
+        Raises:
+            KubedrillError: the probe has no samples.
+        """
+        recording = self._recordings.get(name)
+        if recording is None:
+            raise KubedrillError(
+                f"the probe {name} has no samples", todo=["in the drill, call lab.verify() before requirements"]
+            )
+        return availability.figures(self.lane(name), recording.samples, faults, self._end, overhead=recording.overhead)
+
+    def writes_check(self, restored: Restored | None = None) -> WritesCheck:
+        """Compare the acknowledged writes with those that were read back.
+
+        Raises:
+            KubedrillError: the writes could not be read back.
+        """
+        if self._found is None:
+            raise KubedrillError("the writes could not be read back", todo=["see the cluster: invoke status"])
+        return availability.lost_writes(ledger(self._recordings["api-write"].samples), self._found, restored)
+
+    def linearizable(self, say: Callable[[str], None], restored: Restored | None = None) -> Judgement:
+        """Check whether one order explains all reads and writes of each list.
+
+        Raises:
+            KubedrillError: the checker could not be built, or failed.
+        """
+        return porcupine.check(self._history.all(), restored, self._directory, say)
+
+    def doubts(self) -> list[str]:
+        """Return the reasons why the measurements cannot carry a verdict."""
+        return [*self._doubts, *self._lacking] if self._recordings else ["nothing was sampled"]
+
+    def _probes(self, way: Access, run: str) -> list[Probe]:
+        def api(name: str, title: str, kind: str = "read", connection: str = "new") -> Lane:
+            return Lane(name, title, self._interval, kind, connection)  # type: ignore[arg-type]
+
+        self._history = Operations(self._now)
+        self._writer = ApiWrite(api("api-write", "API write", "write"), way.endpoint(), run, history=self._history)
+        lists = self._writer.lists()
+        return [
+            ApiRead(api("api-read", "API read, new connection each time"), way.endpoint(), lists, self._history),
+            ApiRead(
+                api("api-read-kept", "API read, connection kept open", connection="kept"),
+                way.endpoint(),
+                lists,
+                self._history,
+            ),
+            self._writer,
+            Watch(
+                api("watch", "API watch", "watch", "kept"),
+                way.endpoint(),
+                run,
+                self._writer.newest,
+                recent=self._interval + 4 * INTERVAL * self._cluster.slow,
+            ),
+            *self._of_nodes(way, lists),
+            *service_lanes.own_probes(self.own, self._interval),
+        ]
+
+    def _of_nodes(self, way: Access, lists: Sequence[str]) -> list[Probe]:
+        """Return the probes that call nodes by their addresses: a node port, and each of several API servers."""
+        control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
+        workers = [node for node in self._cluster.nodes if node.role == "worker"] or control_planes
+        hosts = [
+            self._cluster.spec.in_families(worker.address, f"[{ipv6.address(worker.address)}]")[0] for worker in workers
+        ]
+        urls = [f"http://{host}:{self.node_port}/" for host in hosts]
+        title = "Service from outside the cluster"
+        probe = Lane("service", title, self._hello_interval(), "service", "new")
+        probes: list[Probe] = [HttpService(probe, urls, self._cluster.proxy)]
+        if self.address:
+            probe = Lane("address", "Service at its load balancer's address", self._interval, "service", "new")
+            host = f"[{self.address}]" if ":" in self.address else self.address
+            probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
+        if len(control_planes) > 1:
+            for node in control_planes:
+                short = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
+                probe = Lane(f"cp-{short}", f"API of {node.name} itself", self._interval, "read", "new")
+                probes.append(ApiRead(probe, way.endpoint(f"https://{node.address}:6443"), lists, self._history))
+        return probes
+
+    def _pod_probes(self) -> list[in_pod.PodLane]:
+        if not self._inside:
+            return []
+        of_api = api_from_pod.lanes(self.api_servers, self._run, self._interval) if self.api_servers else []
+        return of_api + service_lanes.pod_lanes(self.namespace, self.own, self._interval, self._hello_interval())
+
+    def inside_names(self) -> list[str]:
+        """Return the names of the probes that pods sample."""
+        return [probe.lane.name for probe in self._pod_probes()]
+
+    def _take_from_the_pod(self) -> list[str]:
+        if set(self.inside_names()) <= set(self._recordings):
+            return []
+        try:
+            node, logs = self._cluster.node(self._inside), self._pod_logs()
+            shared = self._clock if self._cluster.shares_kernel else None
+            place = pod_time.placing(node, shared, self._now, self._started)
+        except KubedrillError as error:
+            return [f"the samples of the pod could not be read: {error.what}"]
+        found = [in_pod.placed(in_pod.parse(lines, 0.0), place(lines)) for lines in logs]
+        self._take(found, "the probe in the pod")
+        return []
+
+    def _pod_logs(self) -> list[list[str]]:
+        return in_pod.process_logs(self._cluster.node(self._inside).read_tree(in_pod.LOGS), POD)
+
+    def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
+        """Return the last few samples of the pod by probe, but for the user's. Times are those of its node."""
+        tail = self._cluster.node(self._inside).run(
+            in_pod.tail_command(POD), show=False, timeout=self._cluster.limit(30)
+        )
+        return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).lanes)
+
+    def heard(self) -> list[in_pod.PodSamples]:
+        """Return what pods have sampled so far. Times are those of their nodes."""
+        return [in_pod.parse(lines, 0.0) for lines in self._pod_logs()]
+
+    def _take(self, found: Sequence[in_pod.PodSamples], whose: str) -> None:
+        """Keep the samples of pods that were sent while the run was sampled."""
+        self._doubts += [f"{whose} logged: {line}" for sample in found for line in sample.noise[:3]]
+        for name in self.inside_names():
+            heard = [sample for item in found for sample in service_lanes.of_pod(name, item)]
+            samples = [sample for sample in heard if 0 <= sample.start <= self._end]
+            mine = tuple(sorted(samples, key=lambda sample: sample.start))
+            self._recordings[name] = Recording(mine, max((sample.overhead for sample in found), default=0.0), ())
+            write_samples(mine, self._directory, name)
+        if not any(sample.lanes for sample in found):
+            self._doubts.append(f"no pod has sampled{self._why_not()}")  # also for the next call, which reads nothing
+
+    def _why_not(self) -> str:
+        return ""

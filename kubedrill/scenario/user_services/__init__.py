@@ -1,0 +1,1 @@
+"""The user's own services in a drill: `--url`, `--service` and `--within`."""

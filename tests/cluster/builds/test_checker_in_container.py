@@ -1,0 +1,37 @@
+"""A machine that cannot run the linearizability checker of a loaded build, such as a Mac, runs it in a container."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from kubedrill.clusters.cluster import Platform
+from kubedrill.config import versions
+from kubedrill.images import build
+from kubedrill.images.compiled import components
+from kubedrill.results import porcupine
+from kubedrill.results.linearizability import NOTHING, Operation, value
+
+pytestmark = pytest.mark.engine
+WRITE = Operation("list", "api-write", "cas", 0, 1, "ok", NOTHING, value((1,)), revision=11)
+
+
+@pytest.mark.parametrize(
+    ("seen", "revision", "expected"), [(value((1,)), 11, "linearizable"), (NOTHING, None, "not linearizable")]
+)
+def test_it_judges_without_go(
+    place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seen: str, revision: int | None, expected: str
+) -> None:
+    built = build.ensure(place.engine, versions.DEFAULT, place.missing, print)
+    (tmp_path / porcupine.COMPONENT).symlink_to(components.build(porcupine.COMPONENT, components.go_version(), print))
+    description = SimpleNamespace(programs=[porcupine.COMPONENT])
+    brought = SimpleNamespace(directory=tmp_path, description=description, built=lambda: built)
+    monkeypatch.setattr(porcupine.loaded, "builds", lambda: [brought])
+    monkeypatch.setattr(porcupine.processor, "is_the_same", lambda: False)
+    monkeypatch.setattr(porcupine, "ensure", lambda _: pytest.fail("it would be compiled"))
+    read = Operation("list", "api-read", "read", 2, 3, "ok", seen=seen, revision=revision)
+    assert porcupine.check([WRITE, read], None, tmp_path, print).result == expected
+    pictures = [file.read_text() for file in tmp_path.glob("*.html")]
+    assert ["<html" in text for text in pictures] == ([] if expected == "linearizable" else [True])

@@ -1,0 +1,55 @@
+"""A lab whose nodes are pods of another cluster, which is one of containers here."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from drilling import passes
+
+from kubedrill.clusters import down, lifecycle, up
+from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.container_images import load
+from kubedrill.config import spec
+from kubedrill.images import build
+from kubedrill.images.compiled import components
+from kubedrill.images.nodes import pod_image
+from kubedrill.kube.client import Kube
+from kubedrill.providers import way
+from kubedrill.providers.kubernetes import objects
+from kubedrill.terminal.console import Console
+
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
+SPEC = {"controlPlanes": 1, "workers": 1}
+
+
+@pytest.fixture(scope="module")
+def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
+    """A lab of two nodes, both on the host's only worker."""
+    built = build.ensure(place.engine, lab.spec.kubernetes, place.missing, console.say)
+    load.load(place.engine, pod_image.ensure(place.engine, built, components.go_version(), console.say), lab.nodes)
+    host = {"context": f"kubedrill-{lab.spec.name}"}
+    given = {"name": f"test-{os.getpid()}-in-pods", "provider": "kubernetes", "hostCluster": host, "workers": 1}
+    asked = spec.load(None, given)
+    try:
+        yield up.up(place, asked, console)
+    finally:
+        down.down(place.provider, asked.name, console)
+
+
+def test_its_nodes_are_computers(lab: Cluster, inner: Cluster, place: Platform, console: Console) -> None:
+    assert not way.is_open_to_all(inner.proxy)
+    passes(inner, console, "hello")
+    worker = inner.node("worker-1")
+    worker.run(["touch", "/etc/kept", "/var/lib/kept"])
+    worker.kill()
+    assert worker.state() == "stopped"
+    assert lifecycle.start_and_wait(inner, console)
+    assert worker.run(["hostname", "-I"]).stdout.split()[0] == worker.address
+    worker.run(["test", "-e", "/etc/kept", "-a", "-e", "/var/lib/kept"])
+    down.down(place.provider, inner.spec.name, console)
+    assert inner.spec.name not in place.provider.clusters()
+    left = Kube(lab.admin_conf()).items("/api/v1/namespaces", labelSelector=f"{objects.CLUSTER}={inner.spec.name}")
+    assert left == []

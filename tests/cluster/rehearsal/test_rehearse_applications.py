@@ -1,0 +1,75 @@
+"""Twelve applications in four languages get their right verdicts, and each broken one its true cause.
+
+With --update-golden, the evidence of each run is recorded for the unit tests.
+"""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import minimal_images
+import pytest
+import shop
+from known_applications import FOLDER, FORMS, Form
+from rehearsing import rehearse
+from verdicts import demand
+
+from kubedrill.cli.commands import operations
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.host import cache, go_toolchain
+from kubedrill.images import digest
+from kubedrill.images.nodes import rootfs
+from kubedrill.rehearsal.install.site import TUNED
+from kubedrill.scenario import runner
+from kubedrill.system import paths, shell
+from kubedrill.terminal.console import Console
+
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
+SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": TUNED}
+PACKAGES = ("nodejs", "python3-redis", "ruby-redis", "ruby-webrick", "redis-server")
+PROGRAMS = ("Dockerfile", "server.go", "*/*.js", "*/*.py", "*/*.rb")
+
+
+def build_images() -> Path:
+    """Return an archive with all images. Build them if the cache lacks it."""
+    texts = [file.read_text() for pattern in PROGRAMS for file in sorted(FOLDER.glob(pattern))]
+
+    def build(target: Path) -> None:
+        context = shutil.copytree(FOLDER, target.parent / "context")
+        go, environment = go_toolchain.go_command()
+        shell.run([*go, "build", "server.go"], cwd=context, env={**environment, "CGO_ENABLED": "0"})
+        key = digest.content_address(rootfs.DEBIAN_SUITE, *PACKAGES)
+        base = paths.cache() / "rootfs" / f"languages-{key}.tar"
+        files = cache.ensure(base, lambda file: minimal_images.bootstrap(file, PACKAGES))
+        shop.build_stages(files, context, target)
+
+    key = digest.content_address(rootfs.DEBIAN_SUITE, *PACKAGES, *texts)
+    return cache.ensure(paths.cache() / "rootfs" / f"applications-{key}.tar", build)
+
+
+@pytest.fixture(scope="module")
+def loaded(lab: Cluster) -> Cluster:
+    operations.load(Console(), lab.spec.name, str(build_images()), registry=False)
+    return lab
+
+
+@pytest.mark.parametrize("form", FORMS, ids=str)
+def test_an_application(loaded: Cluster, form: Form, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    config = form.write(tmp_path)
+    run = rehearse(tmp_path / "out", f"--name={loaded.spec.name}", cwd=config.parent)
+    if request.config.getoption("update_golden"):
+        form.record(max(runner.runs().glob("*-rehearse")))
+    demand(run, form.verdict)
+    form.check_cause(run)
+    published = [file for file in (tmp_path / "out").rglob("*") if file.is_file()]
+    assert not [file for file in published if b"opensesame" in file.read_bytes()]
+
+
+def test_two_images_with_a_common_base_come_from_docker(tmp_path: Path) -> None:
+    lines = shell.run(["docker", "load", f"--input={build_images()}"]).stdout.splitlines()
+    try:
+        config = Form("mailer", is_broken=False).write(tmp_path)
+        demand(rehearse(tmp_path / "out", "--workers=2", cwd=config.parent), "passed")
+    finally:
+        shell.run(["docker", "image", "rm", *(line.split()[-1] for line in lines)])

@@ -1,0 +1,58 @@
+"""Run `kubedrill rehearse` as users do, and read its report."""
+
+from __future__ import annotations
+
+import sys
+from functools import partial
+from pathlib import Path
+
+from workload import kubectl
+
+from kubedrill.cli.commands.remote import STATUS
+from kubedrill.clusters.add_ons import applications, deferred_manifests
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.providers.metadata import has_file
+from kubedrill.results import run as results
+from kubedrill.results.run import Cell, Run
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import until
+
+SAMPLES = paths.repository() / "tests" / "data" / "rehearsals"
+
+
+def rehearse(out: Path, *flags: str, cwd: Path | None = None) -> Run:
+    """Return the run that the command wrote to `out`. Its exit status must tell the verdict."""
+    command = [sys.executable, "-m", "kubedrill", "rehearse", f"--out={out}", *flags]
+    result = shell.run(command, cwd=cwd, check=False, timeout=1500)
+    assert (out / "report.json").exists(), result.output
+    run = results.load(out)
+    assert result.status == STATUS[run.verdict]
+    return run
+
+
+def row(cells: tuple[Cell, ...], service: str) -> dict[str, Cell]:
+    """Return the cells of a Service by event."""
+    return {cell.event: cell for cell in cells if cell.service == service}
+
+
+def list_traces(lab: Cluster) -> list[str]:
+    """Return what a rehearsal might leave in a cluster."""
+    # A new cluster gets its volumes and network policies in the background.
+    marker = f"{applications.ALWAYS}/{deferred_manifests.APPLIED}"
+    applied = partial(has_file, lab.node("control-plane-1"), marker)
+    until(applied, lambda exists: (exists, "no marker"), within=180, what="the cluster's own add-ons")
+    kinds = "storageclasses,priorityclasses,clusterroles,ingresses,secrets,pvc,networkpolicies"
+    labels = kubectl(lab, "get", "nodes", "--output=jsonpath={.items[*].metadata.labels}").stdout
+    resources = "--output=jsonpath={.spec.template.spec.containers[0].resources}"
+    proxy = kubectl(lab, "get", "daemonset/kube-proxy", "--namespace=kube-system", resources).stdout
+    return [labels, proxy, *kubectl(lab, "get", kinds, "--output=name").stdout.split()]
+
+
+def with_etcd_of(cluster: Cluster, sample: Path, directory: Path) -> Path:
+    """Copy a sample with the etcd image that nodes have. Its tag depends on the build."""
+    query = "--output=jsonpath={.items[0].spec.containers[0].image}"
+    pods = ("pods", "--namespace=kube-system", "--selector=component=etcd")
+    image = kubectl(cluster, "get", *pods, query).stdout
+    copy = directory / sample.name
+    copy.write_text(sample.read_text().replace("registry.k8s.io/etcd:3.5.30", image))
+    return copy
