@@ -48,6 +48,8 @@ def main() -> None:
         try:
             kubedrill("up", "--control-planes", "3", "--name", NAME)
             failover = run_failover(chrome)
+            kubedrill("down", "--name", NAME)
+            kubedrill("up", "--name", NAME)  # the cluster of the quick start
             drain = run_drain()
         finally:
             kubedrill("down", "--name", NAME)

@@ -97,6 +97,7 @@ def _describe_condition(match: Object) -> str:
 
 
 def _example_host(host: str) -> str:
+    """Return a name that a host with a wildcard matches."""
     return host.replace("*", "any")
 
 

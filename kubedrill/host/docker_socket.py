@@ -68,7 +68,7 @@ def local_socket() -> Path:
 
 
 def failure() -> tuple[str, ...]:
-    """Return why the latest connection to a Docker daemon on another host failed, such as the error of the TLS handshake."""
+    """Return why the latest connection to a Docker daemon on another host failed, such as an error of TLS."""
     if socket_path():
         return ()
     from kubedrill.host import engine_relay

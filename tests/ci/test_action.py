@@ -19,7 +19,7 @@ from kubedrill.system.shell import Result
 STEPS = {
     one.get("name"): one for one in yaml.safe_load((paths.repository() / "action.yml").read_text())["runs"]["steps"]
 }
-WEAK = str(paths.repository() / "tests" / "data" / "rehearsals" / "weak.yaml")
+WEAK = str(paths.repository() / "examples" / "weak.yaml")
 FAKE = f"""#!/bin/sh
 [ "$1" != checkup ] || exec {Path(sys.executable).with_name("kubedrill")} "$@"
 printf '%s\\n' "$@" >arguments

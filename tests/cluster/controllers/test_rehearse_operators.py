@@ -71,7 +71,7 @@ def time_reactions(lab: Cluster) -> Iterator[list[float]]:
 
 
 def play(lab: Cluster, directory: Path, event: str, image: str, **values: object) -> Run:
-    shutil.copytree(operators.FOLDER, directory, dirs_exist_ok=True)
+    shutil.copytree(operators.EXAMPLE, directory, dirs_exist_ok=True)
     (directory / "values.yaml").write_text(json.dumps({"image": f"kubedrill.local/mirror-{image}:1", **values}))
     flags = (f"--name={lab.spec.name}", f"--event={event}", "--values=values.yaml")
     return rehearse(directory / "out", *flags, cwd=directory)

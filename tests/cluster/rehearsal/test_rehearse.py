@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import shop
 from documented import DOCS
-from rehearsing import SAMPLES, rehearse, row, with_etcd_of
+from rehearsing import EXAMPLES, SAMPLES, rehearse, row, with_etcd_of
 from verdicts import demand
 from workload import kubectl
 
@@ -26,7 +26,7 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
-WEAK = f"--filename={SAMPLES / 'weak.yaml'}"
+WEAK = f"--filename={EXAMPLES / 'weak.yaml'}"
 NEVER = '''\
 from kubedrill.api import scenario, workload
 
@@ -128,7 +128,7 @@ def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None
 
 
 def test_an_application_that_crashes_fails_with_its_last_words(lab: Cluster, tmp_path: Path) -> None:
-    crashing = (SAMPLES / "weak.yaml").read_text().replace("sleep 3; exec hello", "echo no database; exit 1")
+    crashing = (EXAMPLES / "weak.yaml").read_text().replace("sleep 3; exec hello", "echo no database; exit 1")
     (file := tmp_path / "a.yaml").write_text(crashing.replace("name: web}", "name: crash}"))
     run = rehearse(tmp_path / "out", f"--filename={file}", f"--name={lab.spec.name}", "--timeout=15s")
     demand(run, "failed")
@@ -139,7 +139,7 @@ def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(lab: Cluster,
     (tmp_path / "scenarios").mkdir()
     (tmp_path / "scenarios" / "never.py").write_text(NEVER)
     file = tmp_path / "a.yaml"
-    file.write_text((SAMPLES / "weak.yaml").read_text().replace("name: web}", "name: other}"))
+    file.write_text((EXAMPLES / "weak.yaml").read_text().replace("name: web}", "name: other}"))
     flags = (f"--name={lab.spec.name}", "--event=rollout", "--event=never", "--within=rollout all 1m")
     run = rehearse(tmp_path / "out", f"--filename={file}", *flags, cwd=tmp_path)
     demand(run, "failed")
@@ -150,7 +150,7 @@ def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(lab: Cluster,
 
 
 def test_a_new_cluster_is_adjusted_before_the_application_comes() -> None:
-    plan = rehearsal_plan.read(Settings(filename=(str(SAMPLES / "weak.yaml"),), workers="2"), [])
+    plan = rehearsal_plan.read(Settings(filename=(str(EXAMPLES / "weak.yaml"),), workers="2"), [])
     with site.prepare_site(plan, Console(), name="", keep=False) as prepared:
         cluster = prepared.cluster
         kubelet = [f"--as=system:node:{cluster.node('worker-1').name}", "--as-group=system:nodes"]

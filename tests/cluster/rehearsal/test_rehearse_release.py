@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from rehearsing import SAMPLES, list_traces, rehearse, row
+from rehearsing import EXAMPLES, SAMPLES, list_traces, rehearse, row
 from repositories import commit, write
 from verdicts import demand
 
@@ -59,7 +59,7 @@ def test_helm_upgrades_a_chart_with_its_hook_and_rolls_it_back(lab: Cluster, tmp
 
 
 def test_a_changed_selector_fails_with_the_reason_of_the_api(lab: Cluster, tmp_path: Path) -> None:
-    old = SAMPLES / "weak.yaml"
+    old = EXAMPLES / "weak.yaml"
     (new := tmp_path / "new.yaml").write_text(old.read_text().replace("app: web", "app: shop"))
     run = rehearse(tmp_path / "out", f"--filename={new}", f"--from={old}", *EVENTS, f"--name={lab.spec.name}")
     demand(run, "failed")

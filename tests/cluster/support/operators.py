@@ -15,18 +15,21 @@ from kubedrill.images.nodes import rootfs
 from kubedrill.system import paths, shell
 
 FOLDER = paths.repository() / "tests" / "data" / "operators"
+EXAMPLE = paths.repository() / "examples" / "operator"
 _KOPF = ("1.43.0", "1.45.2")
 # The Python of the tests may be another one than Debian 12's.
 _FOR_THE_IMAGE = ("--python-version=3.11", "--only-binary=:all:")
-_PROGRAMS = ("Dockerfile", "mirror.py", "go/*")
+_PROGRAMS = ("Dockerfile", "go/*")
 
 
 def build_images() -> Path:
     """Return an archive with all images. Build them if the cache lacks it."""
     texts = [file.read_text() for pattern in _PROGRAMS for file in sorted(FOLDER.glob(pattern))]
+    texts.append((EXAMPLE / "mirror.py").read_text())
 
     def build(target: Path) -> None:
         context = shutil.copytree(FOLDER, target.parent / "context")
+        shutil.copy(EXAMPLE / "mirror.py", context)
         go, environment = go_toolchain.go_command()
         environment = {**environment, "CGO_ENABLED": "0"}
         shell.run([*go, "build", "-trimpath", "-o", "../mirror"], cwd=context / "go", env=environment, timeout=1800)

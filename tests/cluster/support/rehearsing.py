@@ -17,6 +17,7 @@ from kubedrill.results.run import Cell, Run
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 
+EXAMPLES = paths.repository() / "examples"
 SAMPLES = paths.repository() / "tests" / "data" / "rehearsals"
 
 

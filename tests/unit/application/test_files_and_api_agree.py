@@ -19,7 +19,7 @@ Sample = list[dict[str, Any]]
 DATA = Path(__file__).parents[2] / "data"
 FILES = [
     "checkup/files.yaml",
-    "rehearsals/weak.yaml",
+    "../../examples/weak.yaml",
     "rehearsals/etcd/etcd.yaml",
     "shop/redis.yaml",
     "shop/shop.yaml",

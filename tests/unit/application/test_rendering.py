@@ -14,7 +14,7 @@ from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 
-WEAK = paths.repository() / "tests" / "data" / "rehearsals" / "weak.yaml"
+WEAK = paths.repository() / "examples" / "weak.yaml"
 HELM = f"""#!/bin/sh
 [ "$1" != show ] || exec echo 'name: Shop'
 printf '%s\\n' "$@" >arguments

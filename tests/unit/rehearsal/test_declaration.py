@@ -23,7 +23,7 @@ def yields_nothing(*_: object) -> None:
     ("wrong", "words"),
     [
         ({"name": "Two words"}, "lowercase"),
-        ({"nature": "typo"}, "Nature"),
+        ({"nature": "typo"}, "EventCategory"),
         ({"disruption": "typo"}, "Disruption"),
         ({"default_limit": -1}, "at least 0"),
         ({}, "yield an EventPart"),

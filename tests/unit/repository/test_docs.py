@@ -11,6 +11,7 @@ import pytest
 from documented import DOCS
 
 from kubedrill import api
+from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.checkup.rules import RULES
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.scenario import discovery
@@ -99,3 +100,18 @@ def test_files_that_modules_name_are_there() -> None:
         if module.name != "_moved.py":
             for named in re.findall(r"[\w/]+\.py\b", module.read_text()):
                 assert any(f"/{file}".endswith(f"/{named}") for file in here), f"{module}: {named}"
+
+
+def test_the_steps_of_up_have_the_names_of_the_code() -> None:
+    steps = object.__new__(BringUp).steps()
+    waits = [step.after.__name__.partition("_await_")[2].replace("_", " ") for step in steps]
+    rows = documented.table(DOCS / "how-it-works.md", "step")
+    written = [tuple(cell.strip() for cell in row.lstrip("|").split("|")[:2]) for row in rows]
+    assert written == [(step.name, wait) for step, wait in zip(steps, waits, strict=True)]
+
+
+def test_the_manual_is_short_and_wrapped() -> None:
+    text = "".join(page.read_text() for page in (README, *DOCS.glob("*.md")))
+    assert len(text.split()) <= 45_000
+    lines = re.sub(r"(?s)```.*?```", "", text).splitlines()
+    assert [line for line in lines if len(line) > 120 and not line.startswith(("|", "    ", "!["))] == []

@@ -111,7 +111,7 @@ class TestUnasked:
     def test_the_manual_lists_the_drills_that_create_their_cluster(self) -> None:
         creating = {drill.name for drill in discovery.drills(discovery.own()) if not drill.reuse}
         manual = (paths.repository() / "docs" / "drill-reference.md").read_text()
-        listed = manual.partition("unless you name one:\n")[2].splitlines()[0]
+        listed = manual.partition("unless you name one:\n")[2].partition("\n\n")[0]
         assert set(re.findall("`(.*?)`", listed)) == creating
 
 

@@ -1,0 +1,3 @@
+image: mirror:1
+replicas: 1
+args: []
