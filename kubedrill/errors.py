@@ -74,7 +74,7 @@ class Hopeless(KubedrillError):
 
 
 class EngineUnavailable(KubedrillError):
-    """Container Docker daemon or libvirt that does not answer, or that this user may not use."""
+    """Docker or libvirt that does not answer, or that this user may not use."""
 
 
 class MissingPrerequisite(KubedrillError):

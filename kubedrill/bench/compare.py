@@ -53,7 +53,7 @@ class Compared:
         old: the median before.
         new: the median now.
         ratio: new divided by old; None if old is 0.
-        taken: the share of this host's cores that its host took meanwhile, if that was much; else ''.
+        taken: the share of this host's cores that its hypervisor took meanwhile, if that was much; else ''.
     """
 
     what: str

@@ -194,7 +194,7 @@ def of_vms(engine: Engine, built: Built, console: Reporter, driver: str = "auto"
 
     virtualbox = driver == "virtualbox"
     kind: vagrant_box.Kind = "virtualbox" if virtualbox else "libvirt"
-    suite = rootfs.choose(extra=lambda one: vagrant_box.packages(one, platform.machine()))
+    suite = rootfs.choose(extra=lambda base: vagrant_box.packages(base, platform.machine()))
     box = vagrant_box.ensure(suite, components.go_version(), console.say, kind)
     store = built.store
     refresh = (lambda: None) if virtualbox else Virsh().refresh

@@ -30,7 +30,7 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
 @dataclass(frozen=True)
 class Platform:
-    """Where this machine runs clusters: Docker daemon, the providers, and Docker's missing Linux capabilities."""
+    """Where this machine runs clusters: Docker, the providers, and Docker's missing Linux capabilities."""
 
     engine: Engine
     provider: Provider
@@ -148,7 +148,7 @@ class Cluster:
 
 
 def lab(console: Reporter) -> Platform:
-    """Return the platform of this machine: Docker daemon and the providers of nodes."""
+    """Return the platform of this machine: Docker and the providers of nodes."""
     missing = frozenset(engine_missing_capabilities() or ())
     engine = Engine()
     places = AllProviders(

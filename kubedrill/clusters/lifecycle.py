@@ -1,7 +1,7 @@
 """Stop, start, pause and resume a cluster, and wait until it is healthy.
 
 Nodes keep their disks and addresses, so a cluster is the same after a restart. Nodes stop in this order: workers,
-control planes, hosts of an external etcd, load balancer. They start in the opposite order.
+control planes, nodes of an external etcd, load balancer. They start in the opposite order.
 
 Members of etcd start one after another. kubeadm makes each member compare its data with the other members' before it
 serves (etcd's feature InitialCorruptCheck). A peer that is just starting does not answer, and each such peer costs 7 s:

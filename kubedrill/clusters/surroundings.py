@@ -115,7 +115,7 @@ def with_free_subnets(spec: ClusterSpec, console: Reporter, host: Computer | Non
     """Return the spec of a new cluster, with other subnets for pods and Services if its host uses the usual ones.
 
     Args:
-        host: the host on which the nodes will run. None: this one.
+        host: the machine on which the nodes will run. None: this one.
 
     Raises:
         InvalidSpec: the user chose a subnet that has a name server of this host.

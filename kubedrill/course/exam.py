@@ -97,14 +97,14 @@ def choose(seed: str, form: str = AT_ONCE) -> list[Repair]:
         planes = sorted(BROKEN_CONTROL_PLANES, key=place)
         return [catalogue.find(name) for name in (nodes[0], planes[0], nodes[1], planes[1])]
     pool = [repair for repair in catalogue.repairs() if repair.exam is not None]
-    pool.sort(key=lambda one: place(one.name))
+    pool.sort(key=lambda repair: place(repair.name))
     chosen: list[Repair] = []
     for domain in curriculum.domains().values():
         full = len(chosen) + round(TASKS * domain.weight / 100)
-        for one in pool:
+        for repair in pool:
             taken = {thing for other in chosen for thing in other.exam or ()}
-            if one.domain.name == domain.name and len(chosen) < full and not taken & {*(one.exam or ())}:
-                chosen.append(one)
+            if repair.domain.name == domain.name and len(chosen) < full and not taken & {*(repair.exam or ())}:
+                chosen.append(repair)
     return chosen
 
 

@@ -1,4 +1,4 @@
-"""Fault that silences hollow nodes: Node objects without a node, which kwok keeps alive."""
+"""Fault that silences hollow nodes: Node objects without a machine, which kwok keeps alive."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _KUBECTL = ("kubectl", "--request-timeout=30s")
 
 @dataclass(frozen=True)
 class SilenceHollowNodes(OnNodes):
-    """Hollow nodes that fall silent, as if their nodes had died: no heartbeat, and no news of their pods."""
+    """Hollow nodes that fall silent, as if their machines had died: no heartbeat, and no news of their pods."""
 
     name = "silence hollow nodes"
     sentence = Text("silence {self.subject}")

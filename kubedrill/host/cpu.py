@@ -1,4 +1,4 @@
-"""Measure how busy the cores are, and which share of them the host takes if this host is a VM."""
+"""Measure how busy the cores are, and which share of them the hypervisor takes if this host is a VM."""
 
 from __future__ import annotations
 
@@ -195,7 +195,7 @@ class CpuLog:
         return saturated(first, self._read()) or self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
-        """Return why this host's host or other programs may have caused a late or missing result.
+        """Return why this host's hypervisor or other programs may have caused a late or missing result.
 
         Returns:
             The reason. Empty if they left the lab enough of the cores in at least one of the moments.

@@ -1,4 +1,4 @@
-"""Ask Docker daemon over its socket. Importing Docker's Python client would be slow.
+"""Ask Docker over its socket. Importing Docker's Python client would be slow.
 
 Docker may be on another host. Then the socket is one of this process, which leads there (engine_relay.py).
 """
@@ -35,7 +35,7 @@ def socket_path(environ: Mapping[str, str] | None = None) -> Path | None:
 
 
 def address(environ: Mapping[str, str] | None = None) -> str:
-    """Return the address of Docker to use: unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST.
+    """Return the address of the Docker daemon: unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST.
 
     DOCKER_HOST counts first. On Linux, the Docker daemon of this host comes next, then the one of the docker command's
     context. Elsewhere the context comes first: programs such as Docker Desktop and colima create one for their VM.

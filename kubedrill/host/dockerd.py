@@ -1,4 +1,4 @@
-"""Start Docker daemon, by systemd or directly."""
+"""Start Docker, by systemd or directly."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def ensure_engine(
     log: Path | None = None,
     clock: Clock = time,
 ) -> str:
-    """Start Docker daemon if it does not answer, and wait until it does. Return what was done.
+    """Start Docker if it does not answer, and wait until it does. Return what was done.
 
     Args:
         within: seconds to wait until Docker answers.

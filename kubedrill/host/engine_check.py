@@ -127,7 +127,7 @@ def place(
         via = (router or _router)()  # Docker's host
         return Place(why, via, via or _LOOPBACK)
     if same and "Docker Desktop" not in str(info.get("OperatingSystem")):
-        # Most Docker daemons have the same first gateway, so that alone does not tell a VM's Docker daemon from this
+        # Most Docker daemons have the same first gateway, so that alone does not tell a VM's daemon from this
         # host's.
         is_own = info.get("Name", platform.node()) == platform.node() or (served_here or _is_served_here)()
         if not known or (is_own and any(map(mine, known))):

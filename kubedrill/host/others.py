@@ -13,7 +13,7 @@ from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
 
 # Files with the CPU time of containers: {pattern: (which word, how many of its units are a hundredth of a second)}. The
-# cgroups of Docker daemon are in a directory of its own, or are managed by systemd.
+# cgroups of Docker are in a directory of its own, or are managed by systemd.
 _V1, _V2 = (0, 1e7), (1, 1e4)
 _FILES = {
     "cpuacct/docker/cpuacct.usage": _V1,
@@ -32,7 +32,7 @@ def reader(
     """Return a function that reads the CPU time of all cores, with the part that other programs have used since.
 
     Other programs are those outside of containers, except this process and the children that it has waited for. If the
-    cgroups of Docker daemon cannot be read, that part stays 0.
+    cgroups of Docker cannot be read, that part stays 0.
 
     Args:
         own: returns the seconds that this process and its children have used.

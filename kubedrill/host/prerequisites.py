@@ -63,7 +63,7 @@ CLIENT = "docker-cli"
 ENGINE = "docker.io"
 FOR_CONTAINERS = (
     Prerequisite(ENGINE, "runs the nodes, which are containers", programs=("dockerd",)),
-    # In Debian 13, Docker's client is not in the package of Docker.
+    # In Debian 13, Docker's client is not in the package of its daemon.
     Prerequisite(CLIENT, "the commands shown to learners use it", programs=("docker",)),
     Prerequisite("mmdebstrap", "creates the files of a node if no base image works", programs=("mmdebstrap",)),
     Prerequisite("uidmap", "lets mmdebstrap work for a user who is not root", programs=("newuidmap",)),

@@ -158,7 +158,7 @@ def setup(
     Raises:
         MissingPrerequisite: this process may not install what is missing (it is not root, or there is no apt), or the
             Docker daemon of another host does not answer.
-        EngineUnavailable: Docker daemon does not start.
+        EngineUnavailable: Docker does not start.
         CommandFailed: apt failed.
     """
     machine = look(answers)

@@ -98,7 +98,7 @@ def in_use(engine: Engine, vms: Path) -> frozenset[str]:
 
 @dataclass(frozen=True)
 class Images:
-    """Images in Docker daemon."""
+    """Images in Docker."""
 
     engine: Engine
 
@@ -118,7 +118,7 @@ class Images:
 
 @dataclass(frozen=True)
 class Stores:
-    """Image stores, which are volumes in Docker daemon."""
+    """Image stores, which are volumes in Docker."""
 
     engine: Engine
 

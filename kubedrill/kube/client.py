@@ -22,7 +22,7 @@ from kubedrill.system import connection_errors
 # Checks of /readyz for the hooks that create the API server's built-in roles and priority classes. Both first call
 # their own server a second after its start (pkg/registry/rbac and scheduling); the roles take another half a second.
 ROLES, PRIORITIES = "poststarthook/rbac/bootstrap-roles", "poststarthook/scheduling/bootstrap-system-priority-classes"
-# The label of hollow nodes, which have no host.
+# The label of hollow nodes, which have no machine.
 HOLLOW = "kubedrill.io/hollow"
 # Messages of kubectl and the API server that mean "no answer": the connection failed or broke, or etcd has no leader or
 # is too busy.

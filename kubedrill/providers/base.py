@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from kubedrill.config.spec import ClusterSpec
 
 Role = Literal["control-plane", "worker", "etcd", "load-balancer"]
-# Roles of the nodes that Kubernetes knows. It does not know the other hosts.
+# Roles of the nodes that Kubernetes knows. It does not know the other nodes.
 KUBERNETES: tuple[Role, ...] = ("control-plane", "worker")
 # Order in which machines are listed. The first one has the API endpoint.
 ROLES: tuple[Role, ...] = ("load-balancer", "control-plane", "etcd", "worker")

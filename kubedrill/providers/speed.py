@@ -26,9 +26,9 @@ _WORTH_IT = 2.0
 _MOST = 30.0
 # The same for counting to _COUNT in Python.
 _COUNT, _COUNT_REFERENCE = 100_000, 0.0032
-# Kubernetes' defaults bear a host that is three times slower than real hardware: its API server starts in a minute.
+# Kubernetes' defaults bear a node that is three times slower than real hardware: its API server starts in a minute.
 _DEFAULTS_BEAR = 4.0
-# Seconds after which a host counts as slow.
+# Seconds after which a node counts as slow.
 _SURE = 5.0
 # Long time limits, and pauses between polls, grow by this factor at most.
 MOST_PATIENCE = 6.0
@@ -82,7 +82,7 @@ def this_machine() -> float:
     """Return how many times slower than real hardware this host is; 1 if Kubernetes' defaults suffice.
 
     Takes 20 ms on real hardware. Only the processor time of this thread counts, so that other work makes no difference.
-    A host may slow down its VMs for a moment, so a slow host is measured for some seconds.
+    A host may slow down its VMs for a moment, so a slow node is measured for some seconds.
     """
     fastest = [math.inf]
 
@@ -96,14 +96,14 @@ def this_machine() -> float:
 
 
 def of(host: Computer) -> float:
-    """Return how many times slower than real hardware a host is; 1 if Kubernetes' defaults suffice."""
+    """Return how many times slower than real hardware a node is; 1 if Kubernetes' defaults suffice."""
     if host.is_this_one:
         return this_machine()
     return processor_factor((host.files / computer.SPEED).read_text(), "Docker's host")
 
 
 def machine_factor(seconds: float) -> float:
-    """Return how many times slower than real hardware a host is that took this many seconds to count."""
+    """Return how many times slower than real hardware a node is that took this many seconds to count."""
     times = seconds / _COUNT_REFERENCE
     return 1.0 if times < _DEFAULTS_BEAR else round(min(times, _MOST), 1)
 

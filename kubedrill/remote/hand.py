@@ -202,7 +202,7 @@ def _runs(found: dict[str, Any]) -> CheckResult:
     status = found.get("status", {})
     if "deletionTimestamp" in found.get("metadata", {}):
         return False, "the pod of the last fault is still ending"
-    waiting = [statuse.get("state", {}).get("waiting", {}) for statuse in status.get("containerStatuses", [])]
+    waiting = [container.get("state", {}).get("waiting", {}) for container in status.get("containerStatuses", [])]
     why = "; ".join(f"{item['reason']}: {item.get('message', '')}" for item in waiting if item.get("reason"))
     return status.get("phase") == "Running", why or status.get("phase", "the pod was just created")
 

@@ -46,8 +46,8 @@ def load(
     """Import an image into the container runtime of nodes.
 
     Args:
-        image: an archive, a directory with an OCI layout, or the name or ID of an image in Docker daemon.
-        nodes: load balancers and hosts of an external etcd are skipped.
+        image: an archive, a directory with an OCI layout, or the name or ID of an image in Docker.
+        nodes: load balancers and nodes of an external etcd are skipped.
 
     Raises:
         NotFound: no such file or image exists.
@@ -131,7 +131,7 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
     """Import an image archive into the container runtime of each node, with its layers.
 
     Args:
-        nodes: load balancers and hosts of an external etcd are skipped.
+        nodes: load balancers and nodes of an external etcd are skipped.
 
     Raises:
         InvalidSpec: the file is not an image archive, or the image has no name.
@@ -155,7 +155,7 @@ def distribute(
     """Import an archive into the container runtime of nodes, and wait until pods there find its images.
 
     Args:
-        nodes: load balancers and hosts of an external etcd are skipped.
+        nodes: load balancers and nodes of an external etcd are skipped.
 
     Returns:
         A line on why nodes that can share layers did not; '' if they did.

@@ -28,7 +28,7 @@ def named(image: str, kubernetes: str, engine: Engine) -> str | None:
     """Return the spare image that a user means; None if there is none, or if a file or an image has that name.
 
     Args:
-        engine: images in Docker daemon take precedence.
+        engine: images in Docker take precedence.
     """
     spare = next((item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None)
     if spare is None or Path(image).exists() or engine.has_image(image):

@@ -300,7 +300,7 @@ def _removable(spec: ClusterSpec, key: str) -> ClusterSpec:
             f"{key} is not the last of its role: nodes are numbered consecutively",
             todo=[f"invoke remove-node {role}-{count} --name {spec.name}"],
         )
-    nodes = {item: settings for item, settings in spec.nodes.items() if item != key}
+    nodes = {other: settings for other, settings in spec.nodes.items() if other != key}
     return _valid(spec.model_copy(update={_COUNTS[role]: count - 1, "nodes": nodes}))
 
 

@@ -21,7 +21,7 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
-# Marker file on a host of etcd: its kubelet has that version, and its member has served since.
+# Marker file on a node of etcd: its kubelet has that version, and its member has served since.
 DONE = "/var/lib/kubedrill/kubelet-of-{version}"
 # Prints the container of this host's member, and the health of all members.
 LOOK = f"crictl ps --quiet --name etcd; {ETCDCTL} endpoint health --cluster --command-timeout=3s"
@@ -35,7 +35,7 @@ _LOOKS = 10
 
 @dataclass(frozen=True)
 class EtcdComputers:
-    """The hosts of an external etcd.
+    """The nodes of an external etcd.
 
     Args:
         nodes: empty if etcd runs on the control planes.
@@ -62,10 +62,10 @@ class EtcdComputers:
             ) from error
 
     def upgrade(self, version: str, install: Callable[[Node], None]) -> None:
-        """Upgrade the hosts one after another. Skip those that have the version already.
+        """Upgrade the nodes one after another. Skip those that have the version already.
 
         Raises:
-            TimedOut: a member does not serve after its upgrade. The hosts after it were not changed.
+            TimedOut: a member does not serve after its upgrade. The nodes after it were not changed.
         """
         mark = DONE.format(version=version)
         for node in self.nodes:

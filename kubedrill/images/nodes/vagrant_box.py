@@ -93,7 +93,7 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
 
 def _for_vms(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
     """Return the suite itself, or one for mmdebstrap in place of an image: a box needs mmdebstrap's hooks."""
-    return rootfs.of_mmdebstrap(extra=lambda one: packages(one, machine)) if suite.image else suite
+    return rootfs.of_mmdebstrap(extra=lambda base: packages(base, machine)) if suite.image else suite
 
 
 def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt") -> str:

@@ -1,4 +1,4 @@
-"""Call Docker daemon: networks, volumes and containers. Calls about images are in engine_images.py."""
+"""Call Docker: networks, volumes and containers. Calls about images are in engine_images.py."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ BUILDER = "kubedrill.builder"
 
 
 class Engine(ImageCalls):
-    """Connection to Docker daemon, which the first call opens."""
+    """Connection to Docker, which the first call opens."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""Open the connection to Docker daemon."""
+"""Open the connection to Docker."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Find out where Docker daemon runs, and look at that host from a container if it is not this one."""
+"""Find out where Docker runs, and look at that host from a container if it is not this one."""
 
 from __future__ import annotations
 

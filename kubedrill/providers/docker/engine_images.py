@@ -1,4 +1,4 @@
-"""Call Docker daemon about images."""
+"""Call Docker about images."""
 
 from __future__ import annotations
 

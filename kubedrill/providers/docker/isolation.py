@@ -1,4 +1,4 @@
-"""Choose the flags that let a container act as a host."""
+"""Choose the flags that let a container act as a machine."""
 
 from __future__ import annotations
 

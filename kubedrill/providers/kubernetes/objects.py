@@ -23,7 +23,7 @@ CLUSTER, ROLE, ADDRESS = "kubedrill.cluster", "kubedrill.role", "kubedrill.addre
 ENTRANCE, PORT = "entrance", 3128
 # The entrance's number in the lab's subnet. The gateway is 1, the load balancer 2, and nodes begin at 11.
 _ENTRANCE_NUMBER = 3
-# ConfigMaps: the network with its metadata, and the script that makes hosts of pods.
+# ConfigMaps: the network with its metadata, and the script that makes nodes of pods.
 NETWORK, SCRIPT = "network", "computer"
 # Cores and MiB that a node asks for, so that the scheduler spreads many of them: about what idle nodes use.
 _REQUESTS: Mapping[str, tuple[float, int]] = {

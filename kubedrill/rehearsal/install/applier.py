@@ -19,7 +19,7 @@ from kubedrill.rehearsal.install import (
     kube_proxy,
     refusals,
 )
-from kubedrill.rehearsal.install.deployer import Deployer, FittedVersion, is_ground
+from kubedrill.rehearsal.install.deployer import Deployer, FittedVersion, is_foundation
 from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.site import Site
@@ -98,9 +98,11 @@ class Applier:
             )
         if helm and with_chart and not self._stays:
             self._undo.callback(helm.uninstall)
-        ground = guards.list_ground(filter(is_ground, everything), written, versions[0].objects)
+        foundations = guards.list_foundations(
+            filter(is_foundation, everything), written, versions[0].objects
+        )
         deployer = Deployer(self._lab, self.apply, helm, versions)
-        deployer.install(start, versions[0], ground)
+        deployer.install(start, versions[0], foundations)
         return deployer
 
     def _prepare_helm(self, versions: Sequence[FittedVersion], name: str) -> Helm | None:

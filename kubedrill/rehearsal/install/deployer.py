@@ -52,11 +52,16 @@ class Deployer:
             if manifests.chart:
                 self._beside_charts.update(key_of(item) for item in objects if not _is_charts(item))
 
-    def install(self, start: Startup, version: FittedVersion, ground: Sequence[Located]) -> None:
-        """Install the first version. `ground` are the namespaces and classes of all versions."""
-        first = list(ground)
+    def install(
+        self, start: Startup, version: FittedVersion, foundations: Sequence[Located]
+    ) -> None:
+        """Install the first version.
+
+        `foundations` are the namespaces and classes of all versions.
+        """
+        first = list(foundations)
         if self._helm and version.manifests.chart:
-            first = self._leave_namespaces_to_chart(self._helm, version, ground)
+            first = self._leave_namespaces_to_chart(self._helm, version, foundations)
         early, late = self._list_for_kubectl(version)
         self._apply_crds_first([*first, *early])
         if self._helm:
@@ -65,13 +70,13 @@ class Deployer:
         self._apply(late)
 
     def _leave_namespaces_to_chart(
-        self, helm: Helm, version: FittedVersion, ground: Sequence[Located]
+        self, helm: Helm, version: FittedVersion, foundations: Sequence[Located]
     ) -> list[Located]:
         """Helm needs the namespace of its release first, even if the chart has it."""
         own = {item.name for item in version.objects if _is_namespace(item) and _is_charts(item)}
         needed = {item["metadata"]["namespace"] for item in self._list_for_kubectl(version)[0]}
         first = []
-        for item in ground:
+        for item in foundations:
             if not _is_namespace(item) or item.name not in own:
                 first.append(item)
             elif item.name in (helm.namespace, *needed):
@@ -110,7 +115,7 @@ class Deployer:
             return _is_charts(item)
         # Helm takes only the CRDs of templates for a part of a release.
         is_beside = item["kind"] == _CRD and "/templates/" not in item.template
-        return not (is_beside or is_ground(item) or key_of(item) in self._beside_charts)
+        return not (is_beside or is_foundation(item) or key_of(item) in self._beside_charts)
 
     def _list_for_kubectl(self, version: FittedVersion) -> tuple[list[Located], list[Located]]:
         """Return the objects to apply before Helm, and those that need a CRD from Helm."""
@@ -119,7 +124,7 @@ class Deployer:
         early: list[Located] = []
         late: list[Located] = []
         for item in version.objects:
-            if not is_ground(item) and not self._is_for_helm(item, version):
+            if not is_foundation(item) and not self._is_for_helm(item, version):
                 is_late = f"{item['apiVersion']}/{item['kind']}" in later_kinds
                 (late if is_late else early).append(item)
         return early, late
@@ -172,7 +177,7 @@ class Deployer:
             self._lab.kubectl_retrying("delete", *flags, stdin=adjustments.as_yaml(stubs))
 
 
-def is_ground(item: Located) -> bool:
+def is_foundation(item: Located) -> bool:
     """Return whether all versions stand on an object: a namespace, or a class of an adaptation."""
     return _is_namespace(item) or item.is_derived
 

@@ -91,7 +91,7 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
     return crds
 
 
-def list_ground(
+def list_foundations(
     candidates: Iterable[Located], of_charts: Sequence[Located], first: Sequence[Located]
 ) -> list[Located]:
     """Return the namespaces and classes to apply, each once, without those that Helm will create.
@@ -101,8 +101,8 @@ def list_ground(
     """
     of_helm = {(item["kind"], item.name) for item in of_charts}
     of_helm -= {("Namespace", item.name) for item in first if item["kind"] == "Namespace"}
-    ground = {(item["kind"], item.name): item for item in candidates}
-    return [item for key, item in ground.items() if key not in of_helm]
+    foundations = {(item["kind"], item.name): item for item in candidates}
+    return [item for key, item in foundations.items() if key not in of_helm]
 
 
 def with_namespaces(objects: Sequence[Located], *further: str) -> list[Located]:

@@ -13,7 +13,7 @@ from kubedrill.application.references import Reference
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
-# Seconds for which a start_problem may last: a volume or a service account takes some to appear.
+# Seconds for which a problem may last: a volume or a service account takes some to appear.
 _AT_ONCE = 2
 _USUAL_RETRIES = 6
 _BRIEFLY = 5
@@ -119,7 +119,7 @@ def find(
 def _blame_order(
     user: Object, lacking: Reference, prospects: StartOutlook
 ) -> Iterator[StartProblem]:
-    """Yield the start_problem of a pod, a workload or a hook that lacks an object of the files."""
+    """Yield the problem of a pod, a workload or a hook that lacks an object of the files."""
     kind, _, name = lacking
     is_hook = bool(list_hooks(user))
     who = f"the {'hook ' if is_hook else ''}{user['kind']} {named(user)}"

@@ -84,7 +84,7 @@ def event(
     if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", name):
         raise ValueError(f"the event '{name}' needs a name of lowercase words with hyphens")
     if not isinstance(nature, EventCategory) or not isinstance(disruption, Disruption):
-        raise ValueError(f"the event {name} needs a member of Nature, and one of Disruption")
+        raise ValueError(f"the event {name} needs a member of EventCategory, and one of Disruption")
     if default_limit is not None and default_limit < 0:
         raise ValueError(f"the event {name} needs a default_limit of at least 0")
     kind = EventKind(name, nature, default_limit, disruption)
