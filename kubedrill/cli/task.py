@@ -248,7 +248,7 @@ def _find_problems_of_cluster(cluster: ByFlag[DefaultCluster], name: inspect.Par
             yield "works on a cluster, but has no parameter 'name'"
         return
     if cluster.otherwise is DefaultCluster.NONE:
-        yield "has the parameter 'name', but declares Cluster.NONE"
+        yield "has the parameter 'name', but declares DefaultCluster.NONE"
     always_chosen = set(cluster.choices()) <= {DefaultCluster.NAMED, DefaultCluster.OPTIONAL, DefaultCluster.ONLY_ONE}
     if name.default == UNNAMED and not always_chosen:
         yield "may get no cluster, so the default of 'name' must not be UNNAMED"

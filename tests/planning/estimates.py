@@ -87,6 +87,7 @@ TESTS: dict[str, float] = {
     "test_newest_version.py": 120,
     "test_node_ssh.py": 150,
     "test_official_packages.py": 40,
+    "test_refused_releases.py": 4,
     "test_rehearse.py*planted": 420,
     "test_rehearse.py": 170,
     "test_rehearse_applications.py": 60,

@@ -64,7 +64,7 @@ def test_no_fact_has_a_default(option: str) -> None:
         ({"optional": ["node"]}, "no parameter 'node', which optional= names"),
         ({"klass": MayNameNode}, "no parameter 'node', which klass= names"),
         ({"cluster": ByFlag(DefaultCluster.NAMED, all=DefaultCluster.NAMED)}, "'all', which cluster= names"),
-        ({"cluster": DefaultCluster.NONE}, "has the parameter 'name', but declares Cluster.NONE"),
+        ({"cluster": DefaultCluster.NONE}, "has the parameter 'name', but declares DefaultCluster.NONE"),
         ({"cluster": DefaultCluster.OWN_CHOICE}, "must not be UNNAMED"),
     ],
 )
@@ -107,11 +107,11 @@ def test_hints_must_forget_a_removed_command() -> None:
 
 
 MODULE = '''
-from kubedrill.cli.declaration import READS_ONLY, Cluster, Group
+from kubedrill.cli.declaration import READS_ONLY, DefaultCluster, HelpGroup
 from kubedrill.cli.task import task
 from kubedrill.cli.tasks import up
 
-@task(group=Group.NODES, rank=1, cluster=Cluster.NONE, effect=READS_ONLY, help={})
+@task(group=HelpGroup.NODES, rank=1, cluster=DefaultCluster.NONE, effect=READS_ONLY, help={})
 def greet(_):
     """Examples:"""
 '''

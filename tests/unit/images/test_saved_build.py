@@ -257,7 +257,7 @@ class TestLoaded:
         self, own_is_built: bool, taken: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         self.add("a")
-        monkeypatch.setattr(build.Sources, "built", lambda *_: own_is_built)
+        monkeypatch.setattr(build.AvailableSources, "built", lambda *_: own_is_built)
         monkeypatch.setattr(build.Attempts, "make", lambda *_: saved_builds.built("own", "own"))
         assert build.ensure(NO_DOCKER, "1.34.3", frozenset(), print, prefer="packages").node_image == taken
 
