@@ -92,6 +92,7 @@ TESTS: dict[str, float] = {
     "test_rehearse.py": 170,
     "test_rehearse_applications.py": 60,
     "test_rehearse_charts.py*the_chart_itself": 150,
+    "test_rehearse_charts.py*repeats_keys": 150,
     "test_rehearse_charts.py": 70,
     "test_rehearse_install.py": 70,
     "test_operator_shapes.py*frozen": 130,

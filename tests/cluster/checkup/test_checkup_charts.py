@@ -164,7 +164,8 @@ def test_a_release(name: str, capsys: Capture) -> None:
 
 def test_a_version_in_a_selector_is_found_before_it_changes(capsys: Capture) -> None:
     write_chart(Path("shop"), {"web": WEB.replace("{app: web}", "{app: web, of: 'shop-{{ .Chart.Version }}'}")})
-    (finding,) = find(capsys, "--chart=shop")
+    of_service, finding = find(capsys, "--chart=shop")
+    assert of_service["field"] == "spec.selector.of"
     assert (finding["rule"], finding["field"], finding["line"]) == (
         "versioned-field",
         "spec.selector.matchLabels.of",

@@ -94,6 +94,10 @@ CHANGES: list[tuple[Item, ...]] = [
 ]
 
 
+def read(item: Item) -> Item:
+    return next(stored for stored in sound_files.read(item).everything if not stored.is_derived)
+
+
 @pytest.mark.parametrize("changes", CHANGES, ids=lambda changes: changes[0]["kind"])
 def test_the_api_agrees_on_immutable_fields(lab: Cluster, changes: tuple[Item, ...]) -> None:
     old, harmless, *refused = changes
@@ -101,7 +105,7 @@ def test_the_api_agrees_on_immutable_fields(lab: Cluster, changes: tuple[Item, .
     for change in (harmless, *refused):
         new = edit(old, change)
         result = kubectl(lab, "apply", "--dry-run=server", "--filename=-", stdin=json.dumps(new), check=False)
-        (before,), (after,) = (sound_files.read(item).everything for item in (old, new))
+        before, after = (read(item) for item in (old, new))
         is_found = any(immutable.find_refused_changes(before, after))
         assert bool(result.status) == is_found == (change is not harmless), (change, result.output)
 
@@ -164,7 +168,7 @@ def test_helm_agrees(lab: Cluster, name: str, tmp_path: Path, monkeypatch: pytes
         result = shell.run(["helm", "upgrade", "--install", "shop", charts[-1], *flags], check=number < len(all_files))
     assert (bool(result.status), words in result.output) == (bool(rule), True), result.output
 
-    read = versions.read(versions.Sources(chart=charts[-1], old=[charts[-2]]))
-    old, new = (defaults.inventory(it.objects, "", (), it.later_hooks) for it in (read.old, read.upgraded))
+    both = versions.read(versions.Sources(chart=charts[-1], old=[charts[-2]]))
+    old, new = (defaults.inventory(it.objects, "", (), it.later_hooks) for it in (both.old, both.upgraded))
     found = [finding.rule for finding in rules.findings_of(replace(new, previous=old)) if not finding.note]
     assert rule in found if rule else not found

@@ -7,10 +7,21 @@ from dataclasses import replace
 import pytest
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes.in_pod import ProbePodTuning
-from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, RowKind
+from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, PodLife, RowKind
 from kubedrill.rehearsal.judge import causes, verdict
 from kubedrill.results.run import Cell, Run, Sample
-from rehearsed import CART, DB, PROBES, by_lane, cell, event, evidence_of, measured, requests
+from rehearsed import (
+    CART,
+    DB,
+    PROBES,
+    by_lane,
+    cell,
+    event,
+    evidence_of,
+    manifests,
+    measured,
+    requests,
+)
 from scripted_cluster import ScriptedCluster, application
 
 EXPORT = "shop/web:80/export"
@@ -28,6 +39,14 @@ def test_a_reset_of_a_kept_connection_fails_a_rollout() -> None:
     run = judge_both(requests(), requests({200, 300}))
     (found,) = run.cells
     assert (run.verdict, found.state, found.failed, found.kept_failed) == ("failed", "failed", 2, 2)
+
+
+def test_errors_that_go_on_only_over_kept_connections_are_of_the_stopping_pod() -> None:
+    old = PodLife("shop/old", "a", (CART,), ((0, 15),), (15, 21), sleeps={"nginx": 5, "api": 0})
+    pods = [old, PodLife("shop/new", "b", (CART,), ((15, 60),))]
+    new, kept = (requests(range(151, end), failure="502") for end in (155, 200))
+    (cause,) = judge_both(new, kept, pods=pods, application=manifests()).cells[0].causes
+    assert "let the container api serve for as long as nginx may call it" in cause
 
 
 def test_a_cell_counts_the_requests_of_both_kinds_of_connection() -> None:
