@@ -1,6 +1,6 @@
 """What each CI run runs, what a change runs, and which files are split into several turns.
 
-Tests are meant by patterns: see names.py. A pattern that means one test of a turn means the turn.
+A turn is a group of tests that run together. A pattern (names.py) that matches one selects them all.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from known_applications import TRUTH
 
 from kubedrill.course import catalogue
 
-# Three drills of the mission, and a negative control. They share one cluster. The test of
+# Three of the four main drills, and a negative control. They share one cluster. The test of
 # ha-failover makes the checks of `hello`, too.
 MISSION = (
     "test_drills.py*passes[drain]",

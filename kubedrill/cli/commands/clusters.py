@@ -1,6 +1,6 @@
-"""The tasks that create clusters and reach into them.
+"""The commands that create clusters and reach into them.
 
-Functions import the modules that `up` does not need, so that `up` starts fast.
+Modules that `up` does not need are imported inside functions, so that `up` starts fast.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def up(
     if asked.kind.elsewhere:
         from kubedrill.remote.login import Login
 
-        Login.of(asked.host_cluster.context).begin()  # if there is no such context, names those that there are
+        Login.of(asked.host_cluster.context).begin()  # fails early if the context is unknown
     place = cluster.lab(console)
     if not config:
         asked = _as_recorded(place.provider, asked)
