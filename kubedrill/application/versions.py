@@ -10,6 +10,7 @@ from kubedrill.application import charts, defaults, exports, objects, rendering,
 from kubedrill.application.objects import Installation
 from kubedrill.application.rendering import HelmChart
 from kubedrill.application.revisions import Revision
+from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
@@ -174,8 +175,10 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     copies = {path: revision.find(path) for path in (*paths, *sources.values)}
     untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
     notes = [f"git does not have {path}, so it stands for both versions" for path in untracked]
+    _require_no_workload([path for path in untracked if path in sources.filename], versions.new)
     shown = {copy: path for path, copy in copies.items() if copy}
     copies.update({path: path for path in untracked})
+    notes += [f"{name} lacks {path}, so its objects are new" for path in paths if not copies[path]]
     chart = copies.get(sources.chart, "")
     if chart in shown:
         subcharts.require_current(Path(sources.chart).expanduser())
@@ -192,6 +195,17 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
         item.revision = name
     old_chart = replace(old.chart, owner=revision) if old.chart else None
     return replace(versions, old=old.new._replace(omissions=[]), old_chart=old_chart, notes=notes)
+
+
+def _require_no_workload(untracked: Sequence[str], new: Installation) -> None:
+    """A Secret may stand for both versions. A workload would be compared with itself, and pass."""
+    for item in new.objects:
+        is_untracked = any(Path(item.file).is_relative_to(path) for path in untracked)
+        if is_untracked and item["kind"] in CONTROLLERS:
+            raise InvalidSpec(
+                f"--from: git has no old version of {item.file}, which holds a {item['kind']}",
+                todo=["if it is new: git add", "if it is rendered, use --chart, or old files"],
+            )
 
 
 def _rename(text: str, shown: Mapping[str, str]) -> str:

@@ -62,7 +62,7 @@ class ValueFixes:
         condition = ", on the conditions above" if is_conditional else ""
         lines = [f"these values of the chart fix {fixed}{condition}: {flags}"]
         left = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.left)
-        return [*lines, f"with them, no value was found for {left}"] if left else lines
+        return [*lines, f"they add {left}; check again with them"] if left else lines
 
 
 def can_fix(finding: Finding) -> bool:

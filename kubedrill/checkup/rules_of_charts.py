@@ -359,13 +359,13 @@ def versioned_field(inventory: Inventory) -> Iterator[Problem]:
     """Find selectors and claim templates with a label that the next release will change."""
     for service in (item for item in inventory.services if isinstance(item, Located)):
         selector = service["spec"].get("selector", {})
-        if keys := [key for key, value in selector.items() if _is_version(value, service)]:
+        for key in (key for key, value in selector.items() if _is_version(value, service)):
             yield Problem(
                 service,
-                what=f"this Service selects a version, by {', '.join(keys)}",
+                what=f"this Service selects a version, by {key}",
                 hurts="each release that changes it cuts off the old pods before new ones serve",
-                hazard=f"remove {', '.join(keys)} from the selector",
-                field=("spec", "selector", keys[0]),
+                hazard=f"remove {key} from the selector",
+                field=("spec", "selector", key),
             )
     for workload in inventory.workloads:
         item = workload.item

@@ -184,7 +184,7 @@ def test_each_value_that_works_is_offered(capsys: Capture) -> None:
     service, budget, deployment = WEB.replace("replicas: 2", "replicas: {{ .Values.replicaCount }}").split("---\n")
     files = {"web": f"{service}---\n{deployment}", "values.yaml": "{replicaCount: 1, pdb: {create: false}}"}
     write_chart(Path("shop"), files)
-    assert "--set replicaCount=2\nwith them, no value was found for no-budget" in checkup(capsys, "--chart=shop")[1]
+    assert "--set replicaCount=2\nthey add no-budget" in checkup(capsys, "--chart=shop")[1]
     write_chart(Path("shop"), {**files, "budget": f"{{{{ if .Values.pdb.create }}}}\n{budget}{{{{ end }}}}"})
     values = json.loads(checkup(capsys, "--chart=shop", "--format=json")[1])["values"]
     assert values == ["replicaCount=2", "pdb.create=true"]
@@ -225,6 +225,14 @@ def test_a_version_in_the_selector_of_a_service_is_named_with_advice_that_works(
     (finding,) = find(capsys, "--chart=shop", "--from=old", "--only-new")
     assert finding["no_patch"].startswith("remove of from the selector")
     write_chart(Path("shop"), {"web": sound}, "version: 1.0.1")
+    assert gate(capsys, old="old") == []
+
+
+def test_the_rest_of_a_half_repaired_selector_is_no_new_finding(capsys: Capture) -> None:
+    both, half = "{app: web, a: 1.0.0, b: 1.0.0}", "{app: web, a: 1.0.0}"
+    web = WEB.replace("{labels: {app: web}", f"{{labels: {both}")
+    write_chart(Path("old"), {"web": web.replace("{app: web}", both, 1)})
+    write_chart(Path("shop"), {"web": web.replace("{app: web}", half, 1)})
     assert gate(capsys, old="old") == []
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from repositories import commit, git, write
+from sound_files import WEB
 
 from kubedrill.application import versions
 from kubedrill.application.versions import Sources
@@ -67,7 +68,10 @@ def test_an_added_file_is_new_and_an_untracked_one_stands_for_both(repository: P
     git(repository, "add", "added.yaml")
     sources = Sources(["k8s", "added.yaml", "secret.yaml"], old=["HEAD"])
     assert names(sources) == (["old", "secret"], ["new", "added", "secret"])
-    assert versions.read(sources).notes == ["git does not have secret.yaml, so it stands for both versions"]
+    assert versions.read(sources).notes == [
+        "git does not have secret.yaml, so it stands for both versions",
+        "HEAD lacks added.yaml, so its objects are new",
+    ]
 
 
 def test_a_chart_gets_the_release_and_the_namespace_of_production() -> None:
@@ -112,3 +116,10 @@ def test_a_broken_commit_is_an_error(repository: Path, text: str) -> None:
         versions.read(Sources(["k8s"], old=["HEAD"]))
     with pytest.raises(InvalidSpec, match=r"^the old version: old\.yaml, line 1"):
         versions.read(Sources(["k8s"], old=["old.yaml"]))
+
+
+def test_an_untracked_workload_is_not_compared_with_itself(repository: Path) -> None:
+    commit(repository, {"k8s/b.yaml": config_map("b")})
+    Path("rendered.yaml").write_text(json.dumps(WEB))
+    with pytest.raises(InvalidSpec, match=r"git has no old version of rendered\.yaml"):
+        versions.read(Sources(["k8s", "rendered.yaml"], old=["HEAD"]))
