@@ -148,7 +148,7 @@ def lines(cell: Cell | None) -> list[str]:
     if not cell.requests or cell.state in ("not hit", "not measured"):
         return [word]
     if not cell.failed:
-        return [f"{word} {p99}"]
+        return [word if cell_sentences.CONTROLLER in cell.missed or cell.kind == "pods" else f"{word} {p99}"]
     return [
         f"{word} down {cell.downtime:.1f} s",
         f"({cell.at_least:.1f} to {cell.at_most:.1f} s)",

@@ -9,10 +9,12 @@ import pytest
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.plan import given_limits
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.report import glance
+from kubedrill.report import cells, glance
 from kubedrill.results import controllers, sentences
 from kubedrill.results import run as runs
+from kubedrill.results.cell_sentences import CONTROLLER
 from kubedrill.results.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
+from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.controllers import audit_switch
 from scripted_cluster import ScriptedCluster, application
@@ -75,3 +77,8 @@ def test_all_outputs_agree(
 def test_a_baseline_has_no_time_for_a_deaf_controller(cluster: ScriptedCluster) -> None:
     directory = rehearse(cluster, DEAF, KNOWN).directory
     assert given_limits.read_controller_times(directory) == {"second": {NAME: 300}}
+
+
+def test_a_deaf_controller_has_not_failed_for_its_latency() -> None:
+    cell = Cell(NAME, "api-outage", "failed", requests=9, p99=0.1, missed=(CONTROLLER,))
+    assert cells.lines(cell) == ["FAIL"]
