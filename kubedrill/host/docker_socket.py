@@ -90,7 +90,9 @@ def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
     known = os.environ if environ is None else environ
     if known.get("DOCKER_HOST"):
         directory = known.get("DOCKER_CERT_PATH")
-        return Path(directory) if directory else _settings(known) if known.get("DOCKER_TLS_VERIFY") else None
+        if directory:
+            return Path(directory)
+        return _settings(known) if known.get("DOCKER_TLS_VERIFY") else None
     if found := context(known):
         directory_of_context = _settings(known) / "contexts" / "tls" / _key(found[0]) / "docker"
         return directory_of_context if directory_of_context.is_dir() else None
