@@ -127,7 +127,7 @@ def _read_old(
         todo = list(error.todo) or ["correct the files of --from, or leave it out"]
         if shown:
             todo = [
-                "if it refuses a new value, put that into a file of --values that git tracks",
+                "if it refuses a new value, put a dummy of it into --values that git tracks",
                 "if it is broken, give --from the last revision that worked",
             ]
         if any("missing in charts/" in line for line in evidence):
@@ -204,7 +204,10 @@ def _require_no_workload(untracked: Sequence[str], new: Installation) -> None:
         if is_untracked and item["kind"] in CONTROLLERS:
             raise InvalidSpec(
                 f"--from: git has no old version of {item.file}, which holds a {item['kind']}",
-                todo=["if it is new: git add", "if it is rendered, use --chart, or old files"],
+                todo=[
+                    "if it is new, and holds no secret: git add",
+                    "if it is rendered, use --chart, or old files",
+                ],
             )
 
 
