@@ -96,6 +96,13 @@ base64 --decode | ctr images import --local --platform "$platform" --label "$lab
 # ctr has exempted these from garbage collection. Now the image holds them.
 for snapshot in "${{made[@]}}"; do ctr snapshots label "$snapshot" containerd.io/gc.root=; done
 """
+# containerd removes snapshots at any time. `find` fails then, even with -ignore_readdir_race.
+_LIST_LINKS = """
+cd "$1"
+for link in */fs; do
+    if [ -L "$link" ]; then readlink "$link" || [ ! -L "$link" ]; fi
+done
+"""
 # Arguments: the age in seconds from which on all layers stay, then the others that stay.
 # Under the cluster's lock no image is being loaded, so other files are the remains of a killed run.
 _SWEEP = rf"""
@@ -214,8 +221,7 @@ def link(node: Node, image: LayeredImage, platform: str, label: str) -> None:
 
 def list_linked(node: Node) -> set[str]:
     """Return the chain IDs of the layers to which a node has links."""
-    links = ["-mindepth", "2", "-maxdepth", "2", "-name", "fs", "-type", "l", "-printf", r"%l\n"]
-    found = node.run(["find", _SNAPSHOTS, "-ignore_readdir_race", *links], show=False).stdout
+    found = node.run(["sh", "-ec", _LIST_LINKS, "sh", _SNAPSHOTS], show=False).stdout
     return {target.rpartition("/")[2] for target in found.split()}
 
 

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import gzip
+import itertools
 import json
 import os
+import shutil
 import stat
 import tarfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -16,7 +19,7 @@ from saved_images import Built
 from tars import tar_bytes
 
 from kubedrill.clusters.container_images import shared_images
-from kubedrill.errors import InvalidSpec
+from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.images.formats import archives, oci
 from kubedrill.system import shell
 
@@ -88,3 +91,39 @@ def test_a_damaged_blob_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InvalidSpec) as caught:
         archives.convert(source, tmp_path / "image.tar", "linux/amd64")
     assert "is damaged" in str(caught.value)
+
+
+class LocalNode:
+    def run(self, argv: list[str], **_: object) -> shell.Result:
+        return shell.run(argv)
+
+
+def make_snapshot(place: Path, chain: str) -> None:
+    place.mkdir()
+    (place / "fs").symlink_to(f"/layers/{chain}")
+
+
+@needs_gnu_tar
+def test_links_are_listed_while_snapshots_are_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shared_images, "_SNAPSHOTS", str(tmp_path))
+    assert shared_images.list_linked(LocalNode()) == set()
+    (tmp_path / "own" / "fs").mkdir(parents=True)
+    make_snapshot(tmp_path / "kept", "kept")
+    numbers = itertools.count()
+    with ThreadPoolExecutor(1) as pool:
+        listed = pool.submit(lambda: [shared_images.list_linked(LocalNode()) for _ in range(100)])
+        while not listed.done():
+            # containerd never uses a number twice.
+            snapshots = [tmp_path / str(next(numbers)) for _ in range(10)]
+            for snapshot in snapshots:
+                make_snapshot(snapshot, "removed")
+            for snapshot in snapshots:
+                shutil.rmtree(snapshot)
+    assert [chains - {"removed"} for chains in listed.result()] == 100 * [{"kept"}]
+
+
+def test_missing_snapshots_are_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An empty list would let the sweep remove layers that are in use."""
+    monkeypatch.setattr(shared_images, "_SNAPSHOTS", str(tmp_path / "missing"))
+    with pytest.raises(CommandFailed):
+        shared_images.list_linked(LocalNode())
