@@ -4,7 +4,7 @@
 require "json"
 
 file = File.join(__dir__, "cluster.json")
-abort "There is no #{file}: make a cluster (invoke up --provider vagrant), then go to its folder below ~/.local/state/kubedrill/vagrant" unless File.exist?(file)
+abort "There is no #{file}: make a cluster (invoke up --provider vagrant), then go to its directory below ~/.local/state/kubedrill/vagrant" unless File.exist?(file)
 spec = JSON.parse(File.read(file))
 
 Vagrant.configure("2") do |config|

@@ -1,4 +1,4 @@
-# One night of kubedrill/matrix/matrix.toml: the drills of the mission, and what has its turn. A manual start runs everything.
+# One night of kubedrill/matrix/matrix.toml: the main drills, and what has its turn. A manual start runs everything.
 # The plan counts the minutes of every job here; a new job needs an estimate in [night.minutes].
 # Failed drills fail it, and so do crashes and drills without a verdict; if only busy cores left none, that is a warning.
 # The page is published where the repository's settings name "GitHub Actions" as the source of Pages.

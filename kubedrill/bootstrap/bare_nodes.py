@@ -119,7 +119,7 @@ dns:
 apiVersion: {API}
 kind: InitConfiguration
 nodeRegistration:
-  # kubeadm checks the kernel, memory and swap of a computer. A container has none of its own.
+  # kubeadm checks the kernel, memory and swap of a host. A container has none of its own.
   ignorePreflightErrors: [{", ".join(IGNORED_CHECKS)}]
 {"" if spec.workers else taints}---
 apiVersion: {API}

@@ -22,11 +22,11 @@ LOOK = [
     "-c",
     f"""echo "# kubelet $(systemctl show kubelet --property=NRestarts --value)"
 journalctl --unit kubelet --output cat --no-pager --lines {_LINES} | grep -vE '^(kubelet.service|Start|Stop|Scheduled)'
-for folder in /var/log/pods/kube-system_*/*; do
-    newest=$(ls "$folder" 2>/dev/null | grep -E '^[0-9]+[.]log$' | sort -n | tail -n 1)
+for directory in /var/log/pods/kube-system_*/*; do
+    newest=$(ls "$directory" 2>/dev/null | grep -E '^[0-9]+[.]log$' | sort -n | tail -n 1)
     [ -n "$newest" ] || continue
-    echo "# ${{folder##*/}} ${{newest%.log}}"
-    (cd "$folder" && cat $(ls | grep -E '^[0-9]+[.]log$' | sort -n)) | tail -n {_LINES} | cut -d ' ' -f 4-
+    echo "# ${{directory##*/}} ${{newest%.log}}"
+    (cd "$directory" && cat $(ls | grep -E '^[0-9]+[.]log$' | sort -n)) | tail -n {_LINES} | cut -d ' ' -f 4-
 done""",
 ]
 # Lines that tell why a program ended, as cobra, Go, klog and etcd write them.

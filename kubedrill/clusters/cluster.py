@@ -150,13 +150,13 @@ class Cluster:
 def lab(console: Reporter) -> Platform:
     """Return the platform of this machine: Docker and the providers of nodes."""
     missing = frozenset(engine_missing_capabilities() or ())
-    engine = Engine()
+    docker = Engine()
     places = AllProviders(
-        DockerProvider(engine, missing, console.command),
+        DockerProvider(docker, missing, console.command),
         VagrantProvider(console.command),
         KubernetesProvider(console.command, files=kubeconfig_files.listed),
     )
-    return Platform(engine, places, missing)
+    return Platform(docker, places, missing)
 
 
 def attach(provider: Provider, name: str) -> Cluster:

@@ -1,4 +1,4 @@
-"""Compute the last minute and the open gap of each lane. A lane shows the samples of one probe."""
+"""Compute the last minute and the current outage of each probe."""
 
 from __future__ import annotations
 

@@ -72,7 +72,7 @@ class State:
         api: the state of the API endpoint; None before the first poll.
         servers: {node name: state} of each control plane's own API server.
         etcd: why etcd could not be asked; empty if it was.
-        computers_read: when the poll of `computers` began, in seconds since 1970.
+        polled_at: when the poll of `computers` began, in seconds since 1970.
         members_read: when the poll of `members` began.
         struck: {node name: when a fault began to kill, stop or pause it}.
     """
@@ -84,7 +84,7 @@ class State:
     servers: Mapping[str, Answering] = field(default_factory=dict)
     members: tuple[Member, ...] = ()
     etcd: str = ""
-    computers_read: float = math.inf
+    polled_at: float = math.inf
     members_read: float = math.inf
     struck: Mapping[str, float] = field(default_factory=dict)
 
@@ -112,7 +112,7 @@ class State:
             server = servers.get(node.name)
             if server and server.answers and node.state != "running":
                 servers[node.name] = Answering(False, read, f"its node is {node.state}")
-        return replace(self, computers=computers, computers_read=read, servers=servers)
+        return replace(self, computers=computers, polled_at=read, servers=servers)
 
     def with_etcd(self, members: tuple[Member, ...], why: str, read: float = math.inf) -> State:
         """Replace the members of etcd, or the reason why etcd could not be asked."""
@@ -139,11 +139,11 @@ def nodes(state: State) -> list[dict[str, Any]]:
     """Return the nodes as rows: first the provider's, each with its Node object, then those that only the API knows."""
     known: dict[str, NodeView] = {node.name: node for node in state.objects.get("nodes", {}).values()}
     rows = []
-    for computer in state.computers:
-        node = known.pop(computer.name, None)
-        row = {**asdict(computer), "node": asdict(node) if node else None}
-        is_outdated = _last_failure(state, computer.name) > state.computers_read
-        if computer.state == "running" and is_outdated:
+    for machine in state.computers:
+        node = known.pop(machine.name, None)
+        row = {**asdict(machine), "node": asdict(node) if node else None}
+        is_outdated = _last_failure(state, machine.name) > state.polled_at
+        if machine.state == "running" and is_outdated:
             row["state"] = UNKNOWN
         rows.append(row)
     for node in sorted(known.values(), key=lambda item: item.name):

@@ -112,7 +112,7 @@ def ensure(
     return built
 
 
-def ensure_base(engine: Engine, say: Callable[[str], None]) -> str:
+def ensure_base(docker: Engine, say: Callable[[str], None]) -> str:
     """Return the name of an image that holds only a rootfs. If a base fails, build the next one.
 
     Raises:
@@ -123,7 +123,7 @@ def ensure_base(engine: Engine, say: Callable[[str], None]) -> str:
         if last:
             say(f"nodes are made on {bases.title(suite)} instead: {failures.logged(last)}")
         try:
-            return node_image.ensure_rootfs(engine, suite, say)
+            return node_image.ensure_rootfs(docker, suite, say)
         except failures.FAILURES as error:
             if failures.ends_all(error):
                 raise
@@ -169,10 +169,10 @@ def upgrade_bundle(
 
 
 def binaries(
-    engine: Engine, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
+    docker: Engine, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
 ) -> Bundle:
     """Build or fetch the binaries of a Kubernetes version, without filling an image store. Errors as for `ensure`."""
-    attempts = Attempts(AvailableSources(engine, missing, say))
+    attempts = Attempts(AvailableSources(docker, missing, say))
     return attempts.make(kubernetes, AUTO, prefer, lambda _, made: made.upgrade_bundle())
 
 

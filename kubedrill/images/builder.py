@@ -47,7 +47,7 @@ class Builder:
         say: Callable[[str], None],
         compiler: str | None = None,
     ) -> None:
-        self.engine, self.kubernetes, self.suite, self.parts = docker, kubernetes, suite, listed
+        self.docker, self.kubernetes, self.suite, self.parts = docker, kubernetes, suite, listed
         self.missing, self.say, self.compiler = missing, say, compiler
         # The parts that were not available, after a method has raised one of FAILURES.
         self.failed: dict[NodePart, Exception] = {}
@@ -66,7 +66,7 @@ class Builder:
 
     def ready(self) -> bool:
         """Return whether the node image and a finished store exist. This check is cheap."""
-        return store.is_finished(self.engine, self.store_name, self.node_name)
+        return store.is_finished(self.docker, self.store_name, self.node_name)
 
     def names(self) -> Sequence[str]:
         """Return the names of the node image and the store, and the content addresses of their parts."""
@@ -75,13 +75,13 @@ class Builder:
     def node_image(self) -> str:
         """Return the name of the node image. Build the image if it is missing."""
         tag = self.node_name
-        if not self.engine.has_image(tag):
+        if not self.docker.has_image(tag):
             self._gather(assemble=True)
         return tag
 
     def image_store(self) -> store.Store:
         """Return the image store. Fill the store if it is missing."""
-        return store.find_or_fill(self.engine, self.store_name, self.node_image, self._fill)
+        return store.find_or_fill(self.docker, self.store_name, self.node_image, self._fill)
 
     def cargo(self) -> Bundle:
         """Return `upgrade_bundle`, under its released name."""
@@ -98,7 +98,7 @@ class Builder:
         """Return the store's record, the images that are made here, and the binaries of nodes."""
         base, directories = self._gather()
         version = versions.kubernetes_version(self.kubernetes)
-        bases = self._base_layers or store.collect_bases(self.engine, base)
+        bases = self._base_layers or store.collect_bases(self.docker, base)
         kubernetes, etcd = parts.origin(self.parts, parts.KUBERNETES), parts.find(self.parts, parts.ETCD)
         if kubernetes == OFFICIAL:
             return self._official_contents(version, directories, bases)
@@ -143,7 +143,7 @@ class Builder:
         compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
         objects = bootstrap_objects.print_objects(self._directories[parts.KUBERNETES]) if compiled else ""
         try:
-            return store.fill(self.engine, made, images, binaries, node_image, self.missing, self.say, pull, objects)
+            return store.fill(self.docker, made, images, binaries, node_image, self.missing, self.say, pull, objects)
         except BuildFailed as error:
             # Only these images come from Docker Hub, which limits pulls, and which a mirror may lack.
             if any(f"could not pull {image}" in error.evidence for image in self._official_volumes()):
@@ -185,7 +185,7 @@ class Builder:
     def _ensure_base(self) -> str:
         """Return the name of the base image; '' if it failed."""
         try:
-            return node.ensure_rootfs(self.engine, self.suite, self.say)
+            return node.ensure_rootfs(self.docker, self.suite, self.say)
         except FAILURES as error:
             self._blame(parts.BASE, error)
             return ""
@@ -193,7 +193,7 @@ class Builder:
     def _collect_base_layers(self, base: Future[str]) -> None:
         if base.result() and not self._base_layers:
             with contextlib.suppress(*FAILURES):  # `contents` tries again, and reports it
-                self._base_layers = store.collect_bases(self.engine, base.result())
+                self._base_layers = store.collect_bases(self.docker, base.result())
 
     def _assemble(self, base: Future[str], fetches: Sequence[Future[None]]) -> None:
         for fetch in fetches:
@@ -201,7 +201,7 @@ class Builder:
         if base.result() and not self.failed:
             programs = [self._directories[name] for name in node.BINARIES if name in self._directories]
             plugins = self._directories[parts.CNI]
-            node.assemble(self.engine, self.node_name, base.result(), programs, plugins, self.say)
+            node.assemble(self.docker, self.node_name, base.result(), programs, plugins, self.say)
 
     def _compile(self, compiled: Sequence[NodePart]) -> None:
         for part in compiled:
@@ -222,7 +222,7 @@ class Builder:
             elif part.origin == DEBIAN:
                 self._directories[part.name] = debian_programs.binaries(part.name, self.say)
             elif is_official and base.result():
-                directory = official_downloads.binaries(self.engine, base.result(), part, self.say)
+                directory = official_downloads.binaries(self.docker, base.result(), part, self.say)
                 self._directories[part.name] = directory
         except FAILURES as error:
             self.failed[part] = error

@@ -106,16 +106,16 @@ def run(
     Raises:
         CommandFailed: the command failed.
     """
-    engine = Engine()
+    docker = Engine()
     settings, network = base_images.apt_settings(), isolation.ONLINE
     if local := base_images.on_loopback(settings):
-        if engine_host.is_away(engine):  # no network of Docker has this host's loopback address
+        if engine_host.is_away(docker):  # no network of Docker has this host's loopback address
             settings = {key: value for key, value in settings.items() if key not in local}
         else:
             network = isolation.OF_HOST
     text = "".join(f'{key} "{value}";\n' for key, value in settings.items())
-    result, made = engine.run_once(
-        base or image(engine, say),
+    result, made = docker.run_once(
+        base or image(docker, say),
         argv,
         host=network,
         labels={BUILDER: "workshop"},

@@ -43,7 +43,7 @@ finish() {
     echo "$mark end"
 }
 
-# curl needs the administrator's certificate as files. Their folder is deleted when the script ends.
+# curl needs the administrator's certificate as files. Their directory is deleted when the script ends.
 credentials=""
 if [ -r /etc/kubernetes/admin.conf ]; then
     for field in client-certificate-data client-key-data; do

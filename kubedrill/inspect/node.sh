@@ -22,14 +22,14 @@ local_address() {
 
 # Print a line for each process: PID, program, cgroup, command line in base64.
 list_processes() {
-    find /proc -maxdepth 2 -path '/proc/[0-9]*/exe' -printf '%h %l\n' 2>/dev/null | while read -r folder exe _; do
+    find /proc -maxdepth 2 -path '/proc/[0-9]*/exe' -printf '%h %l\n' 2>/dev/null | while read -r directory exe _; do
         case ${exe##*/} in
         kubelet | containerd | kube-apiserver | kube-controller-manager | kube-scheduler | kube-proxy | etcd | coredns | flanneld)
             # cgroup v1 has many lines, and some name the root. The longest path names the pod or unit.
-            group=$(awk -F: 'length($3) > n { n = length($3); path = $3 } END { print path ? path : "/" }' "$folder/cgroup")
-            line=$(base64 -w 0 <"$folder/cmdline")
+            group=$(awk -F: 'length($3) > n { n = length($3); path = $3 } END { print path ? path : "/" }' "$directory/cgroup")
+            line=$(base64 -w 0 <"$directory/cmdline")
             # A zombie has no command line.
-            [ -n "$line" ] && echo "${folder#/proc/} ${exe##*/} $group $line"
+            [ -n "$line" ] && echo "${directory#/proc/} ${exe##*/} $group $line"
             ;;
         esac
     done

@@ -17,7 +17,7 @@ READS, PINGING, PLAIN = "pod-api", "pod-watch", "pod-watch-plain"
 PING_AFTER, PING_TIMEOUT = 30, 15
 
 
-def lanes(servers: Sequence[str], run: str, interval: float) -> list[PodLane]:
+def probes(servers: Sequence[str], run: str, interval: float) -> list[PodLane]:
     """Return a probe of new connections, and two that keep a watch on each API server.
 
     Args:

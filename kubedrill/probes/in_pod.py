@@ -120,13 +120,13 @@ def secret(probes: Sequence[PodLane]) -> dict[str, Any] | None:
     return {"apiVersion": "v1", "kind": "Secret", "metadata": about, "data": data} if data else None
 
 
-def environment(lanes: Sequence[PodLane]) -> dict[str, Any]:
+def environment(probes: Sequence[PodLane]) -> dict[str, Any]:
     """Return the fields by which a container gets the Secret of `secret`, and the probes that use the API.
 
     The program of an older cluster ignores these probes. As arguments, they would end it.
     """
-    fields: dict[str, Any] = {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(lanes) else {}
-    if of_api := [probe.argument() for probe in lanes if probe.uses_api]:
+    fields: dict[str, Any] = {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(probes) else {}
+    if of_api := [probe.argument() for probe in probes if probe.uses_api]:
         fields["env"] = [{"name": "PROBE_LANES", "value": "\n".join(of_api)}]
     return fields
 

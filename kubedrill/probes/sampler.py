@@ -74,7 +74,7 @@ class Recording:
 
     Args:
         overhead: share of one core that the sampler used, 0 to 1.
-        broken: errors of the probe or the sampler itself. If there are any, the lane is inconclusive.
+        broken: errors of the probe or the sampler itself. If there are any, its samples prove nothing.
     """
 
     samples: tuple[Sample, ...]

@@ -41,8 +41,8 @@ if command -v nsenter >/dev/null; then exec nsenter "$@"; fi
 root=/proc/1/root
 for linker in $root/lib64/ld-linux-x86-64.so.2 $root/lib/ld-linux-aarch64.so.1; do
     if test -e $linker; then
-        folders=$(printf "$root%s:" /usr/lib64 /usr/lib/x86_64-linux-gnu /usr/lib/aarch64-linux-gnu /usr/lib)
-        exec $linker --library-path "$folders" $root/usr/bin/nsenter "$@"
+        libraries=$(printf "$root%s:" /usr/lib64 /usr/lib/x86_64-linux-gnu /usr/lib/aarch64-linux-gnu /usr/lib)
+        exec $linker --library-path "$libraries" $root/usr/bin/nsenter "$@"
     fi
 done
 echo "neither the image nor the node has nsenter" >&2

@@ -89,7 +89,7 @@ def list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
 
 
-def measure(lane: Lane, samples: Sequence[Sample], period: Period, pauses: Sequence[Window] = ()) -> Recovery:
+def measure(probe: Lane, samples: Sequence[Sample], period: Period, pauses: Sequence[Window] = ()) -> Recovery:
     """Return the recovery of a probe in a period, whose end must be finite.
 
     Args:
@@ -97,8 +97,8 @@ def measure(lane: Lane, samples: Sequence[Sample], period: Period, pauses: Seque
     """
     sent = _select(samples, period.start, period.end)
     failed = [sample for sample in sent if sample.outcome != "ok"]
-    counted = _without_strays(lane, sent, CALM)
-    certain = _without_strays(lane, sent, 1)
+    counted = _without_strays(probe, sent, CALM)
+    certain = _without_strays(probe, sent, 1)
     earliest, began, latest = _find_beginning(sent, period, pauses)
     needed = 1 if period.is_settled else CALM
     doubtful = [*(sample.start for sample in counted), *(end for _, end in pauses)]

@@ -35,17 +35,17 @@ _FACTOR, _MARGIN = 2, 3
 _MANY = 5
 
 
-def subject(run: Run, lane: str) -> str:
+def subject(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
     titles = {item.name: item.title for item in run.lanes}
-    if not lane.startswith(OWN):
-        title = titles.get(lane, lane)
-        return _SUBJECTS.get(lane) or re.sub(r"^API of (.+) itself$", r"the API of \1", title)
+    if not probe.startswith(OWN):
+        title = titles.get(probe, probe)
+        return _SUBJECTS.get(probe) or re.sub(r"^API of (.+) itself$", r"the API of \1", title)
     names = {}
     for name, title in titles.items():
         if name.startswith(OWN):
             names[name] = re.sub(r" from (pods|your machine|this \w+)$", "", title)
-    full = names.get(lane, lane)
+    full = names.get(probe, probe)
     is_only_one = [_without_port(name) for name in names.values()].count(_without_port(full)) == 1
     return _without_port(full) if is_only_one else full
 

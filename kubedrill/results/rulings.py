@@ -101,7 +101,7 @@ class Sampling:
         is_settled: as in `Period`.
     """
 
-    lane: Lane
+    probe: Lane
     until: float
     first_fault: float = math.inf
     slowdown: float = 1
@@ -188,12 +188,12 @@ def rule_on_figures(limit: RequestLimit, figures: LaneFigures, sampling: Samplin
 
 def is_excused(sample: Sample, sampling: Sampling) -> bool:
     """Return whether a request timed out while its pod, if there was one, waited for a core."""
-    if not failures.is_timeout(sampling.lane, sample):
+    if not failures.is_timeout(sampling.probe, sample):
         return False
     if is_within(sample.start, sampling.without_pod):
         return False
     start = sample.start
-    if failures.is_of_control_plane(sampling.lane):  # the timeout may be another program's
+    if failures.is_of_control_plane(sampling.probe):  # the timeout may be another program's
         start = min(start, sample.end - UNSEEN)
     return sampling.waits.explains((start, sample.end))
 
@@ -211,7 +211,7 @@ def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]
 
 def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
     """Return the gaps of a probe. While requests fail by chance, any success ends an outage."""
-    interval = sampling.lane.interval
+    interval = sampling.probe.interval
     successes = []
     for other in sampling.others:
         if other.outcome == "ok" and is_within(other.start, sampling.by_chance):
@@ -227,7 +227,7 @@ def list_pauses(samples: Sequence[Sample], window: Window, sampling: Sampling) -
     """Return the times without a request that may hide an outage."""
     if sampling.is_slow:
         return []
-    usual = sampling.patience or sampling.lane.interval
+    usual = sampling.patience or sampling.probe.interval
     return availability.list_pauses(samples, window, usual + sampling.unseen)
 
 
@@ -322,7 +322,7 @@ def _bound_share(limit: RequestLimit, seen: _Seen, sampling: Sampling) -> LimitV
     ruling = replace(ruling, measured=100 * ruling.failed / max(ruling.sent, 1))
     if _are_too_few(seen.sent, sampling):
         return ruling
-    unsent = sum(end - start for start, end in seen.pauses) / sampling.lane.interval
+    unsent = sum(end - start for start, end in seen.pauses) / sampling.probe.interval
     due = ruling.sent + unsent
     bounds = Bounds(100 * ruling.failed / due, 100 * (ruling.failed + unsent) / due)
     return replace(ruling, bounds=bounds)
@@ -362,7 +362,7 @@ def _bound_recovery_time(limit: RequestLimit, seen: _Seen, sampling: Sampling) -
     for period in periods:
         period = replace(period, is_settled=sampling.is_settled)
         pauses = seen.pauses if period.after == "fault" else ()
-        found.append(recoveries.measure(sampling.lane, seen.sent, period, pauses))
+        found.append(recoveries.measure(sampling.probe, seen.sent, period, pauses))
     least = max((item.at_least for item in found), default=0)
     most = max((_or_infinite(item.at_most) for item in found), default=0)
     if seen.pauses and limit.fault_in_place is None:  # a pause may hide or join episodes

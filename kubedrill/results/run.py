@@ -544,7 +544,7 @@ def _requirement(item: Mapping[str, Any]) -> Requirement:
 
 
 def write_samples(samples: Iterable[Sample], folder: Path, lane: str) -> Path:
-    """Write the samples of a probe to samples/LANE.jsonl, one JSON line each, and return that file's path."""
+    """Write the samples of a probe to samples/PROBE.jsonl, one JSON line each, and return that file's path."""
     file = folder / "samples" / f"{lane}.jsonl"
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text("".join(sample.to_line() for sample in samples))

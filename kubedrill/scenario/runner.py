@@ -79,7 +79,7 @@ class Measured:
     """
 
     run: Run
-    folder: Path
+    directory: Path
     samples: Mapping[str, Sequence[Sample]]
     ending: Ending
     doubts: tuple[str, ...]
@@ -119,8 +119,8 @@ def run(
         done = notes.noted(measured.run)
         measured.keep(done)
     if summary:
-        result_screen.show(done, measured.folder, console, cluster_flags or ("--name", cluster.spec.name))
-    return done, measured.folder
+        result_screen.show(done, measured.directory, console, cluster_flags or ("--name", cluster.spec.name))
+    return done, measured.directory
 
 
 @contextlib.contextmanager
@@ -233,7 +233,7 @@ def _run(
         targets=lab.targets,
         facts=lab.facts,
         cause=judged.cause,
-        lanes_in_reason=judged.lanes,
+        lanes_in_reason=judged.probes,
         notes=tuple(lab.notes),
         by_requirements=judged.by_requirements,
         summary=lab.summary,

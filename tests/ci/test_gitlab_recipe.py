@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kubedrill.providers.docker import engine_logins
+from kubedrill.providers.docker import logins
 from kubedrill.system import paths, shell
 
 PAGE = (paths.repository() / "docs" / "rehearse-in-ci.md").read_text()
@@ -74,9 +74,9 @@ def test_kubedrill_finds_the_login(
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("DOCKER_CONFIG", raising=False)
     (load,) = calls(tmp_path, "kubedrill build --load oci://")
-    login = engine_logins.find(load.partition("oci://")[2]).credentials
+    login = logins.find(load.partition("oci://")[2]).credentials
     assert (login.get("username"), login.get("password")) == ("gitlab-ci-token", password)
-    assert not engine_logins.find("other.example/shop").credentials
+    assert not logins.find("other.example/shop").credentials
     anonymous = (tmp_path / "anonymous").read_text()
     assert "kubedrill build" not in anonymous
     assert "docker build" not in anonymous

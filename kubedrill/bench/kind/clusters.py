@@ -224,37 +224,37 @@ def here(place: Platform, kubernetes: str, console: Console, *, several: bool) -
         BuildFailed: a build failed; the evidence is the end of its output.
         Busy: another process is using kind.
     """
-    docker = shutil.which("docker")
-    if docker is None:
+    docker_cli = shutil.which("docker")
+    if docker_cli is None:
         raise MissingPrerequisite(
             "kind needs the command `docker`",
             evidence=[f"PATH={os.environ.get('PATH', '')}"],
             todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
         )
-    engine, suite, compiler = place.engine, rootfs.choose(), components.go_version()
-    built, cargo = build.upgrade_bundle(engine, kubernetes, place.missing, console.say, SOURCE)
+    docker, suite, compiler = place.engine, rootfs.choose(), components.go_version()
+    built, cargo = build.upgrade_bundle(docker, kubernetes, place.missing, console.say, SOURCE)
     store = built.store
     program = components.build(image.COMPONENT, compiler, console.say) / "kind"
-    name = image.ensure(engine, store, cargo, suite, compiler, console.say)
+    name = image.ensure(docker, store, cargo, suite, compiler, console.say)
     made = config.Image(name, store.etcd_tag, store.dns_tag, store.flannel_image)
     with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
         directory = Path(temporary)
         if place.missing:
             wrapper = directory / "docker"
-            wrapper.write_text(config.wrapper(docker, config.flags(isolation.isolation(place.missing))))
+            wrapper.write_text(config.wrapper(docker_cli, config.flags(isolation.isolation(place.missing))))
             wrapper.chmod(0o755)
-        envoy = not several or has_envoy(engine, docker)
-        kind = Kind(engine, program, directory, made, place.missing, envoy, store.kubernetes)
+        envoy = not several or has_envoy(docker, docker_cli)
+        kind = Kind(docker, program, directory, made, place.missing, envoy, store.kubernetes)
         kind.remove()  # a killed run may have left a cluster
         try:
             if not envoy:
-                engine.tag_image(image.ensure_balancer(engine, suite, console.say), config.ENVOY)
+                docker.tag_image(image.ensure_balancer(docker, suite, console.say), config.ENVOY)
             yield kind
         finally:
             kind.remove()
-            engine.remove_network(NAME)
-            if is_stand_in(engine):
-                engine.remove_image(config.ENVOY)
+            docker.remove_network(NAME)
+            if is_stand_in(docker):
+                docker.remove_image(config.ENVOY)
 
 
 def has_envoy(engine: Engine, docker: str) -> bool:

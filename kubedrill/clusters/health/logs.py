@@ -38,7 +38,7 @@ _STATES = (
 
 
 def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
-    """Write the logs of nodes to a directory, with one subfolder for each node.
+    """Write the logs of nodes to a directory, with one subdirectory for each node.
 
     Returns:
         One line for each log that could not be read.

@@ -2,7 +2,7 @@
 
 The order is that of https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/: control planes first,
 then workers. A control plane gets no new connections from the load balancer during its upgrade. On each node, kubeadm
-upgrades the files that it wrote; then the node is drained, gets its new kubelet, and takes pods again. Computers of an
+upgrades the files that it wrote; then the node is drained, gets its new kubelet, and takes pods again. Nodes of an
 external etcd come last, and only get a new kubelet.
 
 Each node shows how far its upgrade has come, so the same command continues an interrupted upgrade. If a kubeadm of the
@@ -327,8 +327,8 @@ class _Steps:
             self._balancer.run(loadbalancer.set_state(node.name, state))
 
 
-def carry_images(node: Node, bundle: Bundle, folder: Path) -> None:
-    """Copy the images that a node's role needs to the node. `folder` keeps their archives for the next node."""
+def carry_images(node: Node, bundle: Bundle, directory: Path) -> None:
+    """Copy the images that a node's role needs to the node. `directory` keeps their archives for the next node."""
     listed = node.run(["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"], timeout=60, show=False)
     there = set(listed.stdout.split())
     for name in bundle.names():
@@ -337,7 +337,7 @@ def carry_images(node: Node, bundle: Bundle, folder: Path) -> None:
         if name in bundle.pulled:
             node.run(["crictl", "pull", name], timeout=_PULL)  # ctr would ignore the node's mirror
         else:
-            load.archive(bundle.archive(name, folder), [node])
+            load.archive(bundle.archive(name, directory), [node])
 
 
 def planned(output: str) -> list[str]:

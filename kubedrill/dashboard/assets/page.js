@@ -30,14 +30,14 @@ const drawReadiness = ({ name, role, state, node }) => {
 
 const drawNodes = () => {
   const leases = new Map(known.leases.nodes.map((lease) => [lease.name, lease]));
-  fill(byId("nodes"), known.nodes, (node) => node.name, (computer) => {
-    const { name, address, state, zone, node } = computer;
+  fill(byId("nodes"), known.nodes, (node) => node.name, (machine) => {
+    const { name, address, state, zone, node } = machine;
     const lease = leases.get(name);
     const age = lease && (outdated("leases") ? make("span", { text: "unknown", kind: "dim" }) : make("span", { at: lease.renewed, of: lease.duration }));
     return row(
       make("th", {}, short(name), make("small", { text: zone ? `${address}, ${zone}` : address })),
       make("td", {}, badge(state, { running: "good", paused: "doubt", unknown: "plain" }[state] ?? "bad")),
-      make("td", {}, ...drawReadiness(computer)),
+      make("td", {}, ...drawReadiness(machine)),
       make("td", {}, ...(node?.taints ?? []).map((taint) => make("small", { kind: "taint" }, ...breakable(taint)))),
       make("td", { kind: "number", label: lease && "lease renewed" }, age),
     );
@@ -134,23 +134,23 @@ const drawEvents = () => {
 };
 
 // A probe's results arrive a few seconds late. A success from before the last failure says nothing about the present.
-const succeedsSince = (lane, time) => lane.sampled && !lane.gap && known.drill.run.started + lane.succeeded > time;
+const succeedsSince = (probe, time) => probe.sampled && !probe.gap && known.drill.run.started + probe.succeeded > time;
 
-const laneNow = (lane, going) => {
-  if (!going || !lane.sampled) return lane.counts.some(Boolean) ? ["ended", "dim"] : ["at the end", "dim"];
-  if (lane.gap) return [`down ${seconds(lane.gap)}`, "wrong"];
-  return succeedsSince(lane, known.control?.last_failure ?? 0) ? ["up", ""] : ["unknown", "dim"];
+const probeNow = (probe, going) => {
+  if (!going || !probe.sampled) return probe.counts.some(Boolean) ? ["ended", "dim"] : ["at the end", "dim"];
+  if (probe.gap) return [`down ${seconds(probe.gap)}`, "wrong"];
+  return succeedsSince(probe, known.control?.last_failure ?? 0) ? ["up", ""] : ["unknown", "dim"];
 };
 
-const drawLane = (going) => (lane) => {
-  const [ok, failed, silent] = lane.counts;
+const drawProbe = (going) => (probe) => {
+  const [ok, failed, silent] = probe.counts;
   const words = `${ok} succeeded, ${failed} failed, ${silent} without a response so far`;
-  const [now, kind] = laneNow(lane, going);
+  const [now, kind] = probeNow(probe, going);
   const drawn = row(
-    make("th", { title: words }, lane.title, going && lane.gap ? make("small", { text: lane.detail, title: lane.detail }) : ""),
-    make("td", {}, strip(lane.strip, `${lane.title}: ${words}`)),
+    make("th", { title: words }, probe.title, going && probe.gap ? make("small", { text: probe.detail, title: probe.detail }) : ""),
+    make("td", {}, strip(probe.strip, `${probe.title}: ${words}`)),
     make("td", { kind: `number ${kind}`, text: now }),
-    make("td", { kind: "number", text: lane.longest ? seconds(lane.longest) : ["up", "ended"].includes(now) ? "none" : "" }),
+    make("td", { kind: "number", text: probe.longest ? seconds(probe.longest) : ["up", "ended"].includes(now) ? "none" : "" }),
   );
   drawn.classList.toggle("old", now === "unknown");
   return drawn;
@@ -187,7 +187,7 @@ const drawDrill = () => {
   });
   const waiting = going && run.waiting ? [{ time: Date.now() / 1000 - run.started, kind: "wait", text: run.waiting, expected: null, measured: null }] : [];
   fill(byId("steps"), [...waiting, ...run.steps], (step) => `${step.kind} ${step.text}`, drawStep);
-  fill(byId("lanes"), run.lanes, (lane) => lane.name, drawLane(going && run.phase !== "verify"));
+  fill(byId("lanes"), run.lanes, (probe) => probe.name, drawProbe(going && run.phase !== "verify"));
 };
 
 const drawState = () => {
@@ -204,8 +204,8 @@ const drawState = () => {
     notices.push(["bad", cluster.problem]);
   } else if (apiFails()) {
     const { since, why } = control.api;
-    const lanes = known.drill?.run?.status === "running" ? known.drill.run.lanes : [];
-    const partly = lanes.some((lane) => lane.name.startsWith("api-") && succeedsSince(lane, since));
+    const probes = known.drill?.run?.status === "running" ? known.drill.run.lanes : [];
+    const partly = probes.some((probe) => probe.name.startsWith("api-") && succeedsSince(probe, since));
     [word, kind] = partly ? ["API not ready", "doubt"] : ["API down", "bad"];
     const what = partly ? "The API responds to some requests, but has not been ready" : "The API has been down";
     notices.push([kind, `${what} since ${clock(since)} (${why}). What Kubernetes reports is shown as last seen.`]);

@@ -62,7 +62,7 @@ def load(name: str) -> Component:
     """Read a component's directory.
 
     Args:
-        name: the directory's name. 'FOLDER+PART' names a program in the directory that few need, and that is built
+        name: the directory's name. 'DIRECTORY+PART' names a program in the directory that few need, and that is built
             separately.
     """
     of_directory, _, part = name.partition("+")

@@ -77,7 +77,7 @@ def require_free(docker: Engine, target: BuildFile | InRegistry, *, overwrite: b
 
 
 def save(
-    engine: Engine, built: build.Built, target: BuildFile | InRegistry, say: Callable[[str], None], *, overwrite: bool
+    docker: Engine, built: build.Built, target: BuildFile | InRegistry, say: Callable[[str], None], *, overwrite: bool
 ) -> tuple[str, saved_build.Description]:
     """Save a build with the programs that are compiled already.
 
@@ -88,7 +88,7 @@ def save(
         KubedrillError: the target exists or refuses the build, or the build contains a login.
     """
     with cache.workplace(paths.cache()) as directory:
-        description = _pack(engine, built, directory)
+        description = _pack(docker, built, directory)
         if isinstance(target, BuildFile):
             with new_file.written(target.path, overwrite=overwrite) as file, file.open("w+b") as sink:
                 saved_build.write(description, directory, sink)
@@ -97,14 +97,14 @@ def save(
             return f"{target}@sha256:{digest}", description
         with (directory / "layer.tar").open("wb") as sink:
             saved_build.write(description, directory, sink)
-        require_free(engine, target, overwrite=overwrite)
+        require_free(docker, target, overwrite=overwrite)
         say(f"pushing {target.image()}")
-        engine.remove_image(target.image())
+        docker.remove_image(target.image())
         try:
-            engine.import_configured(directory / "layer.tar", target.image(), [f"LABEL {LABEL}=1"])
-            digest = engine.push(target.image())
+            docker.import_configured(directory / "layer.tar", target.image(), [f"LABEL {LABEL}=1"])
+            digest = docker.push(target.image())
         finally:
-            engine.remove_image(target.image())
+            docker.remove_image(target.image())
         return str(InRegistry(target.repository, target.tag, digest)), description
 
 

@@ -73,7 +73,7 @@ class AvailableSources:
         suspects: builds that do not count as built, and sources whose turn comes last.
     """
 
-    engine: Engine
+    docker: Engine
     missing: frozenset[str] = frozenset()
     say: Callable[[str], None] = lambda _: None
     reachable: Callable[[], bool] = official_packages.reachable
@@ -108,7 +108,7 @@ class AvailableSources:
 
     def finished(self, choice: SourceChoice) -> Builder | None:
         """Return the builder of a finished build of a choice, on any base."""
-        volumes = {volume["Name"] for volume in self.engine.volumes(store.LABEL)}
+        volumes = {volume["Name"] for volume in self.docker.volumes(store.LABEL)}
         usable = volumes - self.suspects.stores
         for suite in bases.at_hand() if usable else ():
             for builder in self.builders(choice, suite):
@@ -120,14 +120,14 @@ class AvailableSources:
         """Return a builder for each list of parts of a source, the best first."""
         version = choice.kubernetes
         return [
-            Builder(self.engine, version, suite, listed, self.missing, self.say)
+            Builder(self.docker, version, suite, listed, self.missing, self.say)
             for listed in sources.lists(choice.name, version, suite)
         ]
 
     def at_hand(self) -> list[str]:
         """Return the exact versions that have an image store, the newest first."""
         found = set()
-        for volume in self.engine.volumes(store.LABEL):
+        for volume in self.docker.volumes(store.LABEL):
             if match := re.match(r"kubedrill-store-v(\d+\.\d+\.\d+)-", str(volume["Name"])):
                 found.add(match[1])
         return sorted(found, key=versions.number, reverse=True)

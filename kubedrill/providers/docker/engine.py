@@ -1,4 +1,4 @@
-"""Call Docker: networks, volumes and containers. Calls about images are in engine_images.py."""
+"""Call Docker: networks, volumes and containers. Calls about images are in image_calls.py."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from kubedrill.errors import KubedrillError
 from kubedrill.host import docker_socket
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker import stream as docker_stream
-from kubedrill.providers.docker.engine_connection import CALL_TIMEOUT
+from kubedrill.providers.docker.connection import CALL_TIMEOUT
 from kubedrill.providers.docker.engine_errors import stopped_is_not_found, translated
-from kubedrill.providers.docker.engine_images import ImageCalls
+from kubedrill.providers.docker.image_calls import ImageCalls
 from kubedrill.providers.files import save_file
 from kubedrill.system import background
 from kubedrill.system.shell import Result

@@ -35,13 +35,13 @@ def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def network(
-    host: Mapping[str, Any], engine_info: Callable[[], Mapping[str, Any]] = dict
+    host: Mapping[str, Any], docker_info: Callable[[], Mapping[str, Any]] = dict
 ) -> tuple[Mapping[str, Any], Mapping[str, str]]:
     """Choose the network of a build container, and its environment: this host's HTTP proxy.
 
     Args:
         host: arguments of Docker's HostConfig. Without a network_mode, the container gets no network and no proxy.
-        engine_info: returns what `docker info` shows.
+        docker_info: returns what `docker info` shows.
 
     Returns:
         The arguments with a network_mode, and the environment.
@@ -50,7 +50,7 @@ def network(
         return {**host, "network_mode": "none"}, {}
     if not proxy.is_local():
         return host, proxy.variables()
-    info = engine_info()
+    info = docker_info()
     same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
     if facts.is_linux() and same_kernel and "Docker Desktop" not in str(info.get("OperatingSystem")):
         # Only the host's own network has the loopback address of the proxy.

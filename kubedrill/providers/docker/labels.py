@@ -84,11 +84,11 @@ def is_node(container: Mapping[str, Any]) -> bool:
     return any(name.startswith("kubedrill-") for name in names)
 
 
-def nodes(engine: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
+def nodes(docker: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
     """Return the containers that are a cluster's nodes, by name."""
     return {
         container["Names"][0].lstrip("/"): container
-        for container in engine.containers(f"{CLUSTER}={cluster}")
+        for container in docker.containers(f"{CLUSTER}={cluster}")
         if is_node(container)
     }
 

@@ -39,7 +39,7 @@ def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
     ]
 
 
-def require_usable(engine: Engine, mounts: Mapping[str, Sequence[Mount]], outcome: str) -> None:
+def require_usable(docker: Engine, mounts: Mapping[str, Sequence[Mount]], outcome: str) -> None:
     """Raise if the host path of a mount is missing on Docker's host, or cannot be mounted at its node path.
 
     Args:
@@ -52,13 +52,13 @@ def require_usable(engine: Engine, mounts: Mapping[str, Sequence[Mount]], outcom
         for mount in its:
             host = mount[0]
             if host not in missing:
-                missing[host] = _missing(engine, host)
-            if why := missing[host] or _wrong_kind(engine, mount) or _without_mount_point(engine, mount, its):
+                missing[host] = _missing(docker, host)
+            if why := missing[host] or _wrong_kind(docker, mount) or _without_mount_point(docker, mount, its):
                 nodes.setdefault(why, []).append(node)
     if not nodes:
         return
     create = [shlex.quote(host) for host, why in missing.items() if why]
-    where = " on Docker's host" if engine_host.is_away(engine) else ""
+    where = " on Docker's host" if engine_host.is_away(docker) else ""
     raise InvalidSpec(
         f"a mount cannot be used; {outcome}",
         evidence=[f"{', '.join(names)}: {why}" for why, names in nodes.items()],

@@ -309,9 +309,9 @@ class DockerProvider:
     def _host(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
         binds = [f"{docker_labels.disk(spec.name)}:/var"]
         binds += [f"{volume}:{STORES}/{version}:ro" for version, volume in spec.stores.items()]
-        computer = engine_host.of(self._docker)
+        docker_host = engine_host.of(self._docker)
         taken = {node_paths.normal(node) for _, node, _ in spec.mounts}
-        binds += [f"{path}:{path}:ro" for path in mounts.OF_EVERY_NODE if computer.has(path) and path not in taken]
+        binds += [f"{path}:{path}:ro" for path in mounts.OF_EVERY_NODE if docker_host.has(path) and path not in taken]
         place = engine_host.place(self._docker)
         return {
             **engine_host.rights(self._docker, self._missing),
@@ -323,7 +323,7 @@ class DockerProvider:
             # /tmp is on the container's own disk, and so in a checkpoint: pods store data there.
             "tmpfs": {"/run": ""},
             # The kubelet needs a kernel log. If the host has none, the entrypoint provides a substitute.
-            "devices": ["/dev/kmsg"] if computer.has("/dev/kmsg") else [],
+            "devices": ["/dev/kmsg"] if docker_host.has("/dev/kmsg") else [],
             "port_bindings": {
                 f"{port}/{protocol}": (ports.address(place, metadata, host, protocol), host)
                 for (port, protocol), host in spec.publish.items()

@@ -29,7 +29,7 @@ class Refused(KubedrillError):
     """Container that Docker does not create or start."""
 
 
-def explained(engine: Engine, cluster: str, address: str, what: str, error: KubedrillError) -> KubedrillError:
+def explained(docker: Engine, cluster: str, address: str, what: str, error: KubedrillError) -> KubedrillError:
     """Return an error with Docker's words, and the advice that fits them.
 
     Args:
@@ -40,10 +40,10 @@ def explained(engine: Engine, cluster: str, address: str, what: str, error: Kube
     if error.todo:
         return Refused(what, evidence=[error.what, *error.evidence], todo=error.todo)
     text = " ".join(said).lower()
-    if "address already in use" in text and (name := guests.holder(engine, cluster, address)):
+    if "address already in use" in text and (name := guests.holder(docker, cluster, address)):
         network = docker_labels.network(cluster)
         free = IPv4Network(bridges.free_range(f"{address}/24"))
-        spare = next((str(subnet) for subnet in free if not guests.holder(engine, cluster, str(subnet))), "ADDRESS")
+        spare = next((str(subnet) for subnet in free if not guests.holder(docker, cluster, str(subnet))), "ADDRESS")
         move = f"docker network disconnect {network} {name} && docker network connect --ip {spare} {network} {name}"
         return Refused(
             f"{what}: your container {name} has its address, {address}",

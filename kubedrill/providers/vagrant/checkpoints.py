@@ -26,21 +26,21 @@ class Stored:
     """Files of one checkpoint, which may be missing.
 
     Args:
-        folder: the cluster's directory.
+        cluster_directory: the cluster's directory.
     """
 
-    folder: Path
+    cluster_directory: Path
     name: str
 
     @property
     def index(self) -> Path:
         """File that completes the checkpoint. `invoke prune` keeps the builds that it names."""
-        return self.folder / f"{_PREFIX}{self.name}.json"
+        return self.cluster_directory / f"{_PREFIX}{self.name}.json"
 
     @property
     def directory(self) -> Path:
         """Directory with the disks."""
-        return self.folder / f"{_PREFIX}{self.name}"
+        return self.cluster_directory / f"{_PREFIX}{self.name}"
 
     def disk(self, vm: Vm) -> Path:
         """Return the copy of a VM's disk."""
@@ -82,7 +82,7 @@ class Stored:
         try:
             for vm in cluster.vms:
                 hypervisor.save_disk(vm.domain, self.disk(vm))
-                _copy_host_key(vm, self.folder, self.directory)
+                _copy_host_key(vm, self.cluster_directory, self.directory)
             index = {"kept": asdict(cluster), "taken": time.time(), "mebibytes": facts.mebibytes(self.directory)}
             (self.directory / "index").write_text(json.dumps(index))
             (self.directory / "index").replace(self.index)
@@ -93,17 +93,22 @@ class Stored:
 
     def require_restorable(self) -> None:
         """Raise if the checkpoint is missing, or a file that its VMs need. A restore would destroy the nodes."""
-        cluster = self.folder.name
+        cluster = self.cluster_directory.name
         if not self.index.exists():
+            names = [checkpoint.name for checkpoint in all_of(self.cluster_directory)]
             raise NotFound(
                 f"there is no checkpoint '{self.name}' of {cluster}",
-                evidence=[f"checkpoints: {', '.join(checkpoint.name for checkpoint in all_of(self.folder)) or 'none'}"],
+                evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
                 todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
             )
         needed = {
             file
             for vm in self.cluster().vms
-            for file in (self.disk(vm), (self.folder / f"{vm.box}.box").resolve(), *map(Path, vm.stores.values()))
+            for file in (
+                self.disk(vm),
+                (self.cluster_directory / f"{vm.box}.box").resolve(),
+                *map(Path, vm.stores.values()),
+            )
         }
         if missing := sorted(str(file) for file in needed if not file.exists()):
             raise KubedrillError(
@@ -117,8 +122,8 @@ class Stored:
         if hypervisor.state(vm.domain) != "stopped":
             hypervisor.act("destroy", vm.domain)
         hypervisor.restore_disk(vm.domain, self.disk(vm))
-        _copy_host_key(vm, self.directory, self.folder)
-        (self.folder / f"{vm.name}.offline").unlink(missing_ok=True)
+        _copy_host_key(vm, self.directory, self.cluster_directory)
+        (self.cluster_directory / f"{vm.name}.offline").unlink(missing_ok=True)
 
     def remove(self) -> bool:
         """Remove the checkpoint, or what is left of an incomplete one. Return whether there was anything."""
@@ -131,7 +136,7 @@ class Stored:
 def all_of(directory: Path) -> list[Checkpoint]:
     """Return the complete checkpoints in a cluster's directory, oldest first."""
     names = [index.stem.removeprefix(_PREFIX) for index in directory.glob(f"{_PREFIX}*.json")]
-    return sorted((Stored(directory, name).summary() for name in names), key=lambda name: name.taken)
+    return sorted((Stored(directory, name).summary() for name in names), key=lambda checkpoint: checkpoint.taken)
 
 
 def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:

@@ -24,7 +24,7 @@ class RequestSeries:
     Each failed one has its kind of failure.
     """
 
-    lane: Lane
+    probe: Lane
     samples: Sequence[Sample]
 
 

@@ -133,7 +133,7 @@ class RowJudge:
                     episodes = recoveries.list_episodes(series.samples, (period.start, period.end))
                 for episode in episodes:
                     episode = replace(episode, is_settled=period.is_settled)
-                    found.append(recoveries.measure(series.lane, series.samples, episode))
+                    found.append(recoveries.measure(series.probe, series.samples, episode))
         return found
 
     def is_excused(self, sample: Sample) -> bool:
@@ -163,7 +163,7 @@ class RowJudge:
                 others += self._measured.select(other, span.window)
         conditions, kind = self._conditions, self._measured.row.kind
         return Sampling(
-            series.lane,
+            series.probe,
             until=span.window[1],
             first_fault=span.window[0],
             slowdown=conditions.slowdown,
@@ -174,7 +174,7 @@ class RowJudge:
             others=others,
             patience=CLIENT_PATIENCE if kind is RowKind.CLIENT else 0,
             is_slow=kind is RowKind.SLOW,
-            is_seldom=0 < 2 * conditions.interval < series.lane.interval,
+            is_seldom=0 < 2 * conditions.interval < series.probe.interval,
             is_secondary=series is not self._measured.series[0],
             is_settled=bool(span.period and span.period.is_settled),
         )

@@ -179,7 +179,7 @@ def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[
         return
     new = probed[0].series[0]
     sent = sum(len(probed[0].select(new, window)) for window in windows)
-    rate = min(1 / new.lane.interval, sent / seconds / _FEWER)
+    rate = min(1 / new.probe.interval, sent / seconds / _FEWER)
     wanted = evidence.played.conditions.interval
     if wanted and rate < _FEWER / wanted:
         yield (
@@ -190,7 +190,7 @@ def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[
     # A handler that waits for something takes no core.
     conditions, begin = evidence.played.conditions, windows[0][0]
     is_busy = CoreWaits(conditions.cpu, conditions.waits).explains((begin - _REST, begin))
-    if is_busy and sum(slow) > new.lane.interval:
+    if is_busy and sum(slow) > new.probe.interval:
         yield _OVERLOAD
 
 

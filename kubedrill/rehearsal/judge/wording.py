@@ -23,7 +23,7 @@ def as_requirement(
     ruled: RowRuling, row: TableRow, event: str, conditions: Conditions
 ) -> Requirement:
     """Return a ruling as a report lists it."""
-    ruling, part, probe = ruled.ruling, ruled.span.part, ruled.series.lane
+    ruling, part, probe = ruled.ruling, ruled.span.part, ruled.series.probe
     when = f"while {part.situation}" if part else event
     requirement = ruling_words.as_requirement(ruling, probe.name, probe.title, when, {EVENT: event})
     if ruling.doubt is Doubt.LATE and row.name in conditions.unsampled:

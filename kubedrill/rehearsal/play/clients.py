@@ -112,7 +112,7 @@ class _RunningClient:
         self._saved: set[str] = set()
         self._row = row
         self._pod_name = pod_name
-        self.lane = Lane(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
+        self.probe = Lane(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
 
     def is_failing(self) -> bool:
         """Raise Inconclusive if the client has ended: then nothing measures its Service."""

@@ -78,7 +78,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
             else:
                 events = [_play_drill(lab, application, drill, settings)]
             sources = application.sources.values()
-            more_samples = {source.lane: source.collect() for source in sources}
+            more_samples = {source.probe: source.collect() for source in sources}
         finally:
             lab.monitor.stop()  # the removal of the application is no outage
         if drill is None and application.rows.in_probe_pod:
@@ -124,7 +124,7 @@ def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.
     faults = [(fault.injected, fault.healed or run.duration) for fault in run.faults]
     for probe, of_probe in more_samples.items():
         samples[probe.name] = of_probe
-        write_samples(of_probe, measured.folder, probe.name)
+        write_samples(of_probe, measured.directory, probe.name)
         end = max((sample.end for sample in of_probe), default=run.duration)
         figures = availability.figures(probe, of_probe, faults, end)
         run = replace(run, lanes=(*run.lanes, probe), figures=(*run.figures, figures))

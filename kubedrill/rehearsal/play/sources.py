@@ -28,7 +28,7 @@ class BrokenSource(Inconclusive):
 class SampleSource(Protocol):
     """What samples one row while events are played."""
 
-    lane: Lane
+    probe: Lane
 
     def is_failing(self) -> bool:
         """Return whether the next event has to wait for this row."""
@@ -63,7 +63,7 @@ class _ReadyPods:
 
     def __init__(self, sampler: Sampler) -> None:
         self._sampler = sampler
-        self.lane = sampler.lane
+        self.probe = sampler.lane
 
     def is_failing(self) -> bool:
         """Each wait looks at the workloads itself."""
@@ -82,8 +82,8 @@ class _ReadyPods:
 def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
     """Sample for the time of a block whether a workload has a ready pod."""
     interval = _INTERVAL * lab.cluster.slow
-    lane = Lane(row.lane, f"{row.name}: a pod is ready", interval, "service", "new")
-    probe = _HasReadyPod(lane, lab.api, workload)
+    description = Lane(row.lane, f"{row.name}: a pod is ready", interval, "service", "new")
+    probe = _HasReadyPod(description, lab.api, workload)
     sampler = Sampler(probe, RunPace(lab.now), timeout=lab.cluster.limit(2))
     sampler.start()
     try:

@@ -76,8 +76,8 @@ def keep(
         console.say(narrator.labelled(requirement))
     run = replace(run, steps=tuple(steps))
     measured.keep(run)
-    evidence_file.save(evidence, measured.folder)
-    return RehearsalResult(run, measured.samples, evidence, measured.folder)
+    evidence_file.save(evidence, measured.directory)
+    return RehearsalResult(run, measured.samples, evidence, measured.directory)
 
 
 def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:

@@ -208,9 +208,9 @@ class FailoverCheck:
             # An outage that only the undo ends lasts as long as the node's start.
             if None not in fault.recoveries:
                 lab.probe_limits.require(probe, RequestLimit(RECOVERY_TIME, limit, window), when)
-            lane, samples = lab.monitor.lane(probe), lab.monitor.samples()[probe]
+            description, samples = lab.monitor.lane(probe), lab.monitor.samples()[probe]
             episodes = recoveries.list_episodes(samples, window)
-            worst = recoveries.worst([recoveries.measure(lane, samples, part) for part in episodes])
+            worst = recoveries.worst([recoveries.measure(description, samples, part) for part in episodes])
             found.append(worst.seconds if worst else 0.0)
         explained = (causes.UNKNOWN,) if self._was_slow(when) else ()
         return Failover("it comes back", when, tuple(found), explained, is_return=True)

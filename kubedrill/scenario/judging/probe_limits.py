@@ -54,15 +54,15 @@ class ProbeLimits:
         self._without_pod = without_pod
         self.of_user: list[tuple[str, str, float]] = []
 
-    def take_over(self, lane: str, kind: str, default: float) -> float:
+    def take_over(self, probe: str, kind: str, default: float) -> float:
         """Return the user's limit of this kind, if any. The drill must then require it itself."""
-        taken = [limit for limit in self.of_user if limit[:2] == (lane, kind)]
+        taken = [limit for limit in self.of_user if limit[:2] == (probe, kind)]
         self.of_user = [limit for limit in self.of_user if limit not in taken]
         return min((at_most for _, _, at_most in taken), default=default)
 
     def require(
         self,
-        lane: str,
+        probe: str,
         limit: RequestLimit,
         when: str = "",
         *,
@@ -76,21 +76,21 @@ class ProbeLimits:
             counts_failures: word a limit of 0 s as a number of failed requests.
         """
         lab = self._lab
-        if not lab.has_lane(lane):
+        if not lab.has_lane(probe):
             return None
         monitor = lab.monitor
-        figures = lab.figures(lane)
+        figures = lab.figures(probe)
         sampling = replace(
             rules.sampling_of(figures, UNSEEN * lab.cluster.slow, in_a_row),
-            lane=monitor.lane(lane),
+            probe=monitor.lane(probe),
             first_fault=min((start for start, _ in lab.windows()), default=float("inf")),
             slowdown=lab.cluster.slow,
             waits=CoreWaits(monitor.cores.notes(), monitor.waits.totals),
-            without_pod=self._without_pod(lane),
+            without_pod=self._without_pod(probe),
         )
-        requirement = rules.of_requests(limit, figures, monitor.samples()[lane], sampling, when)
+        requirement = rules.of_requests(limit, figures, monitor.samples()[probe], sampling, when)
         if counts_failures:
-            requirement = rules.as_no_failure(requirement, sampling.lane.title, figures)
+            requirement = rules.as_no_failure(requirement, sampling.probe.title, figures)
         lab.add_requirement(requirement)
         return requirement
 

@@ -46,7 +46,7 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     if not final and not saved.cells:
         judged = judge(Ending(saved.ended), now.requirements, [])
         now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause)
-        now = replace(now, lanes_in_reason=judged.lanes, by_requirements=judged.by_requirements)
+        now = replace(now, lanes_in_reason=judged.probes, by_requirements=judged.by_requirements)
     now = notes.noted(now)
     run.save(now, folder)
     report.write(now, samples, folder)

@@ -80,8 +80,8 @@ def of_requests(
     if limit.kind == LATENCY:
         more["ignores_refusals"] = limit.ignores_refusals
     if limit.kind == RECOVERY_TIME:
-        more |= {"fault_in_place": limit.fault_in_place, "probe": sampling.lane.kind}
-    one = ruling_words.as_requirement(ruling, figures.lane, sampling.lane.title, when, more)
+        more |= {"fault_in_place": limit.fault_in_place, "probe": sampling.probe.kind}
+    one = ruling_words.as_requirement(ruling, figures.lane, sampling.probe.title, when, more)
     return replace(one, measured=one.measured + _beside(figures, limit.window)) if limit.kind == DOWNTIME else one
 
 
@@ -96,7 +96,7 @@ def gap(
 ) -> Requirement:
     """Return the requirement that a probe had no gap longer than a limit, from its figures alone."""
     sampling = sampling_of(figures, unseen, in_a_row)
-    sampling = replace(sampling, lane=replace(sampling.lane, title=title))
+    sampling = replace(sampling, probe=replace(sampling.probe, title=title))
     return of_requests(RequestLimit(DOWNTIME, at_most, between), figures, None, sampling, when)
 
 
@@ -330,7 +330,7 @@ def _requests_again(
         rule.get("ignores_refusals", True),
     )
     sampling = sampling_of(figures, rule.get("unseen", UNSEEN), rule.get("in_a_row", 0))
-    probe = replace(sampling.lane, title=title, kind=rule.get("probe", "service"))
-    sampling = replace(sampling, lane=probe, first_fault=first_fault)
+    probe = replace(sampling.probe, title=title, kind=rule.get("probe", "service"))
+    sampling = replace(sampling, probe=probe, first_fault=first_fault)
     new = of_requests(limit, figures, samples, sampling, rule.get("when", ""))
     return as_no_failure(new, title, figures) if one.kind == "no-failure" else new

@@ -65,14 +65,14 @@ class Judged:
 
     Args:
         cause: the kind of reason, as in `Run.cause`.
-        lanes: those whose requirements the reason names, as in `Run.lanes_in_reason`.
+        probes: those whose requirements the reason names, as in `Run.lanes_in_reason`.
         by_requirements: whether the reason names nothing but requirements.
     """
 
     verdict: Verdict
     reason: str
     cause: Cause = ""
-    lanes: tuple[str, ...] = ()
+    probes: tuple[str, ...] = ()
     by_requirements: bool = False
 
 
@@ -93,13 +93,13 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
         return Judged("inconclusive", "; ".join([*lacks, *doubts]), "other")
     unmet = [requirement for requirement in requirements if requirement.state == "not met"]
     if facts := [requirement for requirement in unmet if proven(requirement)]:
-        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), lanes=_probes_of(facts), by_requirements=True)
+        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), probes=_probes_of(facts), by_requirements=True)
     if any(requirement.kind == AWAKE for requirement in requirements):
         return Judged("inconclusive", "; ".join(lacks), "other", by_requirements=True)
     if ending.error:
         return Judged("failed", "; ".join([*lacks, ending.error]))
     if unmet:
-        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), lanes=_probes_of(unmet), by_requirements=True)
+        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), probes=_probes_of(unmet), by_requirements=True)
     if open_ones := [requirement for requirement in requirements if requirement.state == "undecided"]:
         cause: Cause = "busy" if all(requirement.undecided == "busy" for requirement in open_ones) else "other"
         others = [requirement for requirement in undecided(open_ones) if requirement not in lacks]

@@ -30,7 +30,7 @@ class Elsewhere:
         kubeconfig: a file; '' for the files that kubectl reads.
         image: name of the image with the programs `hello` and `probe`; '' for the name that kubedrill gives it.
         pull_secret: name of the Secret with which nodes pull the image; '' for none.
-        stop_when: 'LANE SECONDS'; '' for no limit.
+        stop_when: 'PROBE SECONDS'; '' for no limit.
         allow: 'nodes' for drills that break nodes; 'api' or '' for the others alone.
     """
 

@@ -122,7 +122,7 @@ class Monitor:
 
     def lane(self, name: str) -> Lane:
         """Return a probe by its name."""
-        return next(lane for lane in self.lanes() if lane.name == name)
+        return next(probe for probe in self.lanes() if probe.name == name)
 
     def start(self, inside: str, every: float = INTERVAL) -> str:
         """Create the objects that the probes need in the cluster, and start sampling.
@@ -181,11 +181,11 @@ class Monitor:
                 raise Inconclusive(why, busy(self.cores.taken([(began, self._now())]))) from error
             # A probe with kept connections or slow requests sends fewer of them, and costs little.
             intervals = [pod_probe.lane.interval for pod_probe in self._pod_probes()]
-            lanes = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
+            probe_count = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
         # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear that.
         self._wanted = every * (slow / speed.patience(slow))
-        self._interval = max(interval(self._work(cost), lanes, free.cores), every * slow)
-        probes = "is 1 probe" if lanes == 1 else f"are {lanes} probes"
+        self._interval = max(interval(self._work(cost), probe_count, free.cores), every * slow)
+        probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
         but = f" (the Service: {self._wanted:g} s)" if self._hello_interval() < self._interval else ""
         return (
             f"every {self._interval:g} s{but}: a request takes {1000 * cost:.0f} ms, there {probes}, and "
@@ -404,7 +404,7 @@ class Monitor:
     def _pod_probes(self) -> list[in_pod.PodLane]:
         if not self._inside:
             return []
-        of_api = api_from_pod.lanes(self.api_servers, self._run, self._interval) if self.api_servers else []
+        of_api = api_from_pod.probes(self.api_servers, self._run, self._interval) if self.api_servers else []
         return of_api + service_lanes.pod_lanes(self.namespace, self.own, self._interval, self._hello_interval())
 
     def inside_names(self) -> list[str]:

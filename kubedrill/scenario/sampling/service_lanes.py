@@ -35,13 +35,13 @@ def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, o
     ]
 
 
-def pod(name: str, node: str, lanes: Sequence[PodLane], timeout: float, comfort: ProbePodTuning | None = None) -> str:
+def pod(name: str, node: str, probes: Sequence[PodLane], timeout: float, comfort: ProbePodTuning | None = None) -> str:
     """Return the manifest of the pod that samples probes, after those of the objects that it needs."""
-    secret = in_pod.secret(lanes)
+    secret = in_pod.secret(probes)
     needed = [secret] if secret else []
-    if any(probe.uses_api or probe.reads_endpoints for probe in lanes):
+    if any(probe.uses_api or probe.reads_endpoints for probe in probes):
         needed += api_from_pod.permissions()
-    manifest = in_pod.pod_manifest(name, node, lanes, timeout=timeout, comfort=comfort)
+    manifest = in_pod.pod_manifest(name, node, probes, timeout=timeout, comfort=comfort)
     return f"{to_yaml(needed)}---\n{manifest}" if needed else manifest
 
 

@@ -122,29 +122,29 @@ class Services:
                     Requirement(f"{self._lab.monitor.lane(probe).title}: a pod is ready", "never", False)
                 )
 
-    def require_limit(self, lane: str, at_most: float, kind: str = "") -> None:
+    def require_limit(self, probe: str, at_most: float, kind: str = "") -> None:
         """Require what `--within` says, after `conclude`. It is undecided if the run has not put it to the test.
 
         Args:
             kind: that of a `RequestLimit`; '' for the longest outage.
         """
-        if lane in self._diagnoses and not self._diagnoses[lane].down and not self._ever(lane):
-            self.untested[lane] = "the probe never got a good response"
-        elif self.watched.missed(lane) and not self._lab.figures(lane).downtime:
-            self.untested[lane] = rules.NOT_HIT
+        if probe in self._diagnoses and not self._diagnoses[probe].down and not self._ever(probe):
+            self.untested[probe] = "the probe never got a good response"
+        elif self.watched.missed(probe) and not self._lab.figures(probe).downtime:
+            self.untested[probe] = rules.NOT_HIT
         if kind == RECOVERY_TIME:
-            self._lab.probe_limits.require_recovery(lane, at_most)
+            self._lab.probe_limits.require_recovery(probe, at_most)
         else:
-            self._lab.probe_limits.require(lane, RequestLimit(kind or DOWNTIME, at_most))
+            self._lab.probe_limits.require(probe, RequestLimit(kind or DOWNTIME, at_most))
 
     def _ever(self, probe: str) -> bool:
         return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[probe])
 
-    def times_without_pod(self, lane: str) -> list[tuple[float, float]]:
+    def times_without_pod(self, probe: str) -> list[tuple[float, float]]:
         """Return the times in which the Service of a probe is known to have had no ready pod."""
-        if lane in self._diagnoses and self._diagnoses[lane].down and not self._ever(lane):
+        if probe in self._diagnoses and self._diagnoses[probe].down and not self._ever(probe):
             return [(0, math.inf)]
-        return self.watched.down_times(lane)
+        return self.watched.down_times(probe)
 
     def require_responses(self) -> None:
         """Raise if pods get no good response from a Service of the user's even before any fault.

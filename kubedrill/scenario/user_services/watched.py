@@ -67,9 +67,9 @@ class Watched:
         """Add a Service with its object; None if the user may not read it."""
         self._seen[service.lane] = _ServicePods(service, found)
 
-    def found(self, lane: str) -> Object | None:
+    def found(self, probe: str) -> Object | None:
         """Return the Service object of a probe; None if the user may not read it."""
-        return self._seen[lane].found
+        return self._seen[probe].found
 
     def begin(self, api: Kube) -> None:
         """Note the ready pods before anything is broken."""
@@ -138,9 +138,9 @@ class Watched:
         """Return whether a fault is known to have hit a pod of a probe's Service."""
         return probe in self._seen and self._seen[probe].hit
 
-    def missed(self, lane: str) -> bool:
+    def missed(self, probe: str) -> bool:
         """Return whether the drill aimed at the pods of a probe's Service, and has hit no pod of any Service."""
-        known = lane in self._seen and self._seen[lane].compared
+        known = probe in self._seen and self._seen[probe].compared
         return self.aimed and known and not any(seen.hit for seen in self._seen.values())
 
     def spared(self, *, only_unknown: bool = False) -> list[str]:

@@ -18,7 +18,7 @@ import pytest
 
 from kubedrill.errors import EngineUnavailable, KubedrillError
 from kubedrill.host import docker_socket
-from kubedrill.providers.docker import engine_logins
+from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.engine import Engine
 
 DIGEST = "sha256:" + "ab" * 32
@@ -142,4 +142,4 @@ def test_a_refusal_says_how_to_log_in_without_the_docker_command(tmp_path: Path)
     config = advice[advice.index("{") :]
     config = config.replace("BASE64", base64.b64encode(b"me:word").decode())
     configure(tmp_path, json.loads(config))
-    assert engine_logins.find("registry.example:5050/private:1").credentials["password"] == "word"
+    assert logins.find("registry.example:5050/private:1").credentials["password"] == "word"

@@ -55,7 +55,7 @@ def missed_limit(ending: Ending) -> Run:
     limit = Requirement("never down", "2.50 s", False, {"kind": "gap", "lane": "service"})
     judged = judge(ending, [limit], [])
     run = replace(passed("service"), requirements=(limit,), verdict=judged.verdict)
-    return replace(run, reason=judged.reason, lanes_in_reason=judged.lanes)
+    return replace(run, reason=judged.reason, lanes_in_reason=judged.probes)
 
 
 def test_a_lane_that_the_reason_names_gets_no_note() -> None:

@@ -134,6 +134,6 @@ def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) 
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:
     usual = service_lanes.pod_lanes("drill", [], 0.1)
     (plain,) = yaml.safe_load_all(service_lanes.pod("probe", "worker", usual, 1))
-    *_, pod = yaml.safe_load_all(service_lanes.pod("probe", "worker", usual + api_from_pod.lanes(SERVERS, "a", 1), 1))
+    *_, pod = yaml.safe_load_all(service_lanes.pod("probe", "worker", usual + api_from_pod.probes(SERVERS, "a", 1), 1))
     assert pod["spec"]["containers"][0]["command"] == plain["spec"]["containers"][0]["command"]
     assert (plain["spec"]["automountServiceAccountToken"], pod["spec"]["automountServiceAccountToken"]) == (False, True)

@@ -1,14 +1,14 @@
 // Command probe asks Services and DNS from inside a pod, on a fixed schedule, and prints one JSON line for each answer.
 //
-//	probe [-timeout 1s] KIND,LANE,INTERVAL,TARGET ...
+//	probe [-timeout 1s] KIND,NAME,INTERVAL,TARGET ...
 //
 // KIND is http (TARGET is a URL of `hello`), dns (TARGET is a name), own (TARGET is a service in JSON, see own.go), api
 // (TARGET is the path of an object) or watches (TARGET is JSON, see watch.go). The variable PROBE_LANES may hold more
-// lanes, one a line: the programs of older clusters ignore it, while an argument of an unknown kind would end them.
+// probes, one a line: the programs of older clusters ignore it, while an argument of an unknown kind would end them.
 //
 // Question n is due at the start + n intervals, whatever the answers take; each has a connection of its own, unless
 // its service has another mode. Times are calendar seconds. Outcomes: ok; failed (refused, or a wrong answer); unknown
-// (no answer). Every 10 seconds a line tells the CPU that all lanes used.
+// (no answer). Every 10 seconds a line tells the CPU that all probes used.
 package main
 
 import (
@@ -34,7 +34,7 @@ const spare = 2
 const version = 2
 
 type sample struct {
-	Lane    string  `json:"lane"`
+	Probe   string  `json:"lane"`
 	Start   float64 `json:"start"`
 	End     float64 `json:"end"`
 	Outcome string  `json:"outcome"`
@@ -47,10 +47,10 @@ type sample struct {
 }
 
 type cost struct {
-	CPU   float64 `json:"cpu"`
-	Began float64 `json:"began"`
-	At    float64 `json:"at"`
-	Lanes int     `json:"lanes"`
+	CPU    float64 `json:"cpu"`
+	Began  float64 `json:"began"`
+	At     float64 `json:"at"`
+	Probes int     `json:"lanes"`
 }
 
 type asker func(context.Context) (outcome, detail string)
@@ -60,15 +60,15 @@ func (ask asker) answer(ctx context.Context) answer {
 	return answer{outcome: outcome, detail: detail}
 }
 
-type lane struct {
+type probe struct {
 	name     string
 	interval time.Duration
 	ask      func(context.Context) answer
 	mode     string
 }
 
-func (l lane) report(start time.Time, got answer) {
-	print(sample{l.name, calendar(start), calendar(time.Now()), got.outcome, got.detail, got.failure, l.mode, version})
+func (p probe) report(start time.Time, got answer) {
+	print(sample{p.name, calendar(start), calendar(time.Now()), got.outcome, got.detail, got.failure, p.mode, version})
 }
 
 // began ties the monotonic clock to the calendar once, so that a step of the calendar's clock bends no duration.
@@ -91,42 +91,42 @@ func print(line any) {
 	os.Stdout.Write(append(text, '\n'))
 }
 
-func parse(argument string, timeout time.Duration) (lane, error) {
+func parse(argument string, timeout time.Duration) (probe, error) {
 	parts := strings.SplitN(argument, ",", 4)
 	if len(parts) != 4 {
-		return lane{}, fmt.Errorf("%q is not KIND,LANE,INTERVAL,TARGET", argument)
+		return probe{}, fmt.Errorf("%q is not KIND,NAME,INTERVAL,TARGET", argument)
 	}
 	interval, err := time.ParseDuration(parts[2])
 	if err != nil || interval <= 0 {
-		return lane{}, fmt.Errorf("%q: %q is no interval", argument, parts[2])
+		return probe{}, fmt.Errorf("%q: %q is no interval", argument, parts[2])
 	}
 	switch parts[0] {
 	case "http":
-		return lane{parts[1], interval, askHTTP(parts[3]).answer, ""}, nil
+		return probe{parts[1], interval, askHTTP(parts[3]).answer, ""}, nil
 	case "dns":
-		return lane{parts[1], interval, askDNS(parts[3]).answer, ""}, nil
+		return probe{parts[1], interval, askDNS(parts[3]).answer, ""}, nil
 	case "own":
 		ask, mode, err := askOwn(parts[3])
 		if service := new(own); json.Unmarshal([]byte(parts[3]), service) == nil && service.Endpoints != nil {
 			to, err := inCluster()
 			if err != nil {
-				return lane{}, err
+				return probe{}, err
 			}
-			go service.holdOnStopping(context.Background(), to, timeout, lane{name: parts[1], mode: mode}.report)
+			go service.holdOnStopping(context.Background(), to, timeout, probe{name: parts[1], mode: mode}.report)
 		}
-		return lane{parts[1], interval, ask, mode}, err
+		return probe{parts[1], interval, ask, mode}, err
 	case "api":
 		to, err := inCluster()
-		return lane{parts[1], interval, to.read(parts[3]).answer, ""}, err
+		return probe{parts[1], interval, to.read(parts[3]).answer, ""}, err
 	case "watches":
 		var wanted watches
 		to, err := inCluster()
 		if err = errors.Join(err, json.Unmarshal([]byte(parts[3]), &wanted)); err != nil {
-			return lane{}, err
+			return probe{}, err
 		}
-		return lane{parts[1], interval, askWatches(context.Background(), to, wanted, timeout).answer, ""}, nil
+		return probe{parts[1], interval, askWatches(context.Background(), to, wanted, timeout).answer, ""}, nil
 	}
-	return lane{}, fmt.Errorf("%q: %q is no kind of lane", argument, parts[0])
+	return probe{}, fmt.Errorf("%q: %q is no kind of probe", argument, parts[0])
 }
 
 func timedOut(err error) bool {
@@ -191,9 +191,9 @@ func askDNS(name string) asker {
 	}
 }
 
-func run(ctx context.Context, l lane, timeout time.Duration, open *sync.WaitGroup) {
-	room := make(chan struct{}, int(timeout/l.interval)+1+spare)
-	if l.mode == slow {
+func run(ctx context.Context, p probe, timeout time.Duration, open *sync.WaitGroup) {
+	room := make(chan struct{}, int(timeout/p.interval)+1+spare)
+	if p.mode == slow {
 		timeout, room = slowFactor*timeout, make(chan struct{}, slowAtOnce)
 	}
 	origin := time.Now()
@@ -214,30 +214,30 @@ func run(ctx context.Context, l lane, timeout time.Duration, open *sync.WaitGrou
 				limit, cancel := context.WithTimeout(context.Background(), timeout)
 				defer cancel()
 				start := time.Now()
-				l.report(start, l.ask(limit))
+				p.report(start, p.ask(limit))
 			}()
 		default:
 			// Passed over: a gap between two starts, which is reported as a stall.
 		}
-		number = max(number+1, int64(time.Since(origin)/l.interval))
-		timer.Reset(time.Until(origin.Add(time.Duration(number) * l.interval)))
+		number = max(number+1, int64(time.Since(origin)/p.interval))
+		timer.Reset(time.Until(origin.Add(time.Duration(number) * p.interval)))
 	}
 }
 
-func tellCost(lanes int) {
+func tellCost(probes int) {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return
 	}
 	used := time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-	print(cost{used.Seconds(), calendar(began), calendar(time.Now()), lanes})
+	print(cost{used.Seconds(), calendar(began), calendar(time.Now()), probes})
 }
 
 func main() {
 	timeout := flag.Duration("timeout", time.Second, "how long each question has")
 	flag.Parse()
-	var lanes []lane
+	var probes []probe
 	more := strings.FieldsFunc(os.Getenv("PROBE_LANES"), func(letter rune) bool { return letter == '\n' })
 	for _, argument := range append(flag.Args(), more...) {
 		parsed, err := parse(argument, *timeout)
@@ -245,20 +245,20 @@ func main() {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(2)
 		}
-		lanes = append(lanes, parsed)
+		probes = append(probes, parsed)
 	}
-	if len(lanes) == 0 {
+	if len(probes) == 0 {
 		fmt.Fprintln(os.Stderr, "nothing to ask")
 		os.Exit(2)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
 	var loops, open sync.WaitGroup
-	for _, l := range lanes {
+	for _, p := range probes {
 		loops.Add(1)
 		go func() {
 			defer loops.Done()
-			run(ctx, l, *timeout, &open)
+			run(ctx, p, *timeout, &open)
 		}()
 	}
 	every := time.NewTicker(10 * time.Second)
@@ -268,10 +268,10 @@ func main() {
 		case <-ctx.Done():
 			running = false
 		case <-every.C:
-			tellCost(len(lanes))
+			tellCost(len(probes))
 		}
 	}
 	loops.Wait()
 	open.Wait()
-	tellCost(len(lanes))
+	tellCost(len(probes))
 }

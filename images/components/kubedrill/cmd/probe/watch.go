@@ -20,7 +20,7 @@ const (
 	returnPause = 500 * time.Millisecond
 )
 
-// watches is the target of a lane that keeps one watch on each API server. The watched objects must change more often
+// watches is the target of a probe that keeps one watch on each API server. The watched objects must change more often
 // than once in a timeout.
 type watches struct {
 	// With a query, such as a label selector.

@@ -10,7 +10,7 @@ import docker.errors
 import requests.exceptions
 
 from kubedrill.host import docker_socket
-from kubedrill.providers.docker import engine_logins
+from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.engine_errors import translated, unavailable
 
 # Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead Docker daemon.
@@ -34,10 +34,10 @@ class Connection:
                 client.api.trust_env = False
                 client.ping()
             except (docker.errors.InvalidConfigFile, ValueError) as error:
-                raise engine_logins.unreadable(error) from error
+                raise logins.unreadable(error) from error
             except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
                 raise unavailable(error) from error
-            engine_logins.withhold(client.api)
+            logins.withhold(client.api)
             self._connected = client
         return self._connected
 

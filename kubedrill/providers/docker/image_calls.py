@@ -14,8 +14,8 @@ import docker.errors
 import docker.utils
 
 from kubedrill.errors import BuildFailed, EngineUnavailable, KubedrillError, NotFound
-from kubedrill.providers.docker import engine_logins
-from kubedrill.providers.docker.engine_connection import Connection
+from kubedrill.providers.docker import logins
+from kubedrill.providers.docker.connection import Connection
 from kubedrill.providers.docker.engine_errors import translated
 
 # A registry does not tell a missing repository from one that the user must not read.
@@ -51,11 +51,11 @@ class ImageCalls(Connection):
             KubedrillError: the registry does not respond, refuses, or lacks the image.
         """
         try:
-            self._transfer("pull", tag, engine_logins.RegistryLogin())
+            self._transfer("pull", tag, logins.RegistryLogin())
         except EngineUnavailable:
             raise
         except KubedrillError as error:
-            login = engine_logins.find(tag)
+            login = logins.find(tag)
             if not login.credentials:
                 raise login.added_to(error) from error
             self._transfer("pull", tag, login)
@@ -66,7 +66,7 @@ class ImageCalls(Connection):
         Raises:
             KubedrillError: the registry does not respond, or refuses.
         """
-        login = engine_logins.find(tag)
+        login = logins.find(tag)
         try:
             return self._transfer("push", tag, login)
         except KubedrillError as error:
@@ -79,7 +79,7 @@ class ImageCalls(Connection):
             NotFound: the registry lacks the image, or does not show it to this user.
             KubedrillError: the registry does not respond.
         """
-        login = engine_logins.find(tag)
+        login = logins.find(tag)
         try:
             with translated():
                 return str(self._api.inspect_distribution(tag, dict(login.credentials))["Descriptor"]["digest"])
@@ -88,7 +88,7 @@ class ImageCalls(Connection):
         except KubedrillError as error:
             evidence = list(error.evidence) or [error.what]
             if isinstance(error, NotFound) or ABSENT.search(" ".join(evidence)):
-                todo = ["check the name", *engine_logins.advice(tag)]
+                todo = ["check the name", *logins.advice(tag)]
                 absent = NotFound(f"the registry has no {tag} that you can read", evidence=evidence, todo=todo)
                 raise login.added_to(absent) from error
             todo = ["check the address, and Docker's proxy and insecure registries: docker info"]
@@ -142,7 +142,7 @@ class ImageCalls(Connection):
                     todo = ["check that there is free disk space: docker system df"]
                     raise KubedrillError("Docker could not load an image", evidence=[error], todo=todo)
 
-    def _transfer(self, action: str, tag: str, login: engine_logins.RegistryLogin) -> str:
+    def _transfer(self, action: str, tag: str, login: logins.RegistryLogin) -> str:
         """Pull or push an image. Return the last digest that Docker reported; '' if it reported none."""
         repository, version = docker.utils.parse_repository_tag(tag)
         digest = ""
