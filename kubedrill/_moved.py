@@ -20,6 +20,7 @@ _LAB = ("kubedrill.scenario.lab", "kubedrill.scenario.judging.excuses", "kubedri
 # From the old name to the modules that now hold what it held.
 # kubedrill.trends held only modules.
 MOVED: dict[str, tuple[str, ...]] = {
+    "kubedrill.addons.fault": ("kubedrill.faults.addons",),
     "kubedrill.addons.install": ("kubedrill.addons.manager",),
     "kubedrill.addons.manifests": ("kubedrill.clusters.add_ons.addon_manifests",),
     "kubedrill.addons.metrics_server": ("kubedrill.clusters.add_ons.metrics_server",),
@@ -91,7 +92,6 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.etcd_upgrade": ("kubedrill.clusters.upgrades.upgrade_etcd",),
     "kubedrill.external_etcd": ("kubedrill.bootstrap.external_etcd",),
     "kubedrill.faults.actions": ("kubedrill.faults.model",),
-    "kubedrill.faults.addons": ("kubedrill.addons.fault",),
     "kubedrill.faults.computers": (
         "kubedrill.faults.nodes",
         "kubedrill.faults.processes",

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from kubedrill import inspect
 from kubedrill.addons import manager as addon_manager
-from kubedrill.addons.fault import ManageAddOns
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.slow_nodes import NODE_GRACE
 from kubedrill.clusters import checkpoints, cluster, lifecycle
@@ -27,6 +26,7 @@ from kubedrill.faults import config as config_faults
 from kubedrill.faults import etcd as etcd_faults
 from kubedrill.faults import perform, selfhosting_manifests, targets, user_data, whole_cluster
 from kubedrill.faults import pods as pod_faults
+from kubedrill.faults.addons import ManageAddOns
 from kubedrill.faults.certificates import JoinToken, RenewCertificates, ShortKubeletCertificate
 from kubedrill.faults.changes import ChangeFile, ChangeObject, Objects, Script
 from kubedrill.faults.config import ChangeConfigMap, Reconfigure, Scale

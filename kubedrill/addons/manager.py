@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kubedrill._moved import kept_in
-from kubedrill.addons.fault import ManageAddOns
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, survey
 from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed
+from kubedrill.faults.addons import ManageAddOns
 from kubedrill.faults.model import Plan
 from kubedrill.faults.perform import mend, perform, verify
 from kubedrill.kube.network import to_yaml

@@ -138,6 +138,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/inspect/": ("test_components_of_nodes.py",),
     "kubedrill/dashboard/": ("test_dashboard_live.py",),
     "kubedrill/addons/": ("test_addon_drill.py",),
+    "kubedrill/faults/addons.py": ("test_addon_drill.py",),
     "kubedrill/bench/": ("test_bench_peer.py",),
     "kubedrill/matrix/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
     "kubedrill/course/": ("test_repairs.py*an_exam", "test_exam_of_repairs.py", _LESSON.format("up")),

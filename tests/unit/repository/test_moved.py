@@ -15,7 +15,7 @@ import pytest
 from kubedrill.paths import repository
 
 import kubedrill
-from kubedrill import api
+from kubedrill import api, faults
 from kubedrill._moved import MOVED
 from kubedrill.faults.model import plans_of
 
@@ -60,6 +60,12 @@ def test_an_old_name_is_the_same_module() -> None:
     for old, new in MOVED.items():
         if len(new) == 1:
             assert importlib.import_module(old) is importlib.import_module(new[0])
+
+
+def test_older_drills_get_the_faults_of_the_api() -> None:
+    for name in RELEASED["kubedrill.faults"]:
+        assert getattr(faults, name) is getattr(api, name), name
+    assert not hasattr(faults, "KillNothing")
 
 
 def test_a_wrong_name_is_an_import_error() -> None:

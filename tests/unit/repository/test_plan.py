@@ -147,7 +147,7 @@ def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
 @pytest.mark.parametrize(
     ("path", "changed"),
     [
-        ("kubedrill/addons/fault.py", ["addon_drill"]),
+        ("kubedrill/addons/manager.py", ["addon_drill"]),
         ("kubedrill/rehearsal/play/events.py", ["rehearse"]),
         ("tests/cluster/operations/test_long_pause.py", ["long_pause"]),
         ("tests/cluster/rehearsal/test_rehearse.py", ["rehearse"]),
