@@ -89,7 +89,7 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
         lab.expect(
             "the kubelet waits longer before each new pull (ImagePullBackOff)",
             lambda: _pods(lab),
-            _one(lambda one: one.waits == "ImagePullBackOff"),
+            _one(lambda pod: pod.waits == "ImagePullBackOff"),
             within=60,
             predicted=LOOK,
         )

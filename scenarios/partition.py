@@ -113,7 +113,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
 
     lab.verify()
     acknowledged = [attempt.name for attempt in tried if attempt.acknowledged]
-    refusals = [f"{item.name}: {item.said[-140:]}" for item in uncut if not item.acknowledged]
+    refusals = [f"{attempt.name}: {attempt.said[-140:]}" for attempt in uncut if not attempt.acknowledged]
     lab.require(
         "the same writes are acknowledged while nothing is cut",
         bool(uncut) and not refusals,

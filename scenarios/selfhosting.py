@@ -259,7 +259,11 @@ def _change(lab: Lab, planes: Sequence[str]) -> None:
 def _found_as(lab: Lab, kind: str, node: str) -> None:
     """Check what `invoke components NODE` finds, since that command knows nothing about this drill."""
     seen = inspect.components_of(lab.cluster, node)
-    found = [item.started.kind for item in seen if item.name in hosted.COMPONENTS and item.state != "absent"]
+    found = [
+        component.started.kind
+        for component in seen
+        if component.name in hosted.COMPONENTS and component.state != "absent"
+    ]
     right = found.count(kind)
     lab.require(
         f"`invoke components` finds each started by a {kind}",

@@ -112,7 +112,7 @@ def load(file: Path) -> Bench:
 
 def _figure(one: Mapping[str, Any]) -> Figure:
     values = tuple(float(value) for value in one["values"])
-    cores = tuple(Cores(float(of["busy"]), float(of["taken"])) if of else None for of in one["cores"])
+    cores = tuple(Cores(float(load["busy"]), float(load["taken"])) if load else None for load in one["cores"])
     if not values or not all(map(math.isfinite, values)):
         raise ValueError("a figure has no values, or some are no numbers")
     if not all(isinstance(one[key], str) for key in ("what", "unit", "goal")):
@@ -157,12 +157,12 @@ def explained(found: Sequence[Compared]) -> list[str]:
     ]
 
 
-def _doubted(one: Compared, likely: float) -> Compared:
+def _doubted(compared: Compared, likely: float) -> Compared:
     """Add 'perhaps' to the word of a difference that chance may explain."""
     if likely <= FALSE:
-        return one
+        return compared
     doubts: dict[Word, Word] = {"less": "perhaps less", "more": "perhaps more"}
-    return replace(one, word=doubts.get(one.word, one.word))
+    return replace(compared, word=doubts.get(compared.word, compared.word))
 
 
 def only_in_one(old: Sequence[Figure], new: Sequence[Figure]) -> list[str]:

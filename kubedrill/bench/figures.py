@@ -113,8 +113,8 @@ def between(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> Cores | No
 
 def worst(several: Sequence[Reading]) -> Cores | None:
     """Return the highest load of several readings, for a value that is computed from all of them."""
-    known = [cores.cores for cores in several if cores.cores]
-    return Cores(max(reading.busy for reading in known), max(reading.taken for reading in known)) if known else None
+    known = [reading.cores for reading in several if reading.cores]
+    return Cores(max(cores.busy for cores in known), max(cores.taken for cores in known)) if known else None
 
 
 def of_cluster(

@@ -56,7 +56,7 @@ def parse(text: str) -> list[Crash]:
         part, _, times = head.partition(" ")
         if times.isdigit() and int(times):
             found.append(Crash(part, int(times), _words(lines)))
-    return sorted(found, key=lambda item: -item.times)
+    return sorted(found, key=lambda crash: -crash.times)
 
 
 def _words(lines: Sequence[str]) -> tuple[str, ...]:

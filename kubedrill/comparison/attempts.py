@@ -40,7 +40,7 @@ class Attempt:
 
 def list_figures(run: Run) -> dict[Quantity, float]:
     """Return the figures of the table that the drill itself prints."""
-    found = {Quantity(f"{item.fault}: {item.name}", item.unit): item.value for item in run.readings}
+    found = {Quantity(f"{figure.fault}: {figure.name}", figure.unit): figure.value for figure in run.readings}
     title = ""
     for failover in run.failovers:
         title = f"{title}, undone" if failover.is_return else failover.title

@@ -138,7 +138,7 @@ class Repair(_Strict):
 def repairs() -> tuple[Repair, ...]:
     """Return all labs, the easiest level first."""
     found = [read(path.stem, path.read_text("utf-8")) for path in sorted(FOLDER.glob("*.toml"))]
-    return tuple(sorted(found, key=lambda item: (item.level, item.minutes, item.name)))
+    return tuple(sorted(found, key=lambda repair: (repair.level, repair.minutes, repair.name)))
 
 
 def read(name: str, text: str) -> Repair:

@@ -146,7 +146,7 @@ def nodes(state: State) -> list[dict[str, Any]]:
         if machine.state == "running" and is_outdated:
             row["state"] = UNKNOWN
         rows.append(row)
-    for node in sorted(known.values(), key=lambda item: item.name):
+    for node in sorted(known.values(), key=lambda node: node.name):
         rows.append({"name": node.name, "role": "", "address": "", "state": "gone", "node": asdict(node)})
     return rows
 
@@ -184,7 +184,7 @@ def _members(state: State) -> list[Member]:
 def pods(state: State) -> list[dict[str, Any]]:
     """Return all pods, sorted by namespace and name."""
     found: list[PodView] = list(state.objects.get("pods", {}).values())
-    return [asdict(pod) for pod in sorted(found, key=lambda item: (item.namespace, item.name))]
+    return [asdict(pod) for pod in sorted(found, key=lambda pod: (pod.namespace, pod.name))]
 
 
 def leases(state: State) -> dict[str, list[dict[str, Any]]]:
@@ -193,18 +193,18 @@ def leases(state: State) -> dict[str, list[dict[str, Any]]]:
     return {
         # The holder's name in client-go's leader election is NODE_uuid.
         "leaders": [
-            {**asdict(item), "holder": item.holder.rpartition("_")[0] or item.holder}
-            for item in found
-            if item.namespace == "kube-system" and item.name in LEADERS
+            {**asdict(lease), "holder": lease.holder.rpartition("_")[0] or lease.holder}
+            for lease in found
+            if lease.namespace == "kube-system" and lease.name in LEADERS
         ],
-        "nodes": [asdict(item) for item in found if item.namespace == NODE_LEASES],
+        "nodes": [asdict(lease) for lease in found if lease.namespace == NODE_LEASES],
     }
 
 
 def events(state: State) -> list[dict[str, Any]]:
     """Return the newest events, the newest first."""
     found: list[EventView] = list(state.objects.get("events", {}).values())
-    return [asdict(event) for event in sorted(found, key=lambda item: -item.at)[:_EVENTS]]
+    return [asdict(event) for event in sorted(found, key=lambda event: -event.at)[:_EVENTS]]
 
 
 def control(state: State) -> dict[str, Any]:

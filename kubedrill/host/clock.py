@@ -106,7 +106,7 @@ class RunClock:
         """Return all sleeps and steps of the wall clock so far."""
         pairs = zip(self._stretches, self._stretches[1:], strict=False)
         found = [Jump(new.since, new.asleep - old.asleep, new.zero - old.zero) for old, new in pairs]
-        return [Jump(at, *(stretch if abs(stretch) >= _JUMP else 0.0 for stretch in jump)) for at, *jump in found]
+        return [Jump(at, *(seconds if abs(seconds) >= _JUMP else 0.0 for seconds in jump)) for at, *jump in found]
 
     def of_wall(self, wall: float) -> float:
         """Return the second of the run at which the wall clock showed a time.
@@ -114,8 +114,8 @@ class RunClock:
         If it showed this time twice, the later one counts.
         """
 
-        def outside(one: Stretch) -> float:
-            return max(one.since - (wall - one.zero), wall - one.zero - one.until, 0.0)
+        def outside(stretch: Stretch) -> float:
+            return max(stretch.since - (wall - stretch.zero), wall - stretch.zero - stretch.until, 0.0)
 
         return wall - min(reversed(self._stretches), key=outside).zero
 

@@ -58,4 +58,4 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     ]
     if node:
         return tuple(found)
-    return tuple(each for each in found if each.state != "absent")
+    return tuple(component for component in found if component.state != "absent")

@@ -87,44 +87,48 @@ def details(one: Component, *, explained: bool) -> Iterator[Block]:
     yield from _sources(one, explained=explained)
 
 
-def _line(one: Component) -> tuple[str, ...]:
-    on = sum(gate.on for gate in one.gates)
+def _line(component: Component) -> tuple[str, ...]:
+    on = sum(gate.on for gate in component.gates)
     # A node may have several pods of CoreDNS, which the end of the pod's name distinguishes.
-    name = f"{one.name} {one.pod.rpartition('-')[2]}" if one.name == "coredns" and one.pod else one.name
-    gates = f"{on}/{len(one.gates) - on}" if one.gates else ("unknown" if one.gates_from else "-")
-    state = "UNHEALTHY" if one.state == "running" and not one.healthy else _WORDS[one.state]
-    return name, _started(one), state, one.version or "-", gates, _set(one)
+    name = (
+        f"{component.name} {component.pod.rpartition('-')[2]}"
+        if component.name == "coredns" and component.pod
+        else component.name
+    )
+    gates = f"{on}/{len(component.gates) - on}" if component.gates else ("unknown" if component.gates_from else "-")
+    state = "UNHEALTHY" if component.state == "running" and not component.healthy else _WORDS[component.state]
+    return name, _started(component), state, component.version or "-", gates, _set(component)
 
 
-def _started(one: Component) -> str:
+def _started(component: Component) -> str:
     # The name of a static pod only repeats the names of component and node.
-    if one.started.kind == "static pod":
+    if component.started.kind == "static pod":
         return "static pod"
-    return str(one.started).removeprefix("systemd ")
+    return str(component.started).removeprefix("systemd ")
 
 
-def _state(one: Component) -> str:
-    if one.state == "running":
-        return "running" if one.healthy else f"running, not healthy: {one.why}"
-    return f"{_WORDS[one.state]}: {one.why}"
+def _state(component: Component) -> str:
+    if component.state == "running":
+        return "running" if component.healthy else f"running, not healthy: {component.why}"
+    return f"{_WORDS[component.state]}: {component.why}"
 
 
-def _set(one: Component) -> str:
-    named = [f"{'+' if gate.on else '-'}{gate.name}" for gate in one.gates if gate.set_by or gate.differs]
+def _set(component: Component) -> str:
+    named = [f"{'+' if gate.on else '-'}{gate.name}" for gate in component.gates if gate.set_by or gate.differs]
     if len(named) > _SHOWN:
         return f"{', '.join(named[:_SHOWN])} and {len(named) - _SHOWN} more"
     return ", ".join(named)
 
 
-def _gates(one: Component) -> str:
-    if not one.gates:
-        return f"unknown: {one.gates_from}" if one.gates_from else ""
-    on = sum(gate.on for gate in one.gates)
-    differing = sum(gate.differs for gate in one.gates)
-    named = sum(bool(gate.set_by) for gate in one.gates)
-    told = sum(gate.default is not None for gate in one.gates)
+def _gates(component: Component) -> str:
+    if not component.gates:
+        return f"unknown: {component.gates_from}" if component.gates_from else ""
+    on = sum(gate.on for gate in component.gates)
+    differing = sum(gate.differs for gate in component.gates)
+    named = sum(bool(gate.set_by) for gate in component.gates)
+    told = sum(gate.default is not None for gate in component.gates)
     default = f", {differing} of {told} known defaults changed" if told else ""
-    return f"{on} on, {len(one.gates) - on} off; {named} set{default} ({one.gates_from})"
+    return f"{on} on, {len(component.gates) - on} off; {named} set{default} ({component.gates_from})"
 
 
 def _is_and_default(gate: Gate) -> tuple[str, str]:
@@ -155,7 +159,7 @@ def _values_of(what: str, place: str, values: Sequence[tuple[str, str, str]], *,
     yield Block("", lines=tuple(lines))
 
 
-def _sources(one: Component, *, explained: bool) -> Iterator[Block]:
+def _sources(component: Component, *, explained: bool) -> Iterator[Block]:
     told = tuple(
         (
             f"  {source.name}",
@@ -163,17 +167,19 @@ def _sources(one: Component, *, explained: bool) -> Iterator[Block]:
             _amount(source.content) if source.answered else "MISSING",
             source.note,
         )
-        for source in one.sources
+        for source in component.sources
     )
     if told:
         yield Block("", ("  in effect", "read from", "content", "note"), told)
-    for source in one.sources:
+    for source in component.sources:
         if isinstance(source.content, str):
             yield Block(f"  {source.name}", lines=tuple(f"    {line}" for line in source.content.splitlines()))
             continue
         if source.name not in ("configz", "config dump"):
             continue
-        values = [(name, explain.value(source.content, name), text) for name, text in explain.fields(one.name).items()]
+        values = [
+            (name, explain.value(source.content, name), text) for name, text in explain.fields(component.name).items()
+        ]
         known = [(name, value, text) for name, value, text in values if value is not None]
         yield from _values_of("field", f"{source.name}; all fields: --json", known, explained=explained)
 

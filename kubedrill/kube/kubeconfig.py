@@ -101,9 +101,9 @@ def authority(cluster: str, text: str) -> str:
         KubedrillError: the kubeconfig holds no CA certificate.
     """
     try:
-        one = next(iter(kubeconfig_yaml.items(kubeconfig_yaml.parse(text), "clusters")), None)
+        first = next(iter(kubeconfig_yaml.items(kubeconfig_yaml.parse(text), "clusters")), None)
         data = kubeconfig_yaml.scalar(
-            kubeconfig_yaml.get(kubeconfig_yaml.get(one, "cluster"), "certificate-authority-data")
+            kubeconfig_yaml.get(kubeconfig_yaml.get(first, "cluster"), "certificate-authority-data")
         )
         certificate = base64.b64decode(data or "", validate=True).decode()
     except (BrokenKubeconfig, ValueError) as error:

@@ -130,7 +130,7 @@ def free_subnet_within(
     occupied = [*taken, *(route for route in routes if route.prefixlen >= _WIDEST)]
     # Two subnets that overlap are one inside the other.
     shared = [
-        max(private, network, key=lambda each: each.prefixlen)
+        max(private, network, key=lambda subnet: subnet.prefixlen)
         for private in (POOL, *_RESERVES)
         for network in allowed
         if private.overlaps(network)

@@ -156,7 +156,7 @@ def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
     """
     parts: list[list[Job]] = [[] for _ in range(of)]
     for job in sorted(jobs, key=lambda job: (-job.minutes, job.name)):
-        min(parts, key=lambda part: sum(group.minutes for group in part)).append(job)
+        min(parts, key=lambda part: sum(other.minutes for other in part)).append(job)
     mine = {job.name for job in parts[part - 1]}
     return tuple(job for job in jobs if job.name in mine)
 

@@ -22,7 +22,7 @@ Outcome = Literal["passed", "failed", "inconclusive"]
 # Exit statuses of interrupted commands: those of kubedrill after these signals or a closed pipe, and those of programs
 # that do not handle them. pytest's status 2 is not included: it means Ctrl-C, but also that a file of drills cannot be
 # imported.
-ENDED = tuple(of for number in (*endings.SIGNALS, signal.SIGPIPE) for of in (128 + number, -number))
+ENDED = tuple(status for number in (*endings.SIGNALS, signal.SIGPIPE) for status in (128 + number, -number))
 
 
 @dataclass(frozen=True)

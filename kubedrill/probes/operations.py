@@ -77,9 +77,9 @@ class Operations:
             )
         )
 
-    def _add(self, one: Operation) -> None:
+    def _add(self, operation: Operation) -> None:
         with self._lock:
-            self._all.append(one)
+            self._all.append(operation)
 
 
 def numbers_of(config_map: Mapping[str, Any]) -> tuple[int, ...]:

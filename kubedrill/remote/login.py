@@ -153,8 +153,8 @@ def _write(name: str, entries: dict[str, MappingNode]) -> str:
         title = (
             name if key == "contexts" else kubeconfig_yaml.scalar(kubeconfig_yaml.get(entries["contexts"], kind)) or ""
         )
-        one = kubeconfig_yaml.mapping(name=kubeconfig_yaml.text(title), **{kind: _strings(content)})
-        kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence([one]))
+        entry = kubeconfig_yaml.mapping(name=kubeconfig_yaml.text(title), **{kind: _strings(content)})
+        kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence([entry]))
     kubeconfig_yaml.put(root, "current-context", kubeconfig_yaml.text(name))
     return kubeconfig_yaml.write(root)
 

@@ -138,12 +138,12 @@ class RemoteComputers:
         """
         login = cluster.login
 
-        def node(one: Node) -> ForeignNode:
-            why = "use --allow nodes" if spared is None else spared.get(one.name)
+        def node(node: Node) -> ForeignNode:
+            why = "use --allow nodes" if spared is None else spared.get(node.name)
             if why:
-                return SparedNode(one.name, "worker", one.address, why)
-            hand = NodeShell(login.kubectl, one.name, cluster.image, cluster.pull_secret)
-            return RemoteNode(one.name, "worker", one.address, hand)
+                return SparedNode(node.name, "worker", node.address, why)
+            hand = NodeShell(login.kubectl, node.name, cluster.image, cluster.pull_secret)
+            return RemoteNode(node.name, "worker", node.address, hand)
 
         return cls((LocalKubectl("your machine", "control-plane", "", login), *map(node, cluster.nodes)))
 

@@ -134,8 +134,8 @@ def series(records: Iterable[Record]) -> list[Series]:
         for figure, value in record.figures.items():
             name = stored_words.current(figure)
             key = Key(record.machine, record.name, record.cluster, name, minor_of(record.kubernetes))
-            one = found.setdefault(key, Series(key))
-            one.points.append(Point(record.at, value, record.verdict, record.kubernetes, record.stolen))
+            trend = found.setdefault(key, Series(key))
+            trend.points.append(Point(record.at, value, record.verdict, record.kubernetes, record.stolen))
     return list(found.values())
 
 
@@ -173,8 +173,8 @@ def _days(at: str) -> datetime:
 
 def changes(records: Iterable[Record]) -> list[Change]:
     """Return all changes beyond the noise, the relatively largest first."""
-    found = [change for item in going_on(series(records)) if (change := change_of(item)) is not None]
-    return sorted(found, key=lambda series: -abs(series.now - series.median) / max(series.median, SECONDS))
+    found = [change for trend in going_on(series(records)) if (change := change_of(trend)) is not None]
+    return sorted(found, key=lambda change: -abs(change.now - change.median) / max(change.median, SECONDS))
 
 
 def counted(records: Iterable[Record]) -> Counted:

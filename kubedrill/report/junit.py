@@ -45,7 +45,11 @@ def xml(run: Run) -> bytes:
     )
     if element := ELEMENT.get(run.verdict):
         problem = ElementTree.SubElement(case, element, message=_clean(run.reason), type=run.verdict)
-        unmet = [f"{item.state}: {item.text} (measured: {item.measured})" for item in run.requirements if not item.ok]
+        unmet = [
+            f"{requirement.state}: {requirement.text} (measured: {requirement.measured})"
+            for requirement in run.requirements
+            if not requirement.ok
+        ]
         problem.text = _clean("\n".join([run.reason, *unmet]))
     ElementTree.SubElement(case, "system-out").text = _clean("\n".join(map(_line, run.steps)))
     for cell in run.cells:

@@ -73,7 +73,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
     file.parent.mkdir(parents=True, exist_ok=True)
     html = template("trends.html").render(
         blocks=blocks(records, found),
-        changes=[str(trend) for trend in found],
+        changes=[str(change) for change in found],
         runs=len(records),
         width=WIDTH,
         height=HEIGHT,
@@ -121,7 +121,7 @@ def _chart(figure: str, series: Sequence[Series], named: Mapping[Key, Change]) -
     )
 
 
-def _line(one: Series, style: int, first: float, last: float, top: float, beyond: Change | None) -> Line:
+def _line(series: Series, style: int, first: float, last: float, top: float, beyond: Change | None) -> Line:
     def place(point: Point) -> tuple[float, float]:
         across = (_moment(point) - first) / (last - first) if last > first else 0.5
         up = point.value / top if top else 0.0
@@ -133,22 +133,22 @@ def _line(one: Series, style: int, first: float, last: float, top: float, beyond
             f"{formatting.calendar(point.at)}, {point.version}: {formatting.seconds(point.value)}{_stolen(point)}",
             point.verdict == "failed",
         )
-        for point in one.points
+        for point in series.points
     )
-    earlier = one.earlier
+    earlier = series.earlier
     usual = ""
     if earlier:
         lowest, highest = formatting.seconds(min(earlier)), formatting.seconds(max(earlier))
         usual = f"{formatting.seconds(statistics.median(earlier))}, {lowest} to {highest}"
-    change = "disturbed" if one.disturbed else ""
+    change = "disturbed" if series.disturbed else ""
     if beyond is not None:
         change = "slower" if beyond.now > beyond.median else "faster"
     return Line(
-        minor=one.key.minor,
+        minor=series.key.minor,
         style=style,
         path=" ".join(f"{x},{y}" for x, y, _, _ in dots),
         dots=dots,
-        newest=formatting.seconds(one.points[-1].value),
+        newest=formatting.seconds(series.points[-1].value),
         usual=usual or formatting.NOTHING,
         runs=len(dots),
         change=change,

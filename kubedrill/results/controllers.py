@@ -250,9 +250,9 @@ def as_requirement(observation: Observation) -> Requirement:
 def read(requirements: Iterable[Requirement]) -> list[Observation]:
     """Return the observations among the requirements of a run."""
     observations: list[Observation] = []
-    for item in requirements:
-        if item.kind in _TYPES:
-            observations.append(TypeAdapter(_TYPES[item.kind]).validate_python(item.rule))
+    for requirement in requirements:
+        if requirement.kind in _TYPES:
+            observations.append(TypeAdapter(_TYPES[requirement.kind]).validate_python(requirement.rule))
     return observations
 
 
@@ -281,7 +281,7 @@ def list_verdicts(requirements: Iterable[Requirement]) -> list[ControllerVerdict
 
 def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
     """Return the requirements on controllers of a run, and of the later drills of its rehearsal."""
-    own = tuple(item for item in run.requirements if item.kind in _TYPES)
+    own = tuple(requirement for requirement in run.requirements if requirement.kind in _TYPES)
     return {**({run.drill: own} if own else {}), **run.later_controllers}
 
 

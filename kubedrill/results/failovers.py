@@ -29,8 +29,8 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
 
 def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirement]:
     """Return the limits on the recoveries of one failover."""
-    limits = [item for item in requirements if item.kind == RECOVERY_TIME]
-    return [item for item in limits if item.rule["when"] == when]
+    limits = [requirement for requirement in requirements if requirement.kind == RECOVERY_TIME]
+    return [requirement for requirement in limits if requirement.rule["when"] == when]
 
 
 def find(run: Run, requirement: Requirement) -> Failover | None:
@@ -55,7 +55,7 @@ def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list
 
 
 def _describe_state(run: Run, failover: Failover) -> str:
-    states = {item.state for item in list_limits(run.requirements, failover.when)}
+    states = {requirement.state for requirement in list_limits(run.requirements, failover.when)}
     for state, word in (("not met", "FAIL"), ("undecided", "undecided"), ("met", "PASS")):
         if state in states:
             return word

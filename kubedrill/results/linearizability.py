@@ -114,17 +114,17 @@ def document(operations: Sequence[Operation], timeout: float) -> str:
     return json.dumps({"timeout": timeout, "operations": [_given(operation) for operation in operations]})
 
 
-def _given(one: Operation) -> dict[str, Any]:
+def _given(operation: Operation) -> dict[str, Any]:
     return {
-        "key": one.key,
-        "client": one.client,
-        "kind": one.kind,
-        "from": one.before,
-        "to": one.after,
-        "output": one.seen,
-        "start": _nanoseconds(one.start),
-        "end": _nanoseconds(one.end),
-        "outcome": one.outcome,
+        "key": operation.key,
+        "client": operation.client,
+        "kind": operation.kind,
+        "from": operation.before,
+        "to": operation.after,
+        "output": operation.seen,
+        "start": _nanoseconds(operation.start),
+        "end": _nanoseconds(operation.end),
+        "outcome": operation.outcome,
     }
 
 
@@ -155,13 +155,13 @@ def _reason(answer: Mapping[str, Any], operations: Sequence[Operation]) -> str:
     )
 
 
-def _told(one: Operation) -> str:
+def _told(operation: Operation) -> str:
     what = {
-        "read": f"a read that saw {_shown(one.seen)}",
-        "cas": f"a write that changed {_shown(one.before)} to {_shown(one.after)}",
-        "restore": f"the restore of {_shown(one.after)}",
-    }[one.kind]
-    return f"{what} ({one.client}, {one.start:.2f} to {one.end:.2f} s)"
+        "read": f"a read that saw {_shown(operation.seen)}",
+        "cas": f"a write that changed {_shown(operation.before)} to {_shown(operation.after)}",
+        "restore": f"the restore of {_shown(operation.after)}",
+    }[operation.kind]
+    return f"{what} ({operation.client}, {operation.start:.2f} to {operation.end:.2f} s)"
 
 
 def _shown(state: str) -> str:

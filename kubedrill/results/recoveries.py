@@ -159,7 +159,7 @@ def list_sampled(periods: Sequence[Period], until: float) -> list[Period]:
 
 def worst(found: Sequence[Recovery]) -> Recovery | None:
     """Return the longest recovery. One that never came is longer than any other."""
-    return max(found, key=lambda item: (item.seconds is None, item.lasted), default=None)
+    return max(found, key=lambda recovery: (recovery.seconds is None, recovery.lasted), default=None)
 
 
 def _select(samples: Sequence[Sample], start: float, end: float) -> list[Sample]:

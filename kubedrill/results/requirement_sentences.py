@@ -37,7 +37,7 @@ _MANY = 5
 
 def subject(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
-    titles = {item.name: item.title for item in run.lanes}
+    titles = {probe.name: probe.title for probe in run.lanes}
     if not probe.startswith(OWN):
         title = titles.get(probe, probe)
         return _SUBJECTS.get(probe) or re.sub(r"^API of (.+) itself$", r"the API of \1", title)
@@ -182,11 +182,11 @@ def describe_recovery(figures: LaneFigures, between: Sequence[float] | None = No
     if worst.seconds:
         return seconds(worst.seconds)
     if worst.seconds is not None:
-        undo = recoveries.worst([item for item in figures.recoveries if item.after == "undo"])
+        undo = recoveries.worst([recovery for recovery in figures.recoveries if recovery.after == "undo"])
         if between or undo is None or undo.seconds == 0:
             return "0 s"
         return f"undo: {'never' if undo.seconds is None else seconds(undo.seconds)}"
-    later = [item for item in figures.recoveries if item.start >= worst.end and item.samples]
+    later = [recovery for recovery in figures.recoveries if recovery.start >= worst.end and recovery.samples]
     # A few failures just before the end do not take a recovery back.
     is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
     return "after undo" if is_back else "never"

@@ -363,8 +363,8 @@ def _bound_recovery_time(limit: RequestLimit, seen: _Seen, sampling: Sampling) -
         period = replace(period, is_settled=sampling.is_settled)
         pauses = seen.pauses if period.after == "fault" else ()
         found.append(recoveries.measure(sampling.probe, seen.sent, period, pauses))
-    least = max((item.at_least for item in found), default=0)
-    most = max((_or_infinite(item.at_most) for item in found), default=0)
+    least = max((recovery.at_least for recovery in found), default=0)
+    most = max((_or_infinite(recovery.at_most) for recovery in found), default=0)
     if seen.pauses and limit.fault_in_place is None:  # a pause may hide or join episodes
         most = math.inf
     worst = recoveries.worst(found)

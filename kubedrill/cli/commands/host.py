@@ -174,10 +174,10 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     places = pruning.shelves(docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh)
     gone, refused = pruning.prune(places, kept, dry=dry)
     if gone:
-        console.table(("what", "name", "MiB"), [(item.kind, item.name, str(item.mebibytes)) for item in gone])
+        console.table(("what", "name", "MiB"), [(build.kind, build.name, str(build.mebibytes)) for build in gone])
     for line in refused:
         console.say(f"not removed: {line}; when nothing uses it any more, run: invoke prune")
-    size = sum(item.mebibytes for item in gone)
+    size = sum(build.mebibytes for build in gone)
     console.say(f"{size} MiB {'would be' if dry else 'are'} free again" if gone else "there are no unused builds")
     return 1 if refused else 0
 

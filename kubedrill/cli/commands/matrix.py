@@ -154,7 +154,7 @@ def as_data(
                 "cache": keys[str(job.cell["kubernetes"])],
                 "also": also[job.name],
                 "also_cache": keys.get(also[job.name], ""),
-                "groups": [{"settings": dict(each.settings), "drills": list(each.drills)} for each in job.groups],
+                "groups": [{"settings": dict(group.settings), "drills": list(group.drills)} for group in job.groups],
             }
             for job in jobs
         ],

@@ -45,27 +45,27 @@ def _read(there: Cluster) -> tuple[ClusterStatus, list[str]]:
     return cluster_status(there, lambda api: waiting.extend(without_address(there, api))), waiting
 
 
-def _print(console: Console, one: ClusterStatus, waiting: list[str]) -> None:
-    console.line(f"{one.name}: Kubernetes {one.kubernetes}, API {one.server}: {one.api_in_words}")
-    columns = ("role", "state", "address", "kubernetes", *(["zone"] if any(node.zone for node in one.nodes) else []))
-    console.table(("node", *columns), [(node.name, *(getattr(node, key) for key in columns)) for node in one.nodes])
-    for node in one.nodes:
+def _print(console: Console, status: ClusterStatus, waiting: list[str]) -> None:
+    console.line(f"{status.name}: Kubernetes {status.kubernetes}, API {status.server}: {status.api_in_words}")
+    columns = ("role", "state", "address", "kubernetes", *(["zone"] if any(node.zone for node in status.nodes) else []))
+    console.table(("node", *columns), [(node.name, *(getattr(node, key) for key in columns)) for node in status.nodes])
+    for node in status.nodes:
         if node.cordoned:
             console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")
-    if fault_journals.has_lab(one.name):
-        console.line(f"a lab is open here, for you to repair: invoke course --check --name {one.name}")
+    if fault_journals.has_lab(status.name):
+        console.line(f"a lab is open here, for you to repair: invoke course --check --name {status.name}")
     else:
-        for line in _list_next_steps(one):
+        for line in _list_next_steps(status):
             console.line(line)
-    for claim in one.lost_claims:
+    for claim in status.lost_claims:
         console.line("\n".join(claim.lines()))
-    if one.waits:
-        console.line(one.waits)
-    if one.hollow:
-        console.line(one.of_hollow)
+    if status.waits:
+        console.line(status.waits)
+    if status.hollow:
+        console.line(status.of_hollow)
     if waiting:
         console.line(f"without an address: {', '.join(waiting)}")
-        console.line(f"to give them one: invoke up --load-balancer --name {one.name}")
+        console.line(f"to give them one: invoke up --load-balancer --name {status.name}")
 
 
 def _list_next_steps(found: ClusterStatus) -> list[str]:

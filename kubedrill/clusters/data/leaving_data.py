@@ -51,7 +51,7 @@ class LeavingData:
         if disk := losses.lost_disks(provider, spec.name).get(name):
             # The container is gone, so nothing can look at the disk. What pods use there counts as data.
             left = [data for data in (*used, *survey.host_paths(name)) if data.in_use]
-            left = [item for item in left if not node_data.on_host(spec, name, item.path)]
+            left = [volume for volume in left if not node_data.on_host(spec, name, volume.path)]
             self._require(left, [f"to replace the node, with its PersistentVolumes: invoke up --name {spec.name}"])
             self.console.say(f"the disk that {name} has left, {disk}, is kept until `invoke down`")
         return used

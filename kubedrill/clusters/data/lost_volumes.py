@@ -181,10 +181,10 @@ def after_replacement(
 def _copy_back(docker: Engine, cluster: str, node: Node, kept: str, data: Sequence[Data]) -> list[Data]:
     """Copy `local` volumes alone. No pod starts without their directories, so none has new data."""
     able = [item for item in data if item.volume and item.volume.local and volumes.is_below(item.path, "/var")]
-    contents = node_files.contents(node, [node.path for node in able])
+    contents = node_files.contents(node, [item.path for item in able])
     missing = [path for path, content in contents.items() if content == node_files.MISSING]
     copied = salvage.copy_back(docker, cluster, node.name, kept, missing) if missing else []
-    return [node for node in able if node.path in copied]
+    return [item for item in able if item.path in copied]
 
 
 def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:

@@ -190,7 +190,7 @@ def on_host(spec: ClusterSpec, node: str, path: str) -> str:
     above = [mount for mount in mounts if path and is_below(path, volumes.normal(mount.node_path))]
     if not above:
         return ""
-    mount = max(above, key=lambda item: len(item.node_path))
+    mount = max(above, key=lambda mount: len(mount.node_path))
     return volumes.normal(f"{mount.host_path}/{path.removeprefix(volumes.normal(mount.node_path))}")
 
 
@@ -228,10 +228,10 @@ def require_allowed(
     Raises:
         DataInTheWay: there is data, and no permission.
     """
-    if not allowed and any(item.stops for item in data):
+    if not allowed and any(volume.stops for volume in data):
         raise DataInTheWay(
             f"{doing} would delete data; nothing was deleted",
-            evidence=[str(item) for item in data],
+            evidence=[str(volume) for volume in data],
             todo=[*todo, f"to delete the data: {command} {FLAG}"],
         )
     for item in data:

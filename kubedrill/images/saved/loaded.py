@@ -72,8 +72,8 @@ def _recorded() -> list[Loaded]:
     return [build for build in ordered if build.description.architecture == processor.of_nodes()]
 
 
-def _is_current(one: Loaded) -> bool:
-    return (one.description.format, one.description.recipes) == (saved_build.FORMAT, saved_build.recipes())
+def _is_current(loaded: Loaded) -> bool:
+    return (loaded.description.format, loaded.description.recipes) == (saved_build.FORMAT, saved_build.recipes())
 
 
 def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:

@@ -132,7 +132,7 @@ class DockerCheckpoints:
                 index = json.loads(labels[INDEX])
                 made = (labels[CHECKPOINT], index["taken"], tuple(index["nodes"]), index["mebibytes"])
                 found.append(Checkpoint(*made, NetworkSpec(_subnet(index["nodes"]), index["metadata"])))
-        return sorted(found, key=lambda item: item.taken)
+        return sorted(found, key=lambda checkpoint: checkpoint.taken)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
         """Remove a checkpoint, or what is left of an incomplete one.

@@ -208,9 +208,11 @@ def _read_burst(measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Samp
     if moments == Moment.STOPPING | Moment.NEW_POD and _fails_only_if_kept(measured, start, end):
         moments = Moment.STOPPING
     # Work that a pod drops makes a client wait. Quick failures in a row show that none is taken.
-    quick = sum(item.end - item.start for item in failed if item.failure == failures.OPERATION)
+    quick = sum(
+        sample.end - sample.start for sample in failed if sample.failure == failures.OPERATION
+    )
     is_long = quick >= LAG or end - start > 3 * CLIENT_PATIENCE
-    is_outage = is_long and all(item.outcome != "ok" for item in measured.sent_in((start, end)))
+    is_outage = is_long and all(sample.outcome != "ok" for sample in measured.sent_in((start, end)))
     if is_outage and measured.row.kind is RowKind.CLIENT:
         symptoms &= ~RequestSymptom.CUT
     signalled = _list_signalled(measured, failed[0])

@@ -43,7 +43,9 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     faults = [period for period in periods if period.after == "fault"]
     rows = measure_rows(run.lanes, samples, evidence, faults)
     judged = table.judge_table(rows, evidence)
-    of_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
+    of_drill = [
+        requirement for requirement in run.requirements if not table.is_of_a_cell(requirement)
+    ]
     of_cells = [claim.requirement for cell in judged for claim in cell.claims]
     own = _judge_run(judged, of_drill, evidence)
     own = replace(
@@ -115,7 +117,9 @@ def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evid
     if cell.kind not in SHALLOW or cell.state not in ("ok", "no limit"):
         return cell
     names = [row.service for row in evidence.rows if row.name == cell.service]
-    own = controllers.list_verdicts(item for item in of_drill if item.rule.get("name") in names)
+    own = controllers.list_verdicts(
+        requirement for requirement in of_drill if requirement.rule.get("name") in names
+    )
     for worst in ("failed", "undecided", "known", "not measured"):
         for observation, state in own:
             if state == worst:
@@ -139,7 +143,7 @@ def _judge_run(
     if not (of_drill or evidence.ending.error or evidence.doubts):
         return by_table
     rest = run_verdict.judge(evidence.ending, of_drill, evidence.doubts)
-    has_slept = any(item.kind == AWAKE for item in of_drill)
+    has_slept = any(requirement.kind == AWAKE for requirement in of_drill)
     is_void = evidence.ending.untrustworthy or evidence.doubts or has_slept
     is_worse = WORST_FIRST.index(rest.verdict) < WORST_FIRST.index(by_table.verdict)
     if is_void or is_worse or evidence.ending.error or not cells:

@@ -105,7 +105,9 @@ def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
         drills = TypeAdapter(dict[str, list[Requirement]]).validate_python(stored)
         for drill, requirements in drills.items():
             # A busy host's figure must not become the limit.
-            for item in controllers.read(each for each in requirements if not each.undecided):
+            for item in controllers.read(
+                requirement for requirement in requirements if not requirement.undecided
+            ):
                 if isinstance(item, ControllerRow | ReactionTime) and item.after:
                     times.setdefault(drill, {})[item.name] = item.after
     return times

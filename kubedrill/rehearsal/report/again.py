@@ -33,7 +33,9 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
     missing = [row.name for row in evidence.rows if row.lane not in samples]
     if missing and evidence.played.events:
         raise KubedrillError(cannot, evidence=[f"the samples of {missing[0]} are missing"])
-    of_the_drill = tuple(item for item in saved.requirements if not table.is_of_a_cell(item))
+    of_the_drill = tuple(
+        requirement for requirement in saved.requirements if not table.is_of_a_cell(requirement)
+    )
     run = rejudge.recalculate(replace(saved, requirements=of_the_drill), samples, directory)
     run = verdict.judge(run, samples, evidence)
     result_files.write(result_files.RehearsalResult(run, samples, evidence, directory))

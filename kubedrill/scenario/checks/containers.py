@@ -29,4 +29,4 @@ def containers(node: Node, pod: str) -> list[Container]:
         Container(container["id"], container["labels"]["io.kubernetes.pod.uid"], int(container["createdAt"]))
         for container in json.loads(told)["containers"] or []
     ]
-    return sorted(found, key=lambda item: item.created)
+    return sorted(found, key=lambda container: container.created)

@@ -161,7 +161,7 @@ class FailoverCheck:
             endpoint.failovers += [failover, self._judge_return(number, played, failover)]
             if played.is_limited:
                 slowest = max(slowest, *((took or 0, failover.when) for took in failover.recoveries))
-        if not self._is_sound and all(item.ok for item in lab.requirements):
+        if not self._is_sound and all(requirement.ok for requirement in lab.requirements):
             raise Unmet("the endpoint did not work although no fault was in place")
         lab.summary = f"the slowest failover took {slowest[0]:.1f} s, {slowest[1]}"
 
@@ -218,4 +218,6 @@ class FailoverCheck:
     def _was_slow(self, when: str) -> bool:
         """Return whether a recovery has missed its limit, or may have, and no busy host explains it."""
         limits = failovers.list_limits(self._lab.requirements, when)
-        return any(item.state == "not met" or item.found["doubt"] == Doubt.CLOSE for item in limits)
+        return any(
+            requirement.state == "not met" or requirement.found["doubt"] == Doubt.CLOSE for requirement in limits
+        )

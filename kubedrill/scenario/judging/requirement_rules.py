@@ -81,8 +81,12 @@ def of_requests(
         more["ignores_refusals"] = limit.ignores_refusals
     if limit.kind == RECOVERY_TIME:
         more |= {"fault_in_place": limit.fault_in_place, "probe": sampling.probe.kind}
-    one = ruling_words.as_requirement(ruling, figures.lane, sampling.probe.title, when, more)
-    return replace(one, measured=one.measured + _beside(figures, limit.window)) if limit.kind == DOWNTIME else one
+    requirement = ruling_words.as_requirement(ruling, figures.lane, sampling.probe.title, when, more)
+    return (
+        replace(requirement, measured=requirement.measured + _beside(figures, limit.window))
+        if limit.kind == DOWNTIME
+        else requirement
+    )
 
 
 def gap(
@@ -104,11 +108,11 @@ def _beside(figures: LaneFigures, between: tuple[float, float] | None) -> str:
     """Return what the length of a gap does not tell: failed requests, and a longer gap in another part of the run."""
     bad, found = figures.failed + figures.unknown, counted(figures, between)
     # Reports of older versions do not say in which gap a request failed.
-    then = sum(item.bad for item in found) if figures.gaps else bad
+    then = sum(outage.bad for outage in found) if figures.gaps else bad
     told = f"; {bad} of {figures.samples} requests failed" if bad else ""
     if then != bad:
         told = f"; {several(then, 'request')} failed then, {bad} of {figures.samples} in the whole run"
-    if between and figures.longest > max((item.measured for item in found), default=0.0) + 0.005:
+    if between and figures.longest > max((outage.measured for outage in found), default=0.0) + 0.005:
         told += f"; another part of the run has an outage of {figures.longest:.2f} s"
     return told
 
@@ -126,8 +130,8 @@ def as_no_failure(one: Requirement, title: str, figures: LaneFigures) -> Require
     return replace(one, text=f"{title}: no failed request", measured=measured, rule=rule)
 
 
-def _undecided(one: Requirement, cause: Cause) -> Requirement:
-    return replace(one, ok=False, undecided=cause)
+def _undecided(requirement: Requirement, cause: Cause) -> Requirement:
+    return replace(requirement, ok=False, undecided=cause)
 
 
 def refused(figures: LaneFigures, moments: Sequence[tuple[float, float]]) -> bool:
@@ -155,10 +159,12 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
             `took` is exact.
     """
     found = {"what": text, "measured": took, "limit": at_most}
-    one = Requirement(f"{text} within {at_most:g} s", f"{took:.1f} s", took <= at_most, {"kind": "within"}, found=found)
-    if one.ok or took - every > at_most:
-        return one
-    return excused(replace(one, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s")
+    requirement = Requirement(
+        f"{text} within {at_most:g} s", f"{took:.1f} s", took <= at_most, {"kind": "within"}, found=found
+    )
+    if requirement.ok or took - every > at_most:
+        return requirement
+    return excused(replace(requirement, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s")
 
 
 def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
@@ -181,8 +187,12 @@ def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
     rule = {"kind": "together", "what": what, "lanes": [probe.lane for probe in lanes]}
     ok = not length and not silent
     found = {"lanes": list(pair), "measured": length}
-    one = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
-    return one if len(lanes) > 1 else _undecided(replace(one, measured=f"only {len(lanes)} to compare"), "other")
+    requirement = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
+    return (
+        requirement
+        if len(lanes) > 1
+        else _undecided(replace(requirement, measured=f"only {len(lanes)} to compare"), "other")
+    )
 
 
 def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
@@ -319,11 +329,11 @@ def again(
 
 
 def _requests_again(
-    one: Requirement, title: str, figures: LaneFigures, samples: Sequence[Sample] | None, first_fault: float
+    requirement: Requirement, title: str, figures: LaneFigures, samples: Sequence[Sample] | None, first_fault: float
 ) -> Requirement:
-    rule = one.rule
+    rule = requirement.rule
     limit = RequestLimit(
-        DOWNTIME if one.kind in ("gap", "no-failure") else one.kind,
+        DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind,
         rule.get("at_most", 0),
         tuple(rule["between"]) if rule.get("between") else None,
         rule.get("fault_in_place"),
@@ -333,4 +343,4 @@ def _requests_again(
     probe = replace(sampling.probe, title=title, kind=rule.get("probe", "service"))
     sampling = replace(sampling, probe=probe, first_fault=first_fault)
     new = of_requests(limit, figures, samples, sampling, rule.get("when", ""))
-    return as_no_failure(new, title, figures) if one.kind == "no-failure" else new
+    return as_no_failure(new, title, figures) if requirement.kind == "no-failure" else new

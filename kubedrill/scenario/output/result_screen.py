@@ -104,8 +104,8 @@ def _show_probes(run: Run, console: Console) -> None:
 
 def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
     """Return a probe's row for the whole run, and rows for the parts that have a limit."""
-    limits = [item for item in run.requirements if item.rule.get("lane") == figures.lane]
-    of_whole_run = [words.allowed(item) for item in limits if not item.rule.get("between")]
+    limits = [requirement for requirement in run.requirements if requirement.rule.get("lane") == figures.lane]
+    of_whole_run = [words.allowed(requirement) for requirement in limits if not requirement.rule.get("between")]
     failed = figures.failed + figures.unknown
     whole = (
         printable(words.subject(run, figures.lane)),
@@ -114,8 +114,12 @@ def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
         f"{failed} of {figures.samples}",
         ", ".join(of_whole_run) or "no limit",
     )
-    of_parts = [item for item in limits if item.kind in ("gap", RECOVERY_TIME) and item.rule.get("between")]
-    of_parts.sort(key=lambda item: (item.ok, -words.outage(run, item)))
+    of_parts = [
+        requirement
+        for requirement in limits
+        if requirement.kind in ("gap", RECOVERY_TIME) and requirement.rule.get("between")
+    ]
+    of_parts.sort(key=lambda requirement: (requirement.ok, -words.outage(run, requirement)))
     by_part: dict[str, list[Requirement]] = {}
     for item in of_parts:
         by_part.setdefault(words.when(item), []).append(item)
@@ -124,7 +128,7 @@ def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
 
 def _part(run: Run, figures: LaneFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
     """Return the row of a part of the run. The limit on its outage comes first."""
-    limits = sorted(limits, key=lambda item: item.kind)
+    limits = sorted(limits, key=lambda requirement: requirement.kind)
     outages = words.outages(run, limits[0])
     return (
         f" {words.when(limits[0])}",
@@ -158,8 +162,8 @@ def _all_figures(figures: LaneFigures) -> tuple[str, ...]:
 
 def _checkups(run: Run, where: Sequence[str]) -> list[tuple[str, str]]:
     """Return a `checkup` for each namespace in which a Service of the user's lost requests."""
-    within_limits = {item.rule.get("lane") for item in run.requirements if item.ok}
-    within_limits -= {item.rule.get("lane") for item in run.requirements if not item.ok}
+    within_limits = {requirement.rule.get("lane") for requirement in run.requirements if requirement.ok}
+    within_limits -= {requirement.rule.get("lane") for requirement in run.requirements if not requirement.ok}
     namespaces = []
     for figures in run.figures:
         is_harmed = (figures.failed or figures.unknown) and figures.lane not in within_limits

@@ -440,14 +440,14 @@ class Monitor:
 
     def _take(self, found: Sequence[in_pod.PodSamples], whose: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled."""
-        self._doubts += [f"{whose} logged: {line}" for sample in found for line in sample.noise[:3]]
+        self._doubts += [f"{whose} logged: {line}" for pod in found for line in pod.noise[:3]]
         for name in self.inside_names():
-            heard = [sample for item in found for sample in service_lanes.of_pod(name, item)]
+            heard = [sample for pod in found for sample in service_lanes.of_pod(name, pod)]
             samples = [sample for sample in heard if 0 <= sample.start <= self._end]
             mine = tuple(sorted(samples, key=lambda sample: sample.start))
-            self._recordings[name] = Recording(mine, max((sample.overhead for sample in found), default=0.0), ())
+            self._recordings[name] = Recording(mine, max((pod.overhead for pod in found), default=0.0), ())
             write_samples(mine, self._directory, name)
-        if not any(sample.lanes for sample in found):
+        if not any(pod.lanes for pod in found):
             self._doubts.append(f"no pod has sampled{self._why_not()}")  # also for the next call, which reads nothing
 
     def _why_not(self) -> str:

@@ -157,13 +157,13 @@ class Services:
 
         def silent() -> dict[str, list[Sample]]:
             found = self._lab.monitor.heard()
-            if any(_OLD_PROBE in line for service in found for line in service.noise):
+            if any(_OLD_PROBE in line for pod in found for line in pod.noise):
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",
                     todo=["write the new image: invoke build --image probe.tar", "then load it: invoke load probe.tar"],
                 )
             heard = {
-                service.lane: [each for pod in found for each in pod.lanes.get(service.lane, ())]
+                service.lane: [sample for pod in found for sample in pod.lanes.get(service.lane, ())]
                 for service in services
             }
             return {
@@ -185,7 +185,7 @@ class Services:
             if probes.get(service.lane)
         }
         if found:
-            error = Unmet if any(samples.down for samples in found.values()) else Inconclusive
+            error = Unmet if any(diagnosis.down for diagnosis in found.values()) else Inconclusive
             raise error(f"before any fault, pods got no good response from {', '.join(found)}")
 
     def _diagnose(self, probe: str, newest: Sample) -> Diagnosis:
