@@ -179,7 +179,7 @@ class DockerCheckpoints:
     def _require_complete(self, cluster: str, checkpoint: str, nodes: Collection[str]) -> None:
         """Raise if a part of a checkpoint is missing. The restore would remove nodes that it cannot replace."""
         volumes = {volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")}
-        gone = [f"no volume {one}" for node in nodes if (one := _copy(cluster, checkpoint, node)) not in volumes]
+        gone = [f"no volume {copy}" for node in nodes if (copy := _copy(cluster, checkpoint, node)) not in volumes]
         images = [_image(cluster, checkpoint, node) for node in nodes]
         gone += [f"no image {image}" for image in images if not self._docker.has_image(image)]
         if gone:
