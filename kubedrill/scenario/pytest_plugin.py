@@ -51,6 +51,17 @@ def says_nothing(told: str) -> bool:
     return told.startswith(str(DrillInconclusive.__doc__))
 
 
+@contextlib.contextmanager
+def _inconclusive_if_host_fails() -> Iterator[None]:
+    """A full disk, or a directory that cannot be written, says nothing about the cluster."""
+    try:
+        yield
+    except (OSError, RuntimeError) as error:
+        if (known := explained(error)) is None:
+            raise
+        raise DrillInconclusive(str(known), "other") from error
+
+
 class OwnDrills(pytest.Module):
     """A file of the drills that kubedrill ships.
 
@@ -81,19 +92,9 @@ class DrillItem(pytest.Item):
         """The clusters of the session."""
         return self.session.stash[_POOL]
 
+    @_inconclusive_if_host_fails()
     def runtest(self) -> None:
-        """Run the drill on a cluster that fits.
-
-        A full disk, or a directory that cannot be written, says nothing about the cluster.
-        """
-        try:
-            self._run()
-        except (OSError, RuntimeError) as error:
-            if (known := explained(error)) is None:
-                raise
-            raise DrillInconclusive(str(known), "other") from error
-
-    def _run(self) -> None:
+        """Run the drill on a cluster that fits."""
         from kubedrill.faults.errors import Unsupported
         from kubedrill.scenario import runner
         from kubedrill.scenario import settings as words

@@ -143,22 +143,20 @@ def measure(
 
         narrator = Narrator(clock.now, console.say, lambda: tell())
         console.say(f"drill {drill.name}: {drill.title}")
-        lab_box: list[Lab] = []
 
         def kubectl(*arguments: str, stdin: str | None = None) -> object:
-            return lab_box[0].order(*arguments, stdin=stdin)
+            return lab.order(*arguments, stdin=stdin)
 
         journal = Journal.of(cluster.spec.name)
         made = parts or Parts(Lab, Monitor, Caretaker)
         run_name = f"{drill.name}-{secrets.token_hex(4)}"
         monitor = made.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
-        lab = made.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
-        lab_box.append(lab)
+        lab: Lab = made.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
         about = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
         with live.going_on(directory, about, lambda: _present(narrator, monitor, clock)) as tell:
             tell()
             caretaker = made.caretaker(cluster, console)
-            measured = _run(drill, caretaker, lab, narrator, directory, clock, watching or Watching())
+            measured = _sample_and_judge(drill, caretaker, lab, narrator, directory, clock, watching or Watching())
             stack.enter_context(live_line.running("the report, and the removal of the drill's objects"))
             try:
                 yield measured
@@ -171,7 +169,7 @@ def _doing(drill: Scenario) -> str:
     return "a rehearsal" if drill.name == "rehearse" else f"the drill {drill.name}"
 
 
-def _run(
+def _sample_and_judge(
     drill: Scenario,
     caretaker: Caretaker,
     lab: Lab,
@@ -186,8 +184,9 @@ def _run(
         # Remove what a killed run left. This run would take it for its own, and could not turn the old pods into its
         # own.
         caretaker.prepare(lab)
-        with console.keeping_commands(directory / "commands.txt"):
-            ending = _body(drill, lab, watching)
+        with console.keeping_commands(directory / "commands.txt"), entering.recording() as calls:
+            ending = _call_drill(drill, lab, watching)
+        ending = _check_faults_began(drill, lab, calls, ending)
     except BaseException as error:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
         _abandon(error, caretaker, lab, journal)
         raise
@@ -288,10 +287,8 @@ def _present(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
     return Present(narrator.phase, narrator.steps, narrator.awaited, probes, clock.zero())
 
 
-def _body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
-    """Run a drill's function. Whatever it has seen says nothing if one of its faults never began."""
-    with entering.recording() as calls:
-        ending = _call(drill, lab, watching)
+def _check_faults_began(drill: Scenario, lab: Lab, calls: Sequence[entering.FaultCall], ending: Ending) -> Ending:
+    """Return the ending of a drill, which is inconclusive if one of its faults never began."""
     forgotten = [call for call in calls if not call.entered]
     if forgotten and not ending.untrustworthy:
         first = forgotten[0]
@@ -302,7 +299,8 @@ def _body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     return ending
 
 
-def _call(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
+def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
+    """Call a drill's function, and return how it ended."""
     lab.services.target = watching.target
     lab.probe_limits.of_user = [(limit.lane, limit.kind, limit.seconds) for limit in watching.judged()]
     try:
