@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -10,6 +11,7 @@ from kubedrill.probes.in_pod import ProbePodTuning
 from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, PodLife, RowKind
 from kubedrill.rehearsal.judge import causes, verdict
 from kubedrill.results.run import Cell, Run, Sample
+from kubedrill.scenario.sampling import service_lanes
 from rehearsed import (
     CART,
     DB,
@@ -174,3 +176,19 @@ def test_no_service_fails_for_rows_that_only_connect(cluster: ScriptedCluster) -
     run = cluster.rehearse(*items, service=services, event=("dependency",)).run
     assert [found.state for found in run.cells] == ["not measured"] * 2
     assert cluster.did == []
+
+
+@pytest.mark.parametrize("port", [{"port": 80}, {"port": 80, "name": "http"}])
+def test_one_probe_holds_a_request_on_stopping_pods(
+    cluster: ScriptedCluster, port: dict[str, object]
+) -> None:
+    workload, service = application("web", 2)
+    service["spec"]["ports"] = [port]
+    cluster.rehearse(workload, service, service=("shop/web:80/cart",), event=("rollout",))
+    new, kept = service_lanes.pod_lanes("", cluster.monitor.own, 0.1)[-2:]
+    assert (new.reads_endpoints, kept.reads_endpoints) == (False, True)
+    assert json.loads(cluster.monitor.own[-1].question())["endpoints"] == {
+        "path": "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices"
+        "?labelSelector=kubernetes.io/service-name%3Dweb",
+        "port": port.get("name", ""),
+    }

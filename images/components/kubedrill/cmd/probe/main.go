@@ -112,7 +112,8 @@ func parse(argument string, timeout time.Duration) (probe, error) {
 			if err != nil {
 				return probe{}, err
 			}
-			go service.holdOnStopping(context.Background(), to, timeout, probe{name: parts[1], mode: mode}.report)
+			alarm := time.AfterFunc(firstWatch, service.tellUnwatched)
+			go service.holdOnStopping(context.Background(), to, timeout, alarm, probe{name: parts[1], mode: mode}.report)
 		}
 		return probe{parts[1], interval, ask, mode}, err
 	case "api":

@@ -3,8 +3,11 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"os"
 	"strconv"
 	"time"
 )
@@ -17,11 +20,22 @@ type endpoints struct {
 	Port string `json:"port"`
 }
 
+// How long the first watch of EndpointSlices may take to open.
+const firstWatch = 10 * time.Second
+
+// tellUnwatched makes the run inconclusive, as each line does that is no sample.
+func (o *own) tellUnwatched() {
+	fmt.Fprintln(os.Stderr, "no request is held on stopping pods: cannot watch", o.Endpoints.Path)
+}
+
 // holdOnStopping keeps one request open on each pod that is stopping, and reports those that a pod cuts off.
 //
 // A Service sends such a pod no new connection, so it has a request at SIGTERM only by chance. Nothing else is reported:
-// a stopping pod may refuse requests, and its successes would hide an outage of the others.
-func (o *own) holdOnStopping(ctx context.Context, to api, timeout time.Duration, report func(time.Time, answer)) {
+// a stopping pod may refuse requests, and its successes would hide an outage of the others. The alarm is stopped
+// when a watch is open.
+func (o *own) holdOnStopping(
+	ctx context.Context, to api, timeout time.Duration, alarm *time.Timer, report func(time.Time, answer),
+) {
 	transport := to.transport(ctx)
 	seen := map[string]bool{}
 	for ; ctx.Err() == nil; time.Sleep(retryPause) {
@@ -30,6 +44,9 @@ func (o *own) holdOnStopping(ctx context.Context, to api, timeout time.Duration,
 			continue
 		}
 		if response, err := transport.RoundTrip(request); err == nil {
+			if response.StatusCode == http.StatusOK {
+				alarm.Stop()
+			}
 			o.Endpoints.readStopping(response.Body, seen, func(address string) { go o.hold(address, timeout, report) })
 			response.Body.Close()
 		}

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/x509"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,6 +38,27 @@ func TestOnlyAServerThatExitsAtOnceCutsOffTheHeldRequest(t *testing.T) {
 		if !slices.Equal(reported, wanted) || requests.Load() < 3 {
 			t.Errorf("abrupt %v: %v after %d requests", abrupt, reported, requests.Load())
 		}
+	}
+}
+
+func TestOnlyAnOpenWatchStopsTheAlarm(t *testing.T) {
+	for status, wanted := range map[int]bool{http.StatusOK: false, http.StatusForbidden: true} {
+		ctx, cancel := context.WithCancel(context.Background())
+		var requests atomic.Int32
+		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if requests.Add(1) > 1 {
+				cancel()
+			}
+			w.WriteHeader(status)
+		}))
+		to := api{server.Listener.Addr().String(), x509.NewCertPool(), os.DevNull}
+		to.roots.AddCert(server.Certificate())
+		alarm := time.NewTimer(time.Hour)
+		(&own{Endpoints: &endpoints{Path: "/slices?a"}}).holdOnStopping(ctx, to, time.Second, alarm, nil)
+		if isSet := alarm.Stop(); isSet != wanted {
+			t.Errorf("after status %d, the alarm is set: %v", status, isSet)
+		}
+		server.Close()
 	}
 }
 
