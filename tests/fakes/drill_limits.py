@@ -16,5 +16,5 @@ def require(lane: Lane, limit: RequestLimit, samples: Sequence[Sample], when: st
     """Return the requirement. Sampling ends with the last request, unless `until` is given."""
     until = more.pop("until", None) or max(sample.start for sample in samples) + lane.interval
     figures = availability.figures(lane, samples, [], until)
-    sampling = replace(rules.sampling_of(figures), lane=lane, **more)
+    sampling = replace(rules.sampling_of(figures), probe=lane, **more)
     return rules.of_requests(limit, figures, samples, sampling, when)

@@ -68,7 +68,7 @@ def test_an_error_fails_a_run_even_with_a_dead_probe() -> None:
 def test_missed_limits_come_before_undecided_ones() -> None:
     missed_too = replace(CLOSE, undecided="")
     reason = "probes work: never; not met: API is up: 9 s; db is back: close"
-    expected = Judged("failed", reason, lanes=("api",), by_requirements=True)
+    expected = Judged("failed", reason, probes=("api",), by_requirements=True)
     assert judge(FINISHED, [MET, LATE, MISSED, missed_too, DEAD], []) == expected
 
 
