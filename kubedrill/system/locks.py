@@ -31,10 +31,10 @@ def only_one(name: str, doing: str = "") -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         try:
             stack.enter_context(_locked(name, 0, f"using the cluster '{name}'", todo))
-        except Busy:
+        except Busy as error:
             running = _read_note(note)
             if running:
-                raise Busy(f"{running} is running on {name}", todo=[todo]) from None
+                raise Busy(f"{running} is running on {name}", todo=error.todo) from None
             raise
         # A killed process leaves its note. Without a note, others get the general message.
         _remove_note(note)

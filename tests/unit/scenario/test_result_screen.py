@@ -58,6 +58,7 @@ def test_another_command_is_told_which_drill_runs(world: World) -> None:
 
     world.run(body)
     assert refusals[0].startswith("the drill a-drill is running on lab\n  -> wait until it ends")
+    assert "see which process it is: fuser " in refusals[0]
     with only_one("lab"), pytest.raises(Busy, match="another kubedrill process"), only_one("lab"):
         pass
 
