@@ -90,12 +90,14 @@ def details(one: Component, *, explained: bool) -> Iterator[Block]:
 def _line(component: Component) -> tuple[str, ...]:
     on = sum(gate.on for gate in component.gates)
     # A node may have several pods of CoreDNS, which the end of the pod's name distinguishes.
-    name = (
-        f"{component.name} {component.pod.rpartition('-')[2]}"
-        if component.name == "coredns" and component.pod
-        else component.name
-    )
-    gates = f"{on}/{len(component.gates) - on}" if component.gates else ("unknown" if component.gates_from else "-")
+    name = component.name
+    if name == "coredns" and component.pod:
+        name += f" {component.pod.rpartition('-')[2]}"
+    gates = "-"
+    if component.gates:
+        gates = f"{on}/{len(component.gates) - on}"
+    elif component.gates_from:
+        gates = "unknown"
     state = "UNHEALTHY" if component.state == "running" and not component.healthy else _WORDS[component.state]
     return name, _started(component), state, component.version or "-", gates, _set(component)
 

@@ -138,14 +138,14 @@ class RemoteComputers:
         """
         login = cluster.login
 
-        def node(node: Node) -> ForeignNode:
+        def wrap(node: Node) -> ForeignNode:
             why = "use --allow nodes" if spared is None else spared.get(node.name)
             if why:
                 return SparedNode(node.name, "worker", node.address, why)
             hand = NodeShell(login.kubectl, node.name, cluster.image, cluster.pull_secret)
             return RemoteNode(node.name, "worker", node.address, hand)
 
-        return cls((LocalKubectl("your machine", "control-plane", "", login), *map(node, cluster.nodes)))
+        return cls((LocalKubectl("your machine", "control-plane", "", login), *map(wrap, cluster.nodes)))
 
     def node(self, name: str) -> Node:
         """Return a node by its name.

@@ -37,7 +37,7 @@ _MANY = 5
 
 def subject(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
-    titles = {probe.name: probe.title for probe in run.lanes}
+    titles = {known.name: known.title for known in run.lanes}
     if not probe.startswith(OWN):
         title = titles.get(probe, probe)
         return _SUBJECTS.get(probe) or re.sub(r"^API of (.+) itself$", r"the API of \1", title)

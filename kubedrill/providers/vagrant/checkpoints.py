@@ -26,7 +26,7 @@ class Stored:
     """Files of one checkpoint, which may be missing.
 
     Args:
-        cluster_directory: the cluster's directory.
+        cluster_directory: holds the Vagrantfile, and all checkpoints.
     """
 
     cluster_directory: Path

@@ -82,11 +82,9 @@ def of_requests(
     if limit.kind == RECOVERY_TIME:
         more |= {"fault_in_place": limit.fault_in_place, "probe": sampling.probe.kind}
     requirement = ruling_words.as_requirement(ruling, figures.lane, sampling.probe.title, when, more)
-    return (
-        replace(requirement, measured=requirement.measured + _beside(figures, limit.window))
-        if limit.kind == DOWNTIME
-        else requirement
-    )
+    if limit.kind != DOWNTIME:
+        return requirement
+    return replace(requirement, measured=requirement.measured + _beside(figures, limit.window))
 
 
 def gap(
@@ -188,11 +186,9 @@ def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
     ok = not length and not silent
     found = {"lanes": list(pair), "measured": length}
     requirement = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
-    return (
-        requirement
-        if len(lanes) > 1
-        else _undecided(replace(requirement, measured=f"only {len(lanes)} to compare"), "other")
-    )
+    if len(lanes) > 1:
+        return requirement
+    return _undecided(replace(requirement, measured=f"only {len(lanes)} to compare"), "other")
 
 
 def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
