@@ -69,7 +69,7 @@ def ensure(
         if not (facts.is_root() if root is None else root):
             command = "systemctl start libvirtd" if systemd else "invoke setup --provider vagrant"
             raise MissingPrerequisite(
-                "libvirt does not respond this user",
+                "libvirt does not respond to this user",
                 todo=["sudo usermod -aG libvirt $USER    (then log in again)", f"sudo {command}"],
             )
         said = _started(run, start, systemd, conf)
@@ -102,6 +102,6 @@ def _pool(run: Run) -> None:
     if run([*virsh, "pool-info", POOL], check=False).status != 0:
         run([*virsh, "pool-define-as", POOL, "dir", "--target", str(IMAGES)])
         run([*virsh, "pool-build", POOL])
-    if "running" not in run([*virsh, "pool-info", POOL], env={"LC_ALL": "C"}).stdout:
+    if "running" not in run([*virsh, "pool-info", POOL]).stdout:
         run([*virsh, "pool-start", POOL])
         run([*virsh, "pool-autostart", POOL])

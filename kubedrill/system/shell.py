@@ -1,4 +1,8 @@
-"""Run commands on this machine. The only module that calls subprocess."""
+"""Run commands on this machine. The only module that calls subprocess.
+
+Commands whose output kubedrill reads are not translated (locales.py). Those that print for the user
+keep the user's language.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from pathlib import Path
 from typing import TextIO
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.system import background, endings, live_line
+from kubedrill.system import background, endings, live_line, locales
 
 
 @dataclass(frozen=True)
@@ -54,6 +58,7 @@ def run(
     check: bool = True,
     timeout: float | None = None,
     log: Path | None = None,
+    keep_locale: bool = False,
 ) -> Result:
     """Run a command on this machine and wait until it ends.
 
@@ -63,6 +68,8 @@ def run(
         timeout: seconds until the command is stopped.
         log: a file that receives both streams while the command runs. The result's stdout is then the text of this
             file.
+        keep_locale: run in the user's locale. For the user's own programs, whose output no code
+            interprets.
 
     Raises:
         CommandFailed: the exit status was not 0 (with `check`), or the command ran out of time.
@@ -70,7 +77,8 @@ def run(
         FileNotFoundError: `cwd` or the directory of `log` is missing.
     """
     line = pasteable(argv, env, cwd)
-    full_env = {**os.environ, **env} if env else None
+    inherited = os.environ if keep_locale else locales.untranslated(os.environ)
+    full_env = {**inherited, **(env or {})}
     try:
         if log is not None:
             with log.open("w") as sink:
@@ -92,7 +100,7 @@ def run(
 
 def _complete(
     argv: Sequence[str],
-    env: Mapping[str, str] | None,
+    env: Mapping[str, str],
     cwd: Path | None,
     stdin: str | None,
     timeout: float | None,
@@ -144,7 +152,14 @@ def pipe(
         stdin = files.enter_context(source.open("rb")) if source else subprocess.DEVNULL
         stdout = files.enter_context(sink.open("wb")) if sink else subprocess.DEVNULL
         try:
-            done = subprocess.run(list(argv), stdin=stdin, stdout=stdout, stderr=subprocess.PIPE, timeout=timeout)
+            done = subprocess.run(
+                list(argv),
+                env=locales.untranslated(os.environ),
+                stdin=stdin,
+                stdout=stdout,
+                stderr=subprocess.PIPE,
+                timeout=timeout,
+            )
         except subprocess.TimeoutExpired as error:
             raise CommandFailed(pasteable(argv), None, _text(error.stderr), "this machine") from error
     return Result(done.returncode, "", done.stderr.decode(errors="replace"))
@@ -298,6 +313,7 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
         with log.open("a") as sink:
             process = subprocess.Popen(
                 list(argv),
+                env=locales.untranslated(os.environ),
                 stdin=subprocess.PIPE if tied else subprocess.DEVNULL,
                 stdout=sink,
                 stderr=sink,

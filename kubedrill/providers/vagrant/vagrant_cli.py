@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from kubedrill.errors import KubedrillError, MissingPrerequisite
+from kubedrill.system import locales
 
 
 class Machines:
@@ -40,8 +41,11 @@ class Machines:
             with log.open("ab") as sink:
                 yield sink
 
+        # Vagrant reads the output of VBoxManage and other programs.
+        env = locales.untranslated(os.environ)
+        env |= {"VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1"}
         # With VAGRANT_NO_PARALLEL, Vagrant prints in order. Nothing gets slower, because each call names a single VM.
-        env = {**os.environ, "VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1", "VAGRANT_NO_PARALLEL": "1"}
+        env["VAGRANT_NO_PARALLEL"] = "1"
         try:
             work(vagrant.Vagrant(root=str(self._directory), out_cm=output, err_cm=output, env=env))
         except RuntimeError as error:  # python-vagrant raises it if the program is missing

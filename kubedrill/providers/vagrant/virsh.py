@@ -138,10 +138,11 @@ class Virsh:
 
     def _ask(self, *words: str, check: bool = True, timeout: float = _SECONDS) -> shell.Result:
         argv = ["virsh", "--connect", URI, "--quiet", *words]
-        result = self._run(argv, check=False, timeout=timeout, env={"LC_ALL": "C"})
+        result = self._run(argv, check=False, timeout=timeout)
         if check and result.status != 0:
             said = re.sub(r"^error: ", "", result.stderr.strip(), flags=re.MULTILINE).splitlines()
-            if any("failed to get domain" in line or "Domain not found" in line for line in said):
+            # These words are virsh's own. The rest of an error may be in libvirtd's language.
+            if any("failed to get domain" in line for line in said):
                 raise NotFound(f"there is no VM {words[-1]}", evidence=said)
             raise KubedrillError(f"libvirt refused: virsh {' '.join(words)}", evidence=said)
         return result

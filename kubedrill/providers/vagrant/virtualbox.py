@@ -22,6 +22,8 @@ _DEFAULT_RANGE = IPv4Network("192.168.56.0/21")
 _SECONDS = 60
 # Seconds to copy a disk of up to 20 GiB.
 _COPY = 1800
+# VirtualBox's service words the message, in its own language. The call that failed is named in any.
+_NO_SUCH_VM = ("Could not find a registered machine", '"FindMachine(')
 _STATES: dict[str, State] = {
     "running": "running",
     "starting": "running",
@@ -153,7 +155,7 @@ class VBox:
         result = self._run(["VBoxManage", "--nologo", *words], check=False, timeout=timeout)
         if result.status != 0:
             said = result.stderr.strip().splitlines()
-            if any("Could not find a registered machine" in line for line in said):
+            if any(sign in result.stderr for sign in _NO_SUCH_VM):
                 raise NotFound("there is no such VM", evidence=said)
             raise KubedrillError(f"VirtualBox refused: VBoxManage {' '.join(words)}", evidence=said)
         return result

@@ -105,7 +105,12 @@ def _run(
         command += ["sh", "-c", script]
         try:
             result = shell.run(
-                command, env=environment, cwd=directory, check=False, timeout=timeout
+                command,
+                env=environment,
+                cwd=directory,
+                check=False,
+                timeout=timeout,
+                keep_locale=True,
             )
         except CommandFailed:
             return CheckProblem(f"did not end within {timeout:g} s", "timeout")

@@ -136,7 +136,7 @@ def test_apt_is_asked_in_a_language_that_is_understood(tmp_path: Path, monkeypat
     """In others it has no word 'Candidate'."""
     apt = tmp_path / "apt-cache"
     apt.write_text("""#!/bin/sh
-[ "$LC_ALL" = C ] || { echo 'golang-go:'; echo '  Installationskandidat: 2:1.24~2'; exit; }
+[ "${LC_ALL:-$LANG}" = C ] || { echo 'golang-go:'; echo '  Installationskandidat: 2:1.24~2'; exit; }
 [ "$1" = policy ] && printf 'golang-go:\\n  Installed: (none)\\n  Candidate: 2:1.24~2\\n'
 """)
     apt.chmod(0o755)

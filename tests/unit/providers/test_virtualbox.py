@@ -65,6 +65,15 @@ def test_verbs(verb: Verb, line: str) -> None:
         VBox(Manage(failing=UNKNOWN).run).act(verb, "kubedrill-x")
 
 
+def test_a_missing_vm_is_recognised_in_any_language() -> None:
+    error = """\
+VBoxManage: error: 找不到名为 'kubedrill-x' 的虚拟机
+VBoxManage: error: Context: "FindMachine(Bstr(VMNameOrUuid).raw(), machine.asOutParam())" at line 3
+"""
+    with pytest.raises(NotFound):
+        VBox(Manage(failing=Result(1, "", error)).run).state("kubedrill-x")
+
+
 def test_a_refusal_tells_why() -> None:
     with pytest.raises(KubedrillError, match="VirtualBox refused") as caught:
         VBox(Manage(failing=Result(1, "", "VBoxManage: error: Invalid machine state: PoweredOff\n")).run).act(

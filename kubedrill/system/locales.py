@@ -1,0 +1,32 @@
+"""Keep the user's language out of the output that kubedrill reads."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Mapping
+
+# The first of these variables that is set decides the encoding (locale(7)).
+_ENCODING_VARIABLES = ("LC_ALL", "LC_CTYPE", "LANG")
+
+
+def untranslated(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return an environment in which programs print messages, numbers and dates as in the locale C.
+
+    The encoding stays the user's, so that file names outside ASCII still work.
+    """
+    neutral = {name: value for name, value in environment.items() if not _is_of_locale(name)}
+    return {**neutral, "LANG": "C", "LC_CTYPE": _encoding_locale(environment)}
+
+
+def _is_of_locale(name: str) -> bool:
+    return name in ("LANG", "LANGUAGE") or name.startswith("LC_")
+
+
+def _encoding_locale(environment: Mapping[str, str]) -> str:
+    """Return a locale with the encoding of an environment."""
+    names = filter(None, map(environment.get, _ENCODING_VARIABLES))
+    name = next(names, "C")
+    is_utf8 = re.search("utf-?8", name, flags=re.IGNORECASE)
+    # The user's own locale may not be installed, and bash and Perl then warn. macOS has no C.UTF-8.
+    return "C.UTF-8" if is_utf8 and sys.platform == "linux" else name
