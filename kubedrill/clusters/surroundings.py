@@ -10,7 +10,7 @@ from kubedrill.config import parts
 from kubedrill.config.node_kinds import VMS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host import capacity, engine_check
+from kubedrill.host import capacity, engine_check, vm_drivers
 from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.images import build
@@ -71,6 +71,19 @@ def tell_open_ports(provider: Provider, docker: Engine, spec: ClusterSpec, conso
             f"{urlsplit(metadata[record.PROXY]).port} of a host reaches all ports of its nodes; "
             "create the cluster again, with an image of this kubedrill: invoke build --pod-image"
         )
+
+
+def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
+    """Say so if `vm.driver: auto` does not take KVM for a new cluster, and why."""
+    if spec.provider != VMS or spec.vm.driver != "auto":
+        return
+    if vm_drivers.choose(spec.vm.driver) == vm_drivers.VIRTUALBOX:
+        console.say("VMs run in VirtualBox, since Vagrant cannot use libvirt (vm.driver: auto)")
+        return
+    kvm = vm_drivers.kvm()
+    if not kvm.works:
+        console.say(f"VMs are emulated, 9 to 30 times slower (vm.driver: auto): {kvm.reason}")
+        console.say(f"for KVM, {kvm.remedy}")
 
 
 def computer(engine: Engine, spec: ClusterSpec) -> Computer:
@@ -136,7 +149,7 @@ def node_subnet(provider: Provider, engine: Engine, spec: ClusterSpec) -> IPv4Ne
         IPv4Network(spec.service_subnet),
         *map(IPv4Network, host.nameservers()),
     ]
-    if spec.provider == VMS and spec.vm.driver == "virtualbox":
+    if spec.provider == VMS and vm_drivers.choose(spec.vm.driver) == vm_drivers.VIRTUALBOX:
         return _virtualbox_subnet(taken, host.networks())
     pools = subnets.engine_pools(engine.info()) if spec.kind.shares_kernel else ()
     return subnets.free_subnet(taken, host.networks(), pools)

@@ -32,6 +32,7 @@ from kubedrill.kube.client import Kube
 from kubedrill.providers import record
 from kubedrill.providers.base import File, NetworkSpec, Node, Provider, ProviderHooks
 from kubedrill.providers.record import Endpoint, Task
+from kubedrill.providers.vagrant.provider import driver_of
 from kubedrill.system import paths, system_errors
 from kubedrill.system.locks import in_turn, only_one
 from kubedrill.terminal.console import Reporter
@@ -186,6 +187,7 @@ def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSp
     spec = _with_suitable_default(spec)
     surroundings.require_limits(place.engine, spec, console)
     surroundings.require_image(place.engine, spec, console)
+    surroundings.tell_vm_driver(spec, console)
     built = build.is_built(place.engine, spec.wanted_kubernetes())
     if not built:
         system_errors.require_writable(paths.cache())
@@ -366,7 +368,7 @@ def ensure_node_images(place: Platform, spec: ClusterSpec, console: Reporter, *,
             proxy=proxy.of_engine(place.engine.info()),
             built=built,
         ),
-        VMS: lambda: node_specs.of_vms(place.engine, built, console, spec.vm.driver),
+        VMS: lambda: node_specs.of_vms(place.engine, built, console, driver_of(spec, there)),
         PODS: lambda: node_specs.of_pods(built, spec.host_cluster.image),
     }
     return make[spec.provider]()

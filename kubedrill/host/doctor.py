@@ -15,7 +15,16 @@ from typing import Any
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.versions import OFFICIAL
 from kubedrill.errors import CommandFailed, EngineUnavailable
-from kubedrill.host import apparmor, base_images, docker_socket, engine_check, go_toolchain, prerequisites, setup_vms
+from kubedrill.host import (
+    apparmor,
+    base_images,
+    docker_socket,
+    engine_check,
+    go_toolchain,
+    prerequisites,
+    setup_vms,
+    vm_drivers,
+)
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
@@ -71,6 +80,7 @@ class Facts:
         official: sites of official packages that do not answer. None if that was not tried.
         confined: AppArmor profiles of servers that this host enforces. Empty if Docker runs
             on another host.
+        uses_virtualbox: whether `vm.driver: auto` takes VirtualBox.
     """
 
     engine: Mapping[str, Any] | None
@@ -93,6 +103,7 @@ class Facts:
     unwritable: tuple[str, ...] = ()
     base_image: str | None = None
     confined: tuple[str, ...] = ()
+    uses_virtualbox: bool = False
 
 
 def exit_code(findings: Sequence[Finding]) -> int:
@@ -150,7 +161,7 @@ def look(
         memory=nodes.memory(),
         disk=free_for_cluster(docker_root(info), nodes.free_disk()),
         features=nodes.kernel_features(),
-        kvm=host.kvm(),
+        kvm=vm_drivers.kvm(),
         no_vms=why_no_vms(),
         go=go,
         go_required=required,
@@ -163,6 +174,7 @@ def look(
         unwritable=system_errors.unwritable(),
         base_image=(base.image if base else "") if network and info else None,
         confined=apparmor.confined_servers() if nodes.is_this_one else (),
+        uses_virtualbox=vm_drivers.choose("auto") == vm_drivers.VIRTUALBOX,
     )
 
 
@@ -175,7 +187,7 @@ def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Findi
     """Judge the facts for the requested cluster. This function is pure."""
     findings = [*_docker_rows(facts), _inotify_row(spec, facts), *_room_rows(spec, facts, built)]
     findings += [_directories_row(facts.unwritable)]
-    findings += [*_kernel_rows(spec, facts.features), _kvm_row(facts.kvm), _vms_row(facts.no_vms)]
+    findings += [*_kernel_rows(spec, facts.features), _kvm_row(facts), _vms_row(facts)]
     if spec.kind.shares_kernel:
         findings += apparmor.findings(facts.confined)
     return findings + _build_rows(facts) + _source_rows(facts)
@@ -261,18 +273,28 @@ def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[Finding
     return [Finding("kernel", found, "ok")]
 
 
-def _kvm_row(kvm: host.Kvm) -> Finding:
+def _kvm_row(facts: Facts) -> Finding:
+    kvm = facts.kvm
+    if facts.uses_virtualbox:
+        return Finding("KVM", "not needed: vm.driver auto takes VirtualBox", "ok")
     if kvm.works:
         return Finding("KVM", kvm.reason, "ok")
-    return Finding("KVM", kvm.reason, "warn", "VMs are emulated, 9 to 30 times slower; containers need no KVM")
+    follows = "VMs are emulated, 9 to 30 times slower; containers need no KVM"
+    if kvm.remedy:
+        follows += f"; for KVM, {kvm.remedy}"
+    return Finding("KVM", kvm.reason, "warn", follows)
 
 
-def _vms_row(no_vms: str) -> Finding:
+def _vms_row(facts: Facts) -> Finding:
+    no_vms = facts.no_vms
     if not no_vms:
         return Finding("VMs", "possible; to install what VMs need: invoke setup --provider vagrant", "ok")
     if no_vms == NEED_LINUX:
         return Finding("VMs", no_vms, "warn", "nodes are containers")
-    return Finding("VMs", no_vms, "warn", f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}, and its plugin")
+    follows = f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}"
+    if not facts.uses_virtualbox:
+        follows += ", and its plugin or VirtualBox"
+    return Finding("VMs", no_vms, "warn", follows)
 
 
 def _build_rows(facts: Facts) -> list[Finding]:

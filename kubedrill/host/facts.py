@@ -104,10 +104,11 @@ class DefaultRoute:
 
 @dataclass(frozen=True)
 class Kvm:
-    """Whether KVM can run a VM, and why or why not."""
+    """Whether KVM can run a VM, why or why not, and what would make it work."""
 
     works: bool
     reason: str
+    remedy: str = ""
 
 
 def memory(*, proc: Path = PROC) -> Memory:
@@ -276,7 +277,7 @@ def mtu(*, proc: Path = PROC, interfaces: Path = Path("/sys/class/net")) -> int:
 
 
 def kvm(*, device: Path = Path("/dev/kvm"), run: Callable[..., shell.Result] = shell.run) -> Kvm:
-    """Check whether KVM works, by running a tiny VM in a child process (host/kvm_probe.py).
+    """Check whether KVM works for this user: a child process runs a tiny VM (host/kvm_probe.py).
 
     The check takes a few tens of milliseconds, and at most 10 s.
     """

@@ -77,22 +77,25 @@ FOR_CONTAINERS = (
     ),
 )
 VAGRANT_HOME = Path(os.environ.get("VAGRANT_HOME") or (paths.known_home() or Path("/nonexistent")) / ".vagrant.d")
-FOR_VMS = (
-    Prerequisite("vagrant", "creates and removes VMs", programs=("vagrant",)),
-    Prerequisite(
-        "vagrant-libvirt",
-        "lets Vagrant use libvirt",
-        files=(
-            "/usr/share/rubygems-integration/*/gems/vagrant-libvirt-*",
-            # `vagrant plugin install` puts the plugin here.
-            f"{VAGRANT_HOME}/gems/*/gems/vagrant-libvirt-*",
-        ),
+VAGRANT = Prerequisite("vagrant", "creates and removes VMs", programs=("vagrant",))
+LIBVIRT_PLUGIN = Prerequisite(
+    "vagrant-libvirt",
+    "lets Vagrant use libvirt",
+    files=(
+        "/usr/share/rubygems-integration/*/gems/vagrant-libvirt-*",  # Debian
+        "/usr/share/vagrant/gems/gems/vagrant-libvirt-*",  # Fedora
+        f"{VAGRANT_HOME}/gems/*/gems/vagrant-libvirt-*",  # vagrant plugin install
     ),
+)
+FOR_LIBVIRT = (
+    LIBVIRT_PLUGIN,
     Prerequisite("libvirt-daemon-system", "runs the VMs", programs=("libvirtd",)),
     Prerequisite("libvirt-clients", "manages running VMs", programs=("virsh",)),
     Prerequisite("dnsmasq-base", "gives each VM its address", programs=("dnsmasq",)),
     Prerequisite("qemu-system-x86", "emulates the hardware of VMs", programs=("qemu-system-x86_64",)),
-    Prerequisite("qemu-utils", "writes the box's disk", programs=("qemu-img",)),
+)
+_FOR_EVERY_DRIVER = (
+    Prerequisite("qemu-utils", "converts the disks of VMs", programs=("qemu-img",)),
     Prerequisite("grub-pc-bin", "boots the box's disk", files=("/usr/lib/grub/i386-pc/boot.img",)),
     Prerequisite("grub-common", "boots the box's disk", programs=("grub-mkimage",)),
     Prerequisite("mmdebstrap", "creates the files of the box", programs=("mmdebstrap",)),
@@ -100,13 +103,15 @@ FOR_VMS = (
     Prerequisite("e2fsprogs", "writes file systems", programs=("mke2fs",)),
     Prerequisite("openssh-client", "runs commands in VMs", programs=("ssh", "ssh-keygen")),
 )
+FOR_VMS = (VAGRANT, *FOR_LIBVIRT, *_FOR_EVERY_DRIVER)
+# VirtualBox itself is the user's to install, and Vagrant needs no plugin for it.
+FOR_VMS_IN_VIRTUALBOX = (VAGRANT, *_FOR_EVERY_DRIVER)
 
 
 def policy(packages: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> str:
     """Return what `apt-cache policy` says of packages. Empty without apt."""
     try:
-        # apt-cache translates the word 'Candidate' into the user's language.
-        return run(["apt-cache", "policy", *packages], check=False, env={"LC_ALL": "C"}, timeout=60).stdout
+        return run(["apt-cache", "policy", *packages], check=False, timeout=60).stdout
     except (CommandFailed, MissingPrerequisite):
         return ""
 

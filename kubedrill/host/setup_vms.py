@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import facts, libvirtd, prerequisites
+from kubedrill.host import facts, libvirtd, prerequisites, vm_drivers
 from kubedrill.host.prerequisites import APT, INSTALL, VAGRANT_HOME, Prerequisite, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_VMS as PREREQUISITES
+from kubedrill.host.vm_drivers import VIRTUALBOX
 from kubedrill.system import shell
 
 __all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "drivers", "lacking", "setup", "unavailable"]
@@ -16,28 +17,43 @@ __all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "drivers", "lacking"
 OF_ITS_MAKER = (
     "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install",
     "then its plugin: apt-get install -y libvirt-dev build-essential && vagrant plugin install vagrant-libvirt",
+    "or, in place of the plugin, install VirtualBox: vm.driver auto then takes it",
     "then run again: invoke setup --provider vagrant",
     "or use Debian 12, which has packages of both; or use containers, which need neither: invoke up",
 )
+_FOR_VIRTUALBOX_HINTS = (OF_ITS_MAKER[0], "then run again: invoke setup --provider vagrant")
 
 
 def lacking(
-    which: Callable[[str], object] = program_path, exists: Callable[[str], bool] = path_exists
+    which: Callable[[str], object] = program_path,
+    exists: Callable[[str], bool] = path_exists,
+    driver: str = "auto",
 ) -> tuple[Prerequisite, ...]:
-    """Return the packages in PREREQUISITES that this host lacks."""
-    return tuple(item for item in PREREQUISITES if not item.installed(which, exists))
+    """Return the packages that this host lacks for a driver. 'auto' means libvirt."""
+    needed = prerequisites.FOR_VMS_IN_VIRTUALBOX if driver == VIRTUALBOX else PREREQUISITES
+    return tuple(item for item in needed if not item.installed(which, exists))
+
+
+def _driver_to_set_up() -> str:
+    """Return the driver that `up` will choose once `setup` has started what is installed."""
+    has_libvirt = vm_drivers.has_libvirt_plugin() and prerequisites.program_path("libvirtd")
+    return "auto" if has_libvirt and facts.is_root() else vm_drivers.choose("auto")
+
+
+def _lacking_here() -> tuple[Prerequisite, ...]:
+    return lacking(driver=_driver_to_set_up())
 
 
 def drivers() -> tuple[str, ...]:
-    """Return a value of `vm.driver` for each installed hypervisor. Each hypervisor needs a box of its own kind."""
-    if not program_path("VBoxManage"):
+    """Return a value of `vm.driver` for each usable hypervisor. Each needs its own box."""
+    if not vm_drivers.has_virtualbox():
         return ("auto",)
-    return ("virtualbox", "auto") if program_path("virsh") else ("virtualbox",)
+    return (VIRTUALBOX, "auto") if vm_drivers.can_use_libvirt() else (VIRTUALBOX,)
 
 
 def unavailable(
     *,
-    missing: Callable[[], tuple[Prerequisite, ...]] = lacking,
+    missing: Callable[[], tuple[Prerequisite, ...]] = _lacking_here,
     run: Callable[..., shell.Result] = shell.run,
     has_apt: bool | None = None,
 ) -> str:
@@ -57,7 +73,7 @@ def unavailable(
 
 def setup(
     *,
-    missing: Callable[[], tuple[Prerequisite, ...]] = lacking,
+    missing: Callable[[], tuple[Prerequisite, ...]] = _lacking_here,
     run: Callable[..., shell.Result] = shell.run,
     start: Callable[[], str] = libvirtd.ensure,
     root: bool | None = None,
@@ -71,6 +87,7 @@ def setup(
         EngineUnavailable: libvirt does not start.
         CommandFailed: apt failed.
     """
+    uses_virtualbox = _driver_to_set_up() == VIRTUALBOX
     wanted = missing()
     lines = ["packages for VMs: nothing is missing"]
     if wanted:
@@ -80,7 +97,8 @@ def setup(
         if allowed:
             apt((*APT, "update"), run)
         if why := unavailable(missing=lambda: wanted, run=run, has_apt=has_apt):
-            raise MissingPrerequisite("this machine cannot run VMs", evidence=[why], todo=OF_ITS_MAKER)
+            hints = _FOR_VIRTUALBOX_HINTS if uses_virtualbox else OF_ITS_MAKER
+            raise MissingPrerequisite("this machine cannot run VMs", evidence=[why], todo=hints)
         if not allowed:
             command = f"apt-get install -y --no-remove --no-install-recommends {' '.join(names)}"
             raise MissingPrerequisite(
@@ -90,4 +108,6 @@ def setup(
             )
         apt((*INSTALL, *names), run)
         lines = [f"installed {', '.join(names)}"]
+    if uses_virtualbox:
+        return [*lines, "VirtualBox is installed: vm.driver auto takes it, and needs no libvirt"]
     return [*lines, start()]

@@ -17,7 +17,7 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.data import lost_volumes
 from kubedrill.clusters.health import outage
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.host import capacity, facts
+from kubedrill.host import capacity, facts, vm_drivers
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.images.nodes.store import Store
@@ -87,6 +87,8 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(build, "ensure", lambda *_, **__: Built("kubedrill/node:x", STORE))
     monkeypatch.setattr(build, "is_built", lambda *_, **__: True)
     monkeypatch.setattr(facts, "host_networks", list)
+    monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: False)
+    monkeypatch.setattr(vm_drivers, "kvm", lambda: facts.Kvm(False, "no vmx", "enable it"))
     monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["192.0.2.53"])
     for module in (applications, bringup, first_control_plane, lost_volumes, outage):
         monkeypatch.setattr(module, "Kube", api)

@@ -12,7 +12,7 @@ from pathlib import Path
 from kubedrill.config.node_settings import SIZES
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.host import facts, libvirtd
+from kubedrill.host import facts, libvirtd, vm_drivers
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer
 from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
@@ -47,7 +47,7 @@ class VagrantProvider:
         home: Path | None = None,
         virsh: Hypervisor | None = None,
         vbox: Hypervisor | None = None,
-        kvm: Callable[[], facts.Kvm] = facts.kvm,
+        kvm: Callable[[], facts.Kvm] = vm_drivers.kvm,
     ) -> None:
         self._observer, self._kvm = observer, kvm
         self._libvirt, self._vbox = virsh or Virsh(), vbox or VBox()
@@ -58,13 +58,12 @@ class VagrantProvider:
         libvirtd.check()
 
     def check_for(self, spec: ClusterSpec) -> None:
-        """Raise if libvirt does not answer, and a cluster needs it."""
-        if spec.vm.driver != "virtualbox":
-            self.check()
+        """Raise if the hypervisor of a cluster is not available."""
+        vm_drivers.require(driver_of(spec, self.network(spec.name)))
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the driver that the user wants for the VMs."""
-        return {DRIVER: spec.vm.driver}
+        """Return the driver for the VMs of a new cluster."""
+        return {DRIVER: vm_drivers.choose(spec.vm.driver)}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the disks with image stores that a cluster's VMs have."""
@@ -218,7 +217,7 @@ class VagrantProvider:
         return self._vbox if cluster.driver == "virtualbox" else self._libvirt
 
     def _driver(self, asked: str) -> Driver:
-        """Return the driver for the VMs. KVM is used only if a probe has run something with it."""
+        """Return the driver for the VMs. 'auto' takes KVM if that works, or emulation."""
         if asked not in DRIVERS:
             raise KubedrillError(f"there is no driver '{asked}' for VMs", todo=[f"choose one of: {', '.join(DRIVERS)}"])
         if asked == "emulation":
@@ -228,9 +227,9 @@ class VagrantProvider:
         found = self._kvm()
         if asked == "kvm" and not found.works:
             raise KubedrillError(
-                "KVM does not work on this machine",
+                "vm.driver is kvm, but KVM does not work on this machine",
                 evidence=[found.reason],
-                todo=["use the slower emulation: vm: {driver: emulation}"],
+                todo=[found.remedy, "or use the slower emulation: set vm.driver to emulation"],
             )
         return "kvm" if found.works else "qemu"
 
@@ -279,6 +278,17 @@ class VagrantProvider:
         with file_lock(f"{file}.lock"):
             if not file.exists():
                 file.write_text(f"{speed.measure_processor(node)}\n")
+
+
+def driver_of(spec: ClusterSpec, network: NetworkSpec | None) -> str:
+    """Return the driver that an existing cluster has, or that a new one gets. 'auto' means libvirt.
+
+    Args:
+        network: that of the cluster; None if the cluster is new.
+    """
+    if network is None:
+        return vm_drivers.choose(spec.vm.driver)
+    return network.metadata.get(DRIVER, spec.vm.driver)
 
 
 def _await_boot(up: Future[None], console: SerialConsole) -> None:

@@ -83,7 +83,9 @@ class TestUp:
         (record,) = history.read()
         assert record.cluster == "1+2 docker iptables emulated packages"
 
-    def test_vms_are_reached_at_their_own_addresses(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_vms_are_reached_at_their_own_addresses(
+        self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         made = bringup.NodeImages(
             "/cache/x.box", {"v1.37.2": "/pool/x.img"}, "flannel:x", kubeadm_config.NodeFacts(2, None, None), ()
         )
@@ -91,9 +93,22 @@ class TestUp:
         world.provider.slow = 17
         found = world.up(ClusterSpec(provider="vagrant", workers=1))
         assert (found.server, found.slow) == ("https://172.28.0.11:6443", 17)
+        assert "VMs are emulated" in "".join(capsys.readouterr())
         leader = world.provider.node("lab-control-plane-1")
         assert (leader.spec.image, leader.spec.publish) == ("/cache/x.box", {})
         assert found.server in (world.folder / "kubeconfig").read_text()
+
+    @pytest.mark.parametrize(("first", "later"), [("auto", "virtualbox"), ("virtualbox", "auto")])
+    def test_vms_keep_the_box_of_their_first_hypervisor(
+        self, world: World, monkeypatch: pytest.MonkeyPatch, first: str, later: str
+    ) -> None:
+        spec = ClusterSpec(provider="vagrant")
+        monkeypatch.setattr(node_specs, "of_vms", lambda _docker, _built, _console, driver: driver)
+        monkeypatch.setattr("kubedrill.host.vm_drivers.choose", lambda _: first)
+        assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
+        world.provider.create_network(spec.name, NetworkSpec("172.28.1.0/24", {"vm-driver": first}))
+        monkeypatch.setattr("kubedrill.host.vm_drivers.choose", lambda _: later)
+        assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
 
     @pytest.mark.parametrize("missing", [frozenset(), frozenset({"SYS_RESOURCE"}), frozenset({"SYS_TIME"})])
     def test_what_the_engine_lacks_is_in_the_configuration(self, world: World, missing: frozenset[str]) -> None:

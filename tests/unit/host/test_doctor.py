@@ -97,6 +97,7 @@ NO_GO = Choice("nothing")
         ({"features": without("netem", "ipvs")}, False, "kernel", "warn"),
         ({"features": without("vxlan")}, False, "kernel", "fail"),
         ({"kvm": host.Kvm(False, "no")}, False, "KVM", "warn"),
+        ({"kvm": host.Kvm(False, "no"), "uses_virtualbox": True}, False, "KVM", "ok"),
         ({"no_vms": "this machine's distribution has no package vagrant"}, False, "VMs", "warn"),
         ({"go": NO_GO}, False, "Go", "ok"),
         ({"go": Choice("fetches", Toolchain("/go", (1, 22, 0)))}, False, "Go", "ok"),

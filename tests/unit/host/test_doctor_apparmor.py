@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config.spec import load_mapping
-from kubedrill.host import apparmor, doctor, facts, setup_vms
+from kubedrill.host import apparmor, doctor, facts, setup_vms, vm_drivers
 from kubedrill.host.computer import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.system import paths
@@ -19,7 +19,7 @@ MYSQL = "/usr/sbin/mysqld"
 def loaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return the directory of loaded profiles. The list that only root can read is missing."""
     monkeypatch.setattr(apparmor, "LOADED", tmp_path / "policy" / "profiles")
-    monkeypatch.setattr(facts, "kvm", lambda: facts.Kvm(True, "it ran"))
+    monkeypatch.setattr(vm_drivers, "kvm", lambda: facts.Kvm(True, "it ran"))
     monkeypatch.setattr(facts, "kernel_features", tuple)
     monkeypatch.setattr(setup_vms, "unavailable", str)
     return apparmor.LOADED

@@ -11,13 +11,18 @@ import pytest
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host import facts, libvirtd, prerequisites, setup_vms
+from kubedrill.host import facts, libvirtd, prerequisites, setup_vms, vm_drivers
 from kubedrill.images.nodes import store_disk
 from kubedrill.images.nodes.store import Store
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
 
 STORE = Store("kubedrill-store-v1.37.2-abc", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())
+
+
+@pytest.fixture(autouse=True)
+def _no_virtualbox(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: False)
 
 
 class Machine:

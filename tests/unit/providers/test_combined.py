@@ -12,7 +12,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import KubedrillError
-from kubedrill.host import libvirtd
+from kubedrill.host import libvirtd, vm_drivers
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Provider
 from kubedrill.providers.combined import KIND, AllProviders
 from kubedrill.providers.kubernetes.host_cluster import HostCluster
@@ -47,6 +47,8 @@ class TestSettings:
     @pytest.fixture
     def places(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AllProviders:
         monkeypatch.setattr(HostCluster, "entrance", lambda _: "http://192.0.2.7:31234")
+        monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: True)
+        monkeypatch.setattr(vm_drivers, "can_use_libvirt", lambda: True)
         pods = KubernetesProvider(home=tmp_path / "pods", files=lambda: [Path("/home/user/.kube/config")])
         return AllProviders(FakeProvider(), VagrantProvider(home=tmp_path / "vms"), pods)
 
@@ -63,7 +65,7 @@ class TestSettings:
         self, places: AllProviders, monkeypatch: pytest.MonkeyPatch, driver: str, asked: int
     ) -> None:
         checks: list[str] = []
-        monkeypatch.setattr(libvirtd, "check", lambda: checks.append("libvirt"))
+        monkeypatch.setattr(libvirtd, "answers", lambda: checks.append("libvirt") is None)
         places.check_for(load(None, {"provider": "vagrant", "vm": {"driver": driver}}))
         places.check_for(ClusterSpec())
         assert len(checks) == asked

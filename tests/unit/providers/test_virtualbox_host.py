@@ -15,7 +15,7 @@ from kubedrill.cli.commands import host
 from kubedrill.clusters import surroundings
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.host import facts, libvirtd, setup_vms
+from kubedrill.host import facts, libvirtd, vm_drivers
 from kubedrill.images.nodes import store_disk
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.system import paths
@@ -66,8 +66,11 @@ def test_nodes_get_addresses_that_it_allows(
     assert subnet(monkeypatch, clusters) == wanted
 
 
-def test_libvirt_keeps_its_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_auto_gets_the_addresses_of_its_hypervisor(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(vm_drivers, "can_use_libvirt", lambda: True)
     assert subnet(monkeypatch, [], "auto") == "172.28.0.0/24"
+    monkeypatch.setattr(vm_drivers, "can_use_libvirt", lambda: False)
+    assert subnet(monkeypatch, [], "auto") == "192.168.62.0/24"
 
 
 def test_the_advice_for_a_full_range_helps_and_keeps_the_default_range(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -85,7 +88,8 @@ def test_the_advice_for_a_full_range_helps_and_keeps_the_default_range(monkeypat
 def test_build_makes_a_box_for_each_hypervisor(
     monkeypatch: pytest.MonkeyPatch, programs: list[str], built: list[str]
 ) -> None:
-    monkeypatch.setattr(setup_vms, "program_path", programs.__contains__)
+    monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: "VBoxManage" in programs)
+    monkeypatch.setattr(vm_drivers, "can_use_libvirt", lambda: "virsh" in programs)
     for name in ("cluster", "building", "node_specs"):
         monkeypatch.setattr(host, name, MagicMock())
     host.building.compiler_or_none.return_value = None
