@@ -3,29 +3,35 @@
 from __future__ import annotations
 
 import functools
-import inspect
 from collections.abc import Callable
 from typing import Any
+
+import pytest
 
 Test = Callable[..., None]
 
 
 def seeds(count: int) -> Callable[[Test], Test]:
-    """Call a test with `seed` from 0 to `count` - 1. A failure names the seed."""
+    """Call a test with `seed` from 0 to `count` - 1. A failure names the seed.
+
+    A plain `invoke test` takes only the first tenth of the seeds.
+    """
+    quick = max(1, count // 10)
+    shares = [
+        pytest.param(range(quick), id="first seeds"),
+        pytest.param(range(quick, count), id="other seeds", marks=pytest.mark.thorough),
+    ]
 
     def decorate(test: Test) -> Test:
         @functools.wraps(test)
-        def each(**fixtures: Any) -> None:
-            for seed in range(count):
+        def each(seed: range, **fixtures: Any) -> None:
+            for number in seed:
                 try:
-                    test(seed=seed, **fixtures)
+                    test(seed=number, **fixtures)
                 except AssertionError as error:
-                    error.add_note(f"with the seed {seed}")
+                    error.add_note(f"with the seed {number}")
                     raise
 
-        signature = inspect.signature(test)
-        others = [one for name, one in signature.parameters.items() if name != "seed"]
-        each.__signature__ = signature.replace(parameters=others)  # type: ignore[attr-defined]
-        return each
+        return pytest.mark.parametrize("seed", shares)(each)
 
     return decorate

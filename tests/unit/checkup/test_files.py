@@ -162,6 +162,7 @@ def _paths(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
         yield from _paths(one, (*path, key))
 
 
+@pytest.mark.thorough
 def test_no_field_of_another_type_crashes_a_rule() -> None:
     server = {**SERVER, "resources": {"requests": {"cpu": "1"}}, "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]}]}

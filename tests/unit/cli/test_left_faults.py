@@ -17,6 +17,7 @@ from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import cluster, fault_journals, lifecycle
 from kubedrill.clusters.health import outage, status
 from kubedrill.errors import Busy, Hopeless, NotFound, TimedOut
+from kubedrill.faults import perform
 from kubedrill.faults.errors import BrokenJournal, HealFailed
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
@@ -125,7 +126,8 @@ class TestDrop:
         assert f"dropped {first} of lab: change a flag\nthis fault may remain" in output
         assert "no-such-program /etc/saved" in output
 
-    def test_a_failed_heal_names_the_command(self) -> None:
+    def test_a_failed_heal_names_the_command(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(perform, "_WITHIN", 0)
         entry = leave("change a flag")
         with pytest.raises(HealFailed) as caught:
             drills.heal(Console(), "lab")

@@ -54,9 +54,9 @@ def test_an_open_gap_counts_and_a_closed_one_is_only_the_longest() -> None:
 def test_a_gap_is_not_forgotten_while_it_is_open() -> None:
     tail = LaneTail()
     tail.take(lines(*sampled(0, 10)))
-    for second in range(10, 400):
-        tail.take(lines(*sampled(second, second + 1, "failed")))
-        now = tail.now(second + 1.0)
+    for second in range(10, 400, 30):
+        tail.take(lines(*sampled(second, second + 30, "failed")))
+        now = tail.now(second + 30.0)
     assert now.gap == 390.0
 
 

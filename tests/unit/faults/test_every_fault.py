@@ -19,6 +19,13 @@ from kubedrill.providers import text_files
 
 world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures
 each = pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: type(fault).__name__)
+# These run so many commands that a kill at each of them takes seconds.
+LONG = ("SelfHosted", "LoseQuorum", "Reconfigure", "RestoreSnapshot")
+
+
+def as_case(fault: Fault) -> object:
+    name = type(fault).__name__
+    return pytest.param(fault, id=name, marks=[pytest.mark.thorough] if name in LONG else [])
 
 
 def test_no_fault_is_missing_here() -> None:
@@ -39,7 +46,7 @@ def test_its_plans(world: World, fault: Fault) -> None:
         assert Entry.from_json(entry.to_json()) == entry
 
 
-@each
+@pytest.mark.parametrize("fault", list(map(as_case, FAULTS)))
 def test_a_run_that_is_killed_at_any_command(world: World, fault: Fault, no_heal: None, tmp_path: Path) -> None:
     for point in count():
         place = World(tmp_path / str(point))

@@ -9,6 +9,7 @@ from kubedrill.host import go_toolchain
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
+pytestmark = pytest.mark.thorough
 # As components.build compiles: what these tests compile is compiled for the build, too.
 LIKE_THE_BUILD = {"GOFLAGS": "-trimpath '-gcflags=all=-dwarf=false -l'", "CGO_ENABLED": "0", "GOWORK": "off"}
 

@@ -154,6 +154,7 @@ def make_case(seed: int, combination: Combination) -> tuple[Case, random.Random]
     return disturb(calm), dice
 
 
+@pytest.mark.thorough
 def test_the_cases_have_every_verdict_and_every_state() -> None:
     runs = [make_case(seed, both)[0].judge() for seed in range(30) for both in COMBINATIONS]
     assert {run.verdict for run in runs} == set(verdict.WORST_FIRST)

@@ -13,6 +13,7 @@ import pytest
 
 from kubedrill.system import paths, shell
 
+pytestmark = pytest.mark.thorough
 ROOT = paths.repository()
 PYTHON = ["kubedrill", "tests", "tasks.py", "setup.py"]
 

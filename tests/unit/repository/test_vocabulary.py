@@ -14,6 +14,7 @@ import pytest
 from kubedrill.results import stored_words
 from kubedrill.system import paths
 
+pytestmark = pytest.mark.thorough
 ROOT = paths.repository()
 # Not these, but: host or node; Docker; outage; downtime; probe; respond; permissions; quorum; prebuilt; upstream;
 # directory; fix; proxy; fake; event log; is available; FAIL.

@@ -53,6 +53,7 @@ def make_samples(dice: random.Random, kinds: tuple[str, ...] = ("timeout", "refu
     return samples
 
 
+@pytest.mark.thorough
 @each_limit
 def test_the_cases_meet_and_miss_each_limit(limit: RequestLimit) -> None:
     assert {rank(limit, make_samples(random.Random(seed))) for seed in range(40)} >= {0, 2}
