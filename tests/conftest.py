@@ -11,6 +11,7 @@ from collections.abc import Callable, Generator
 from pathlib import Path
 
 import annotations
+import counts
 import deadline
 import pytest
 from host.processors import PROCESSORS
@@ -33,6 +34,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="run the tests of one module of tests/cluster on this cluster instead of one of their own, and leave it",
     )
     planning.add_options(parser)
+    counts.add_options(parser)
     parser.addoption(
         "--host-processor", choices=PROCESSORS, default="amd64", help="of the host that `-m host` emulates"
     )
@@ -43,6 +45,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ.pop(program_name.VARIABLE, None)
     os.environ.pop(program_name.CLUSTER_VARIABLE, None)
     planning.register(config)
+    counts.register(config)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

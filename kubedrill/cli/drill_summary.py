@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import textwrap
 from collections import Counter
 from collections.abc import Generator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -35,6 +36,7 @@ class Line:
         seconds: None if the drill did not run.
         notes: printed below the line, and never shortened.
         with_cluster: the seconds together with the creation of a cluster, and the clean-up.
+        cause: as in `Run.cause`.
     """
 
     drill: str
@@ -44,6 +46,7 @@ class Line:
     report: Path | None = None
     notes: tuple[str, ...] = ()
     with_cluster: float = 0.0
+    cause: str = ""
 
 
 class Summary:
@@ -76,7 +79,9 @@ class Summary:
                 self._console.line(f"{name}INCONCLUSIVE: {call.excinfo.value}")
             elif line.verdict == "failed" and line.report is None and call.excinfo is not None:
                 self._console.line(f"{line.drill}:\n{_error(item, call.excinfo.value, report)}")
-            self._record(item, replace(line, with_cluster=call.duration))
+            error = call.excinfo.value if call.excinfo else None
+            cause = error.cause if isinstance(error, DrillInconclusive) else ""
+            self._record(item, replace(line, with_cluster=call.duration, cause=cause))
         return report
 
     def _record(self, item: pytest.Item, line: Line) -> None:
@@ -103,7 +108,10 @@ class Summary:
             return (yield)
         finally:
             items = getattr(session, "items", [])
-            self._show([self._ended.get(item.nodeid) or self._unfinished(item) for item in items])
+            lines = [self._ended.get(item.nodeid) or self._unfinished(item) for item in items]
+            self._show(lines)
+            if file := session.config.getoption("--drill-summary", None):
+                Path(file).write_text(json.dumps(list(map(asdict, lines)), default=str))
 
     def _show(self, lines: Sequence[Line]) -> None:
         for text in self._closing(lines):
@@ -120,6 +128,11 @@ class Summary:
 
     def _unfinished(self, item: pytest.Item) -> Line:
         return Line(_name(item), "interrupted" if item.nodeid == self._begun else "not run")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the option by which `invoke test` learns how its drill ended."""
+    parser.addoption("--drill-summary", metavar="FILE", help="also write the summary as JSON")
 
 
 def pytest_configure(config: pytest.Config) -> None:

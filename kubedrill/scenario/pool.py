@@ -118,6 +118,10 @@ class Pool:
         assert self._place, "call `cluster` first"
         return self._place.provider.kept_open()
 
+    def will_remove(self, used: Cluster) -> bool:
+        """Return whether `close` removes a cluster."""
+        return used.spec.name in self._made and not self._keep
+
     def close(self) -> None:
         """Remove the created clusters, unless they are to be kept."""
         if self._place is None or self._keep:

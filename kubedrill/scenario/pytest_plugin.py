@@ -135,8 +135,15 @@ class DrillItem(pytest.Item):
         try:
             slow = self.config.getoption("--drill-slow")
             drill = self.drill if self.config.getoption("--drill-cluster") else consent.guarded(self.drill)
+            is_only_use = len(self.session.items) == 1 and pool.will_remove(cluster)
             run, directory = runner.run(
-                drill, cluster, pool.console, slow=slow, watching=self._watching(), summary=self.shows_result
+                drill,
+                cluster,
+                pool.console,
+                slow=slow,
+                parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
+                watching=self._watching(),
+                summary=self.shows_result,
             )
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error
@@ -288,7 +295,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         return
     from kubedrill.scenario.controllers import audit_log
     from kubedrill.scenario.pool import Pool
-    from kubedrill.system import endings
+    from kubedrill.system import endings, live_line
 
     stack = contextlib.ExitStack()
     stack.enter_context(endings.heeded())
@@ -307,6 +314,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         checkpoint=option("--drill-from-checkpoint"),
         instead="use a new cluster: write --fresh in place of --name" if option("--drill-endpoint") else "",
     )
+    stack.enter_context(live_line.breaking_silence(session.stash[_POOL].console.say))
 
 
 @pytest.hookimpl(wrapper=True)

@@ -27,7 +27,7 @@ from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run, Sample
 from kubedrill.scenario import Scenario, discovery
-from kubedrill.scenario.caretaker import Caretaker
+from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.judging import excuses
 from kubedrill.scenario.judging.run_verdict import Ending, Inconclusive, Unmet, busy, judge
 from kubedrill.scenario.lab import Lab
@@ -66,6 +66,10 @@ class Parts(NamedTuple):
     lab: Callable[..., Lab]
     monitor: type[Monitor]
     caretaker: type[Caretaker]
+
+
+# For a new cluster that is deleted right after its only drill.
+WITHOUT_CLEAN_UP = Parts(Lab, Monitor, NoCleanUp)
 
 
 @dataclass(frozen=True)

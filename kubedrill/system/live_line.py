@@ -10,7 +10,7 @@ import termios
 import threading
 import time
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from kubedrill.system import wait_words
@@ -19,6 +19,8 @@ ERASE = "\r\x1b[2K"
 _FRAMES = "|/-\\"
 # Seconds between two frames, and of silence before the first one: most commands end sooner.
 _TICK, _QUIET = 0.2, 0.6
+# Seconds of silence after which a pipe gets the line's text as an ordinary line.
+_QUIET_IN_PIPE = 25.0
 
 
 @dataclass(eq=False)
@@ -63,6 +65,27 @@ def shown() -> Iterator[None]:
         with erased():
             ended.set()
             _shown = False
+
+
+@contextlib.contextmanager
+def breaking_silence(say: Callable[[str], None]) -> Iterator[None]:
+    """Print the line's text after each long silence of this context, unless a terminal shows it."""
+    global _printed
+    ended, _printed = threading.Event(), time.monotonic()
+
+    def tick() -> None:
+        while not ended.wait(_TICK):
+            with _lock:
+                is_due = time.monotonic() - _printed >= _QUIET_IN_PIPE
+                text = _text() if is_due and not (_shown or _suspended) else ""
+            if text:
+                say(text)
+
+    threading.Thread(target=tick, name="live_line", daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()
 
 
 def is_shown() -> bool:

@@ -12,9 +12,8 @@ import re
 import shlex
 import signal
 import subprocess
-import tempfile
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
@@ -322,27 +321,6 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
     except FileNotFoundError as error:
         raise _missing(argv[0]) from error
     return Daemon(process.pid, process.poll)
-
-
-@contextlib.contextmanager
-def beside(argv: Sequence[str]) -> Iterator[Callable[[], Result]]:
-    """Run a command during a block, and yield a function that waits for its result.
-
-    The result's stdout has both streams. If the command outlasts the block, it is ended.
-    """
-    with tempfile.TemporaryFile("w+", errors="replace") as output:
-        process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
-
-        def await_result() -> Result:
-            status = process.wait()
-            output.seek(0)
-            return Result(status, output.read(), "")
-
-        try:
-            yield await_result
-        finally:
-            process.terminate()
-            process.wait()
 
 
 def _missing(program: str, line: str = "") -> MissingPrerequisite:

@@ -191,9 +191,10 @@ class Console:
             self.log(f"{time.monotonic() - self._started:7.1f} s  {text}")
         if isinstance(text, Detail) and not self.verbose:
             return
-        if isinstance(text, Passing | Waiting) and live_line.is_shown():
+        if isinstance(text, Passing | Waiting):
             live_line.note(self.redacted(text).strip(" ."))
-            return
+            if live_line.is_shown():
+                return
         with self._lock:
             now = time.monotonic()
             if isinstance(text, Passing) and (not text or now - self._printed < _SELDOM):

@@ -33,13 +33,14 @@ class Fakes:
     def __init__(self) -> None:
         self.pools: list[dict[str, Any]] = []
         self.closed = 0
+        self.cleans_up: list[bool] = []
         self.ran: list[tuple[str, bool]] = []
         self.clusters: list[str] = []
         self.built: list[tuple[str, int]] = []
 
     def pool(self, **settings: Any) -> Any:
         self.pools.append(settings)
-        return SimpleNamespace(cluster=self.cluster, close=self.close, console=Console())
+        return SimpleNamespace(cluster=self.cluster, close=self.close, will_remove=self.will_remove, console=Console())
 
     def cluster(self, drill: Scenario) -> str:
         """A cluster, unless the title says that there is none."""
@@ -50,6 +51,9 @@ class Fakes:
         self.clusters.append(drill.name)
         return "the cluster"
 
+    def will_remove(self, cluster: str) -> bool:
+        return not self.pools[-1]["name"] and not self.pools[-1]["keep"]
+
     def build(self, name: str, compiler: str, say: object) -> None:
         if name == "broken":
             raise BuildFailed("broken could not be built")
@@ -58,7 +62,8 @@ class Fakes:
     def close(self) -> None:
         self.closed += 1
 
-    def run(self, drill: Scenario, cluster: str, console: Console, *, slow: bool, **_: Any) -> tuple[Any, Path]:
+    def run(self, drill: Scenario, cluster: str, console: Console, *, slow: bool, **more: Any) -> tuple[Any, Path]:
+        self.cleans_up.append(more.get("parts") is None)
         assert cluster == "the cluster"
         self.ran.append((drill.name, slow))
         match drill.title:

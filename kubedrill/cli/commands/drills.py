@@ -203,7 +203,7 @@ def scenario(
         watching.require_good()
         arguments.append(f"--drill-watching={watching.dumps()}")
     if repeat is None and compare is None:
-        return _run_pytest(console, "drill_summary", directories, arguments)
+        return run_pytest(console, "drill_summary", directories, arguments)
     planned = series.plan(repeat, compare, settings, endpoint or "")
     has_services = watching and any(service.inside for service in watching.services)
     choosing = {"--name": name, "--keep": flags.get("keep"), "--service": has_services}
@@ -211,10 +211,11 @@ def scenario(
     arguments.append(f"--drill-repeat={planned.repeat}")
     arguments += [f"--drill-compare={compare}"] if compare else []
     arguments += ["--drill-fresh"] if planned.changes_clusters else []
-    return _run_pytest(console, "drill_series", directories, arguments)
+    return run_pytest(console, "drill_series", directories, arguments)
 
 
-def _run_pytest(console: Console, plugin: str, directories: Sequence[Path], arguments: Sequence[str]) -> int:
+def run_pytest(console: Console, plugin: str, directories: Sequence[Path], arguments: Sequence[str]) -> int:
+    """Run drills in a process of their own, whose output a plugin of `kubedrill.cli` prints."""
     status = shell.interactive(
         [
             *(sys.executable, "-m", "pytest", "--capture=no", "-p", f"kubedrill.cli.{plugin}"),

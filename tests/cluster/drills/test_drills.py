@@ -12,7 +12,6 @@ import pytest
 from drilling import DRILLS, control, function
 from verdicts import demand
 
-from kubedrill.cli.commands.testing import FIRST_DRILLS
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import DropForward, LeftOut
 from kubedrill.kube.loadbalancer import CONFIG_PATH
@@ -21,10 +20,8 @@ from kubedrill.results import linearizability, sentences
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, runner, workload
-from kubedrill.scenario.caretaker import NoCleanUp
 from kubedrill.scenario.judging.rejudge import rejudge
 from kubedrill.scenario.lab import Lab, names
-from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.terminal.console import Console
 
@@ -41,12 +38,9 @@ OLD_PORT = "29999"
 
 
 @pytest.fixture
-def drilled(request: pytest.FixtureRequest, lab: Cluster, console: Console) -> Drilled:
+def drilled(lab: Cluster, console: Console) -> Drilled:
     """Run a drill on the module's cluster."""
-    ends_invoke_test = request.node is request.session.items[-1] and request.node.nodeid.endswith(FIRST_DRILLS[-1])
-    cluster_goes = ends_invoke_test and not request.config.getoption("--on")
-    parts = runner.Parts(Lab, Monitor, NoCleanUp) if cluster_goes else None
-    return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name in WATCHING else None, parts=parts)
+    return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name in WATCHING else None)
 
 
 def leave_a_connection_to_a_dead_pod(cluster: Cluster) -> None:
@@ -69,7 +63,7 @@ def call_from_the_old_port(lab: Lab) -> None:
 
 
 def hello_then_failover(lab: Lab) -> None:
-    """Make all checks of `hello` within `ha-failover`, so that `invoke test` needs only one run."""
+    """Make all checks of `hello` within `ha-failover`, so that CI needs only one run."""
     first, second = workload.run_hello(lab, 2)
     lab.assume_true("the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}")
     function("hello").__globals__["_look"](lab, first, second)

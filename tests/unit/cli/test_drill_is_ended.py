@@ -27,6 +27,9 @@ class Pool:
     def cluster(self, drill):
         return None
 
+    def will_remove(self, cluster):
+        return True
+
     def close(self):
         self.console.say("clusters are removed")
         Path("closed").touch()

@@ -44,11 +44,14 @@ class Pool:
         if drill.title == "no cluster":
             raise MissingPrerequisite("mine cannot be used", evidence=["too small"], todo=["see `invoke status`"])
 
+    def will_remove(self, cluster):
+        return True
+
     def close(self):
         self.console.line("clusters are taken down")
 
 
-def run(drill, cluster, console, *, slow, watching, summary):
+def run(drill, cluster, console, *, slow, parts, watching, summary):
     if drill.title == "ctrl-c":
         raise KeyboardInterrupt
     if drill.title == "bug":

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,8 +12,7 @@ from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console
 
 FLAGS: dict[str, Any] = {"unit": False, "everything": False, "vagrant": False, "keyword": ""}
-UNIT, OTHERS, DRILLS = "unit", "others", "first drills"
-BESIDE = shell.beside
+UNIT, OTHERS = "unit", "others"
 QUICK = "not vagrant and not slow"
 
 
@@ -28,27 +24,16 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     def interactive(argv: list[str]) -> int:
         arguments = argv[argv.index("pytest") + 1 :]
         kind = OTHERS if any(word.startswith("--ignore=") and word.endswith("unit") for word in arguments) else UNIT
-        if "-m" not in arguments or "--capture=no" in arguments:
-            done.append((kind, arguments[-1]) if kind == OTHERS else DRILLS)
+        if "-m" not in arguments:
+            done.append((kind, arguments[-1]))
             return 0
         done.append((kind, *arguments[arguments.index("-m") + 1 :]))
         return 0
 
-    place = SimpleNamespace(engine=None, missing=frozenset())
     monkeypatch.setattr(host, "setup", lambda *_: None)
     monkeypatch.setattr(host, "build", lambda *_, **__: done.append("build"))
-    monkeypatch.setattr(testing.cluster, "lab", lambda _: place)
-    monkeypatch.setattr(testing.building, "ensure", lambda *_: done.append("build for the first drills"))
-    monkeypatch.setattr(testing.building, "compiler_or_none", lambda: None)
     monkeypatch.setattr(shell, "interactive", interactive)
-    monkeypatch.setattr(shell, "beside", lambda _: BESIDE(["true"]))
     return done
-
-
-def test_without_flags_a_drill_runs_and_the_rest_is_named(ran: list[Any], capsys: pytest.CaptureFixture[str]) -> None:
-    assert testing.test(Console(), **FLAGS) == 0
-    assert ran == [(UNIT, QUICK, "--assert=plain", "--showlocals"), "build for the first drills", DRILLS]
-    assert capsys.readouterr().out.splitlines()[-len(testing.LEFT_OUT) :] == list(testing.LEFT_OUT)
 
 
 @pytest.mark.parametrize(
@@ -142,23 +127,3 @@ def test_a_wrong_request_for_a_host_starts_nothing(ran: list[Any], processor: st
     with pytest.raises(InvalidSpec, match=said):
         testing.in_emulated_host(processor, "", {"unit": unit})
     assert ran == []
-
-
-def test_the_unit_tests_beside_the_drills_count(
-    ran: list[Any], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    first, beside = [], []
-    failing = ["sh", "-c", "echo 1 failed; exit 1"]
-    monkeypatch.setattr(shell, "interactive", lambda argv: first.extend(argv) or 0)
-    monkeypatch.setattr(shell, "beside", lambda argv: beside.extend(argv) or BESIDE(failing))
-    assert testing.test(Console(), **FLAGS) == 1
-    assert capsys.readouterr().out.endswith("1 failed\n")
-    ignored = {word.removeprefix("--ignore=") for word in first if word.startswith("--ignore=")}
-    assert ignored == {word for word in beside if "/unit/" in word and Path(word).exists()}
-
-
-def test_a_command_beside_ends_with_its_block() -> None:
-    with shell.beside(["sleep", "60"]):
-        children = shell.run(["pgrep", "-P", str(os.getpid()), "-fx", "sleep 60"]).stdout
-    with pytest.raises(ProcessLookupError):
-        os.kill(int(children), 0)

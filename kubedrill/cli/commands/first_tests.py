@@ -1,0 +1,102 @@
+"""Run the tests of a plain `invoke test`: the quick unit tests, then one drill as users run it."""
+
+from __future__ import annotations
+
+import json
+import sys
+import tempfile
+import time
+from collections import Counter
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from kubedrill.cli.commands import drills, host
+from kubedrill.config.node_settings import CONTAINERS
+from kubedrill.host import facts
+from kubedrill.scenario import discovery
+from kubedrill.system import paths, shell
+from kubedrill.terminal.console import Console
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+DRILL = "ha-failover"
+PLAN = f"This runs the quick unit tests, and then the drill {DRILL} on a temporary cluster."
+LEFT_OUT = ("More tests: invoke test --help",)
+_PYTEST_OPTIONS = (
+    *("-m", "not vagrant and not slow and not thorough"),
+    # Rewriting the assertions of all modules in each process takes longer than a thousand tests.
+    *("--assert=plain", "--showlocals"),
+    # Twice quiet leaves out pytest's own total. The last lines have one that includes the drill.
+    *("--quiet", "--quiet", "-rfE"),
+)
+# Exit statuses of pytest: a test failed; Ctrl-C.
+_FAILED, _INTERRUPTED = 1, 2
+
+
+def run(console: Console) -> int:
+    """Run the tests, print one total and the drill's verdict, and return the exit status.
+
+    A drill without a verdict fails the command, unless the host was only too busy for one.
+    """
+    began = time.monotonic()
+    console.line(PLAN)
+    host.setup(console, CONTAINERS)
+    with tempfile.TemporaryDirectory(prefix="kubedrill-test-") as directory:
+        status, counts = _run_unit_tests(Path(directory) / "unit.json")
+        drill = {"verdict": "not run", "reason": "the unit tests did not pass"}
+        if status == 0:
+            status, drill = _run_drill(console, Path(directory) / "drill.json")
+    counts[drill["verdict"]] += 1
+    console.line()
+    if status == 0:
+        console.line(*LEFT_OUT)
+    console.line(_describe_total(counts, time.monotonic() - began))
+    console.line(_describe_drill(drill))
+    return status
+
+
+def in_parallel() -> list[str]:
+    """Return the options with which pytest spreads unit tests over the cores."""
+    # Many tests wait for a timeout, so one more process keeps the cores busy.
+    return [f"--numprocesses={facts.cores() + 1}", "--dist=worksteal"]
+
+
+def pytest_command(*arguments: str | Path) -> list[str]:
+    """Return the command that runs pytest in this checkout."""
+    return [sys.executable, "-m", "pytest", f"--rootdir={paths.repository()}", *map(str, arguments)]
+
+
+def _run_unit_tests(result_file: Path) -> tuple[int, Counter[str]]:
+    """Return pytest's exit status, and the number of tests with each outcome."""
+    tests = paths.repository() / "tests" / "unit"
+    command = pytest_command(tests, *in_parallel(), f"--counts={result_file}", *_PYTEST_OPTIONS)
+    status = shell.interactive(command)
+    counts = json.loads(result_file.read_text()) if result_file.exists() else {}
+    return status, Counter(counts)
+
+
+def _run_drill(console: Console, result_file: Path) -> tuple[int, dict[str, str]]:
+    """Return the command's exit status, and how the drill ended."""
+    arguments = [f"--drill={DRILL}", "--drill-fresh", f"--drill-summary={result_file}"]
+    status = drills.run_pytest(console, "drill_summary", [discovery.own()], arguments)
+    lines = json.loads(result_file.read_text()) if result_file.exists() else []
+    if not lines:
+        return _FAILED, {"verdict": "not run", "reason": f"its process ended with status {status}"}
+    (drill,) = lines
+    if status == _INTERRUPTED:
+        return status, drill
+    is_sound = drill["verdict"] == "passed" or drill["cause"] == "busy"
+    return 0 if is_sound else _FAILED, drill
+
+
+def _describe_total(counts: Mapping[str, int], seconds: float) -> str:
+    outcomes = [f"{count} {outcome}" for outcome, count in counts.items() if count]
+    return f"{', '.join(outcomes)} in {seconds:.0f} s"
+
+
+def _describe_drill(drill: Mapping[str, str]) -> str:
+    verdict = drill["verdict"]
+    if verdict in ("passed", "failed"):
+        return f"{DRILL} {verdict.upper()}: {drill['reason']}"
+    return f"{DRILL} has NO VERDICT: {drill['reason'] or verdict}"
