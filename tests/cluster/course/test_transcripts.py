@@ -24,6 +24,7 @@ ROOT = paths.repository()
 # Seconds for one command. The longest takes about two minutes on an idle machine.
 PATIENCE = 900
 EXPORT = "export KUBEDRILL_NAME="
+README_DRILL = "kubedrill scenario ha-failover"
 DRILLS = ("kubedrill scenario", "kubedrill rehearse")
 
 
@@ -51,7 +52,10 @@ def test_a_page(page: str, home: Path, place: Platform, console: Console) -> Non
             command = re.sub(r"\b(demo|lab)\b", lambda found: names[found[0]], step.command)
             if command.startswith(EXPORT):
                 default = command.removeprefix(EXPORT)
-            output = _follow(command, default, home, _status(step))
+            cluster = default
+            if command == README_DRILL:  # its reader has no cluster that fits, but this user may
+                command, cluster = f"{command} --fresh", ""
+            output = _follow(command, cluster, home, _status(step))
             for shown, name in names.items():
                 output = output.replace(name, shown)
             real = f"$ {step.command}\n{output}"
