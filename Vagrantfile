@@ -1,11 +1,24 @@
 # Loops over the cluster.json that kubedrill writes beside a copy of this file, for each cluster of VMs:
 #   cd ~/.local/state/kubedrill/vagrant/NAME && vagrant status
-# What the settings are and why is decided in kubedrill/providers/vagrant_spec.py.
+# What the settings are and why is decided in kubedrill/providers/vagrant/spec.py.
 require "json"
 
 file = File.join(__dir__, "cluster.json")
 abort "There is no #{file}: make a cluster (invoke up --provider vagrant), then go to its directory below ~/.local/state/kubedrill/vagrant" unless File.exist?(file)
 spec = JSON.parse(File.read(file))
+
+# vagrant-libvirt tries to create each disk, and recognises one that exists by the English text of
+# libvirtd's error. libvirtd may speak another language, so these disks are looked up instead.
+look_up_disks = lambda do |names|
+  require "libvirt"
+  lookup = Module.new do
+    define_method(:create_vol_xml) do |xml, *flags|
+      name = xml[%r{<name>(.*?)</name>}, 1]
+      names.include?(name) ? lookup_volume_by_name(name) : super(xml, *flags)
+    end
+  end
+  ::Libvirt::StoragePool.prepend(lookup)
+end
 
 Vagrant.configure("2") do |config|
   config.vm.synced_folder ".", "/vagrant", disabled: true
@@ -26,6 +39,7 @@ Vagrant.configure("2") do |config|
           libvirt.serial type: "file", source: { path: it["console"] }
           it["arguments"].each { |word| libvirt.qemuargs value: word }
           it["disks"].each { |disk| libvirt.storage :file, **disk.transform_keys(&:to_sym) }
+          look_up_disks.call(it["disks"].map { |disk| disk["path"] })
         end
       end
       given.fetch("virtualbox", nil)&.then do |it|

@@ -31,6 +31,7 @@ TOLD = []
 load ARGV[0]
 puts TOLD.to_json
 """
+LIBVIRT = "module Libvirt; class StoragePool; end; end"
 needs_ruby = pytest.mark.skipif(shutil.which("ruby") is None, reason="there is no Ruby here")
 
 
@@ -40,7 +41,8 @@ def told(folder: Path, driver: Driver) -> list[tuple[str, str, list[Any], dict[s
     (folder / FILE).write_text(to_json(VmCluster("lab", "172.28.7.0/24", driver, {}, (vm,)), folder))
     shutil.copy(paths.repository() / "Vagrantfile", folder / "Vagrantfile")
     (folder / "recorder.rb").write_text(RECORDER)
-    said = shell.run(["ruby", str(folder / "recorder.rb"), str(folder / "Vagrantfile")]).stdout
+    (folder / "libvirt.rb").write_text(LIBVIRT)
+    said = shell.run(["ruby", "-I.", "recorder.rb", str(folder / "Vagrantfile")], cwd=folder).stdout
     return [tuple(one) for one in json.loads(said)]
 
 
