@@ -19,6 +19,13 @@ from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.system import paths, shell
 
 pytestmark = pytest.mark.parametrize("place", [pytest.param("vagrant", marks=pytest.mark.vagrant)], indirect=True)
+CHINESE_ERRORS = """
+module Libvirt
+  class Error < StandardError
+    def message = "存储卷已存在"
+  end
+end
+"""
 
 
 @pytest.fixture
@@ -33,12 +40,31 @@ def box(tmp_path: Path) -> Iterator[Path]:
 
 
 class TestBoxWithoutKernel:
-    def test_the_boot_loader_is_named_and_no_vm_is_left(self, place: Place, box: Path, tmp_path: Path) -> None:
+    @pytest.fixture(autouse=True)
+    def _built(self, place: Place, box: Path, tmp_path: Path) -> None:
         (tmp_path / "root").mkdir()
         vagrant_box._write_disk(tmp_path / "root", tmp_path / "disk", box_kernel.Kernel("6.1"))
         vagrant_box._pack(tmp_path, tmp_path / "disk", "libvirt")
         (tmp_path / "box").rename(box)
         box.with_suffix(".key").touch()
+
+    def test_it_starts_with_a_store_whatever_language_libvirtd_speaks(
+        self, place: Place, box: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        # The host's libvirtd keeps its language, so its errors are translated inside Vagrant.
+        (tmp_path / "chinese.rb").write_text(CHINESE_ERRORS, encoding="utf-8")
+        monkeypatch.setenv("RUBYOPT", f"-r{tmp_path / 'chinese.rb'}")
+        store = libvirtd.IMAGES / f"{box.stem}_store.img"
+        store.write_bytes(bytes(2**20))
+        Virsh().refresh()
+        cluster = place.cluster("chinese")
+        node = place.spec(cluster, "load-balancer", 1)
+        node = replace(node, image=str(box), stores={"v1": str(store)})
+        with pytest.raises(KubedrillError, match="it stopped in its boot loader"):
+            place.provider.create_node(cluster, node)
+        assert store.exists()
+
+    def test_the_boot_loader_is_named_and_no_vm_is_left(self, place: Place, box: Path) -> None:
         cluster = place.cluster("no-kernel")
         with pytest.raises(KubedrillError, match="it stopped in its boot loader") as caught:
             place.provider.create_node(cluster, replace(place.spec(cluster, "load-balancer", 1), image=str(box)))
