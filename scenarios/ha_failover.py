@@ -53,7 +53,8 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     workload.run_hello(lab, 2)
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
     apart = etcd.alone(members[0])  # then killing etcd's leader takes down no control plane and no lease
-    leases = {} if apart else {name: lab.target(targets.lease_holder(lab.cluster, name)) for name in COMPONENTS}
+    with lab.folded(""):
+        leases = {} if apart else {name: lab.target(targets.lease_holder(lab.cluster, name)) for name in COMPONENTS}
     leader = lab.target(
         targets.etcd_leader(lab.cluster) if apart else _make_leader(lab, lab.endpoint.aim(leases[COMPONENTS[0]].node))
     )
@@ -100,8 +101,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     lab.moments.pause()
     leads = targets.etcd_leader(lab.cluster).node
     pair = [name for name in members if name != leads]
-    lab.say(f"now kill two of three etcd members: {', '.join(pair)}")
-    lab.say("etcd loses its quorum, so the API must stop on purpose")
+    lab.say("now kill two of three etcd members: without a quorum, the API must stop on purpose")
     with lab.fault(*(KillNode(name) for name in pair), role="etcd loses its quorum"):
         lab.expect("writes stop", partial(lab.monitor.silent_for, "api-write"), _at_least(3), within=30, predicted=3)
         lab.expect("reads stop", partial(lab.monitor.silent_for, "api-read"), _at_least(3), within=30, predicted=3)
@@ -161,9 +161,10 @@ def _scale(lab: Lab, replicas: int) -> Sequence[PodSnapshot]:
 
 
 def _whole_again(lab: Lab) -> None:
-    recovery.await_apis(lab, within=180, predicted=12)
-    recovery.await_members(lab, within=90, predicted=15)
-    recovery.await_nodes(lab, within=120)  # a node that was back in time has never been NotReady
+    with lab.folded("waiting until all API servers, members of etcd and nodes are back"):
+        recovery.await_apis(lab, within=180, predicted=12)
+        recovery.await_members(lab, within=90, predicted=15)
+        recovery.await_nodes(lab, within=120)  # a node that was back in time has never been NotReady
 
 
 def _at_least(seconds: float) -> Callable[[float], CheckResult]:

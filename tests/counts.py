@@ -40,11 +40,12 @@ class Counts:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionstart(self, session: pytest.Session) -> None:
-        """Leave out xdist's lines about its processes, which it calls nodes."""
+        """Leave out the percentages, and xdist's line about its processes, which it calls nodes."""
         plugins = session.config.pluginmanager
-        if reporter := plugins.get_plugin("terminaldistreporter"):
-            plugins.unregister(reporter)
         plugins.get_plugin("terminalreporter")._show_progress_info = False
+        if workers := plugins.get_plugin("dsession"):
+            workers.terminal = None
+            plugins.unregister(workers.trdist)
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_xdist_node_collection_finished(self, ids: Sequence[str]) -> None:

@@ -102,14 +102,15 @@ class Pool:
         support.require(self._place, drill, spec, lacks)
         self._made.append(name)
         program_name.about(name)
-        new = up.up(
-            self._place,
-            spec,
-            self.console,
-            merge=self._merge,
-            once_serving=self._once_serving,
-            plane_files=self._plane_files,
-        )
+        with self.console.folded_step(f"the cluster {name} is up"):
+            new = up.up(
+                self._place,
+                spec,
+                self.console,
+                merge=self._merge,
+                once_serving=self._once_serving,
+                plane_files=self._plane_files,
+            )
         support.require(self._place, drill, spec, support.lacks_of_cluster(new, drill.kernel))
         return new
 

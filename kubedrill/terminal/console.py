@@ -179,6 +179,7 @@ class Console:
         self._hidden: list[str] = []
         self._sink: TextIO | None = None
         self._log: Path | None = None
+        self._folds_steps = False
 
     @property
     def on_terminal(self) -> bool:
@@ -284,7 +285,18 @@ class Console:
             ending = "interrupted" if isinstance(error, KeyboardInterrupt) else "FAILED"
             self.say(f"{what}: {ending} after {time.monotonic() - began:.1f} s")
             raise
-        self.say(f"{what} ({time.monotonic() - began:.1f} s)")
+        line = f"{what} ({time.monotonic() - began:.1f} s)"
+        self.say(Detail(line) if self._folds_steps else line)
+
+    @contextlib.contextmanager
+    def folded_step(self, what: str) -> Iterator[None]:
+        """Do what `step` does, and print the steps within it only with `--verbose`, or if they fail."""
+        with self.step(what):
+            self._folds_steps = not self._show_commands
+            try:
+                yield
+            finally:
+                self._folds_steps = False
 
     def line(self, text: str = "") -> None:
         """Print a line without a time."""

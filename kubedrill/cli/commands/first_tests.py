@@ -7,18 +7,14 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from kubedrill.cli.commands import drills, host
-from kubedrill.config.node_settings import CONTAINERS
 from kubedrill.host import facts
 from kubedrill.scenario import discovery
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 DRILL = "ha-failover"
 PLAN = f"This runs the quick unit tests, and then the drill {DRILL} on a temporary cluster."
@@ -32,6 +28,7 @@ _PYTEST_OPTIONS = (
 )
 # Exit statuses of pytest: a test failed; Ctrl-C.
 _FAILED, _INTERRUPTED = 1, 2
+_NOT_RUN = "not run"
 
 
 def run(console: Console) -> int:
@@ -41,13 +38,15 @@ def run(console: Console) -> int:
     """
     began = time.monotonic()
     console.line(PLAN)
-    host.setup(console, CONTAINERS)
+    console.line("; ".join(host.set_up_containers()))
     with tempfile.TemporaryDirectory(prefix="kubedrill-test-") as directory:
         status, counts = _run_unit_tests(Path(directory) / "unit.json")
-        drill = {"verdict": "not run", "reason": "the unit tests did not pass"}
+        ending = "were interrupted" if status == _INTERRUPTED else "did not pass"
+        drill = {"verdict": _NOT_RUN, "reason": f"the unit tests {ending}"}
         if status == 0:
             status, drill = _run_drill(console, Path(directory) / "drill.json")
-    counts[drill["verdict"]] += 1
+    if drill["verdict"] != _NOT_RUN:
+        counts[drill["verdict"]] += 1
     console.line()
     if status == 0:
         console.line(*LEFT_OUT)
@@ -82,7 +81,7 @@ def _run_drill(console: Console, result_file: Path) -> tuple[int, dict[str, str]
     status = drills.run_pytest(console, "drill_summary", [discovery.own()], arguments)
     lines = json.loads(result_file.read_text()) if result_file.exists() else []
     if not lines:
-        return _FAILED, {"verdict": "not run", "reason": f"its process ended with status {status}"}
+        return _FAILED, {"verdict": _NOT_RUN, "reason": f"its process ended with status {status}"}
     (drill,) = lines
     if status == _INTERRUPTED:
         return status, drill
@@ -92,7 +91,7 @@ def _run_drill(console: Console, result_file: Path) -> tuple[int, dict[str, str]
 
 def _describe_total(counts: Mapping[str, int], seconds: float) -> str:
     outcomes = [f"{count} {outcome}" for outcome, count in counts.items() if count]
-    return f"{', '.join(outcomes)} in {seconds:.0f} s"
+    return f"{', '.join(outcomes) or 'no test ran'} in {seconds:.0f} s"
 
 
 def _describe_drill(drill: Mapping[str, str]) -> str:

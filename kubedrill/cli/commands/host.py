@@ -81,7 +81,7 @@ def setup(console: Console, provider: str) -> None:
     """
     # VMs need Docker too: it builds what nodes are made of.
     setups: dict[str, Callable[[], list[str]]] = {
-        CONTAINERS: _set_up_containers,
+        CONTAINERS: set_up_containers,
         VMS: lambda: install.setup() + setup_vms.setup(),
     }
     if provider not in setups:
@@ -90,7 +90,7 @@ def setup(console: Console, provider: str) -> None:
         console.say(line)
 
 
-def _set_up_containers() -> list[str]:
+def set_up_containers() -> list[str]:
     """Install what containers need. With a loaded build, leave out the packages that only a build needs."""
 
     def look(answers: Callable[[], bool]) -> install.Machine:

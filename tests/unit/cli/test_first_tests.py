@@ -42,7 +42,7 @@ class Sessions:
 @pytest.fixture
 def sessions(monkeypatch: pytest.MonkeyPatch) -> Sessions:
     sessions = Sessions()
-    monkeypatch.setattr(host, "setup", lambda *_: None)
+    monkeypatch.setattr(host, "set_up_containers", lambda: ["Docker: responds"])
     monkeypatch.setattr(shell, "interactive", sessions.run)
     return sessions
 
@@ -101,7 +101,13 @@ def test_failed_unit_tests_end_it(sessions: Sessions, capsys: pytest.CaptureFixt
     sessions.unit = (1, {"passed": 7, "failed": 2})
     status, lines = run_plain(capsys)
     assert (status, len(sessions.commands)) == (1, 1)
-    assert lines[-2] == "7 passed, 2 failed, 1 not run"
+    assert lines[-2] == "7 passed, 2 failed"
+
+
+def test_ctrl_c_is_not_called_a_failure(sessions: Sessions, capsys: pytest.CaptureFixture[str]) -> None:
+    sessions.unit = (2, {"passed": 7})
+    status, lines = run_plain(capsys)
+    assert (status, lines[-1]) == (2, "ha-failover has NO VERDICT: the unit tests were interrupted")
 
 
 def test_unit_tests_write_their_totals_and_no_dots(pytester: pytest.Pytester) -> None:
@@ -160,3 +166,13 @@ def test_a_long_silence_in_a_pipe_is_broken(monkeypatch: pytest.MonkeyPatch) -> 
     with live_line.running("the API"), live_line.breaking_silence(say):
         assert has_spoken.wait(30)
     assert lines[0] == "waiting for the API"
+
+
+@pytest.mark.parametrize(("verbose", "lines"), [(False, 2), (True, 3)])
+def test_a_temporary_cluster_takes_one_line_and_its_warnings(
+    capsys: pytest.CaptureFixture[str], verbose: bool, lines: int
+) -> None:
+    console = Console(verbose=verbose)
+    with console.folded_step("the cluster is up"), console.step("kubeadm init"):
+        console.say("a warning")
+    assert len(capsys.readouterr().out.splitlines()) == lines

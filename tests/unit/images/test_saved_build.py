@@ -272,9 +272,9 @@ class TestLoaded:
         machine = make_dataclass("Machine", ["packages"])(("mmdebstrap", "uidmap", "curl"))
         monkeypatch.setattr(host.install, "look", lambda _: machine)
         monkeypatch.setattr(host.install, "setup", lambda look=host.install.look: list(look(never).packages))
-        assert host._set_up_containers() == ["mmdebstrap", "uidmap", "curl"]
+        assert host.set_up_containers() == ["mmdebstrap", "uidmap", "curl"]
         self.add("a")
-        assert host._set_up_containers() == ["curl"]
+        assert host.set_up_containers() == ["curl"]
 
     def test_programs(self, monkeypatch: pytest.MonkeyPatch) -> None:
         directory = self.add("a", programs=("metallb", "registry"))
