@@ -16,7 +16,11 @@ if TYPE_CHECKING:
 
 _Class = TypeVar("_Class", bound=type)
 
-_LAB = ("kubedrill.scenario.lab", "kubedrill.scenario.judging.excuses", "kubedrill.scenario._released")
+_OLD_JUDGE = "kubedrill._compat.judging"
+_LAB = (_OLD_JUDGE, "kubedrill.scenario.lab", "kubedrill.scenario._released")
+_AVAILABILITY = ("kubedrill.judge.writes", "kubedrill.judge.outages", "kubedrill._compat.availability")
+_RULES = ("kubedrill.judge.requirements", _OLD_JUDGE)
+_VERDICT = (_OLD_JUDGE, "kubedrill.judge.verdict")
 # From the old name to the modules that now hold what it held.
 # kubedrill.trends held only modules.
 MOVED: dict[str, tuple[str, ...]] = {
@@ -37,7 +41,7 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.anatomy.parse": ("kubedrill.inspect.parse",),
     "kubedrill.anatomy.redact": ("kubedrill.inspect.redact",),
     "kubedrill.anatomy.table": ("kubedrill.inspect.table",),
-    "kubedrill.availability": ("kubedrill.results.availability",),
+    "kubedrill.availability": _AVAILABILITY,
     "kubedrill.bench.command": ("kubedrill.cli.commands.bench",),
     "kubedrill.bench.fresh": ("kubedrill.bench.user_commands",),
     "kubedrill.bench.looking_on": ("kubedrill.bench.idle_drill",),
@@ -222,6 +226,7 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.repairs.shop": ("kubedrill.course.shop",),
     "kubedrill.report.words": ("kubedrill.report.formatting",),
     "kubedrill.room": ("kubedrill.host.capacity",),
+    "kubedrill.results.availability": _AVAILABILITY,
     "kubedrill.run_kubeadm": ("kubedrill.bootstrap.kubeadm",),
     "kubedrill.scaling": ("kubedrill.clusters.membership.scaling",),
     "kubedrill.scenario.back": ("kubedrill.scenario.checks.recovery",),
@@ -231,7 +236,7 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.scenario.elsewhere": ("kubedrill.scenario.other_clusters.elsewhere",),
     "kubedrill.scenario.engine_cores": ("kubedrill.scenario.sampling.engine_cores",),
     "kubedrill.scenario.etcd": ("kubedrill.kube.etcd",),
-    "kubedrill.scenario.judge": ("kubedrill.scenario.judging.run_verdict",),
+    "kubedrill.scenario.judge": _VERDICT,
     "kubedrill.scenario.lab_expectations": _LAB,
     "kubedrill.scenario.lab_requirements": _LAB,
     "kubedrill.scenario.mistakes": ("kubedrill.scenario.output.mistakes",),
@@ -245,15 +250,15 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.scenario.rejudge": ("kubedrill.scenario.judging.rejudge",),
     "kubedrill.scenario.remote_lab": ("kubedrill.scenario.other_clusters.remote_lab",),
     "kubedrill.scenario.remote_monitor": ("kubedrill.scenario.other_clusters.remote_monitor",),
-    "kubedrill.scenario.requirement_rules": ("kubedrill.scenario.judging.requirement_rules",),
+    "kubedrill.scenario.requirement_rules": _RULES,
     "kubedrill.scenario.requirements": _LAB,
     "kubedrill.scenario.resolving": ("kubedrill.scenario.checks.dns",),
-    "kubedrill.scenario.rules": ("kubedrill.scenario.judging.requirement_rules",),
-    "kubedrill.scenario.run_verdict": ("kubedrill.scenario.judging.run_verdict",),
+    "kubedrill.scenario.rules": _RULES,
+    "kubedrill.scenario.run_verdict": _VERDICT,
     "kubedrill.scenario.service_lanes": ("kubedrill.scenario.sampling.service_lanes",),
     "kubedrill.scenario.stop_when": ("kubedrill.scenario.safeguards.stop_when",),
     "kubedrill.scenario.trial": ("kubedrill.scenario.sampling.trial",),
-    "kubedrill.scenario.verdict": ("kubedrill.scenario.judging.requirement_rules",),
+    "kubedrill.scenario.verdict": _RULES,
     "kubedrill.scenario.watching": ("kubedrill.scenario.user_services.watching",),
     "kubedrill.selfhosting": ("kubedrill.faults.selfhosting_manifests",),
     "kubedrill.shell": ("kubedrill.system.shell",),

@@ -65,6 +65,7 @@ from kubedrill.host import dockerd
 from kubedrill.images import build
 from kubedrill.images.formats import oci, push
 from kubedrill.images.nodes.store import HELLO as HELLO_IMAGE
+from kubedrill.judge.verdict import Unmet
 from kubedrill.kube import checks, etcd, loadbalancer, metallb, network, retry, static_manifest
 from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
@@ -73,7 +74,7 @@ from kubedrill.kube.network import API_PORT, to_yaml
 from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.results.availability import Restored
+from kubedrill.results.run import Restored
 from kubedrill.scenario import scenario, workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.checks.containers import Container, containers
@@ -85,7 +86,6 @@ from kubedrill.scenario.controllers.demands import Reaction
 from kubedrill.scenario.controllers.leaders import Leader, Leaders
 from kubedrill.scenario.controllers.watches import Interruption
 from kubedrill.scenario.controllers.workloads import is_users
-from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.scenario.safeguards import bystanders
 from kubedrill.scenario.sampling.controller_probes import ControllerProbes

@@ -132,11 +132,11 @@ def _require_failover(
     lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
     pods = controllers.require_connections(between=one_down, when=ONE_DOWN)
     controllers.require_resumed(between=one_down, when=ONE_DOWN)
-    parts = [f"the API worked again {api:.1f} s after the node died" if api else "the API outlived the node"]
+    parts = [f"the API worked again {api:.1f} s after the node died" if api else "the API needed no recovery"]
     if pods is not None:
-        parts.append(f"new connections from pods after {pods:.0f} s" if pods else "pods lost no request")
+        parts.append(f"new connections from pods after {pods:.0f} s" if pods else "pods needed no recovery")
         watches = controllers.resumed_after()
-        parts.append(f"controllers after {watches:.0f} s" if watches else "controllers missed nothing")
+        parts.append(f"controllers after {watches:.0f} s" if watches else "controllers needed no recovery")
     lab.summary = f"{', '.join(parts)}, and no write was lost"
 
 

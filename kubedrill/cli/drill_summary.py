@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import KubedrillError
-from kubedrill.results import sentences
+from kubedrill.judge.words import sentences
 from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import live_line

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from kubedrill.results import availability, failovers
-from kubedrill.results import requirement_sentences as words
+from kubedrill.judge import failovers
+from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.results.run import LaneFigures, Run
 
 
@@ -61,5 +61,5 @@ def _of_probe(figures: LaneFigures) -> Iterator[tuple[str, float]]:
         if recovery.after == "fault" and recovery.samples:
             seconds = math.inf if recovery.seconds is None else recovery.seconds
             yield f"recovery from fault {recovery.fault}", seconds
-    is_open = any(availability.is_unfinished(figures, end) for _, end in figures.windows)
+    is_open = any(figures.is_unfinished(end) for _, end in figures.windows)
     yield "longest outage", math.inf if is_open else figures.longest

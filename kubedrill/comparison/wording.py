@@ -7,8 +7,8 @@ from collections import Counter
 
 from kubedrill.comparison.attempts import Quantity
 from kubedrill.comparison.ranking import Ranking
+from kubedrill.judge.words import readings
 from kubedrill.report.formatting import count
-from kubedrill.results import readings
 
 _LEGEND = (
     "median (range); never: requests failed until the fault was undone; figures that were 0 in every run are left out"

@@ -12,10 +12,10 @@ from kubedrill.course.tools import IN_IMAGES
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, Plan
 from kubedrill.faults.perform import on_a_control_plane
+from kubedrill.judge import outages
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod
 from kubedrill.providers.base import Computers
-from kubedrill.results import availability
 from kubedrill.results.run import Gap, Lane, Sample
 from kubedrill.scenario import workload
 from kubedrill.system.wait import until
@@ -124,7 +124,7 @@ def missed(cluster: Computers, node: str, since: float, end: float) -> tuple[Gap
         near = bad[bisect.bisect_left(starts, gap.since - _NEAR) : bisect.bisect_right(starts, gap.end + _NEAR)]
         return len(near) >= _MANY or any(sample.outcome == "failed" for sample in near)
 
-    return tuple(gap for gap in availability.gaps(asked, _INTERVAL, last, 0.0) if gap.bad and counts(gap))
+    return tuple(gap for gap in outages.gaps(asked, _INTERVAL, last, 0.0) if gap.bad and counts(gap))
 
 
 def _samples(cluster: Computers, node: str, since: float) -> Sequence[Sample]:

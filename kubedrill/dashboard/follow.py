@@ -10,7 +10,8 @@ from typing import Any
 from kubedrill.dashboard.lanes import STEP, LaneTail
 from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import Power
-from kubedrill.results import live, sentences, stored_words
+from kubedrill.judge.words import sentences
+from kubedrill.results import live, stored_words
 from kubedrill.results import run as history
 from kubedrill.results.live import Live
 

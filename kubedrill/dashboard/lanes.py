@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.results import availability
+from kubedrill.judge import outages
 from kubedrill.results.run import Sample
 
 # Seconds that a strip shows, and seconds for each of its letters.
@@ -71,7 +71,7 @@ class LaneTail:
     def now(self, edge: float) -> LaneNow:
         """Return the probe at a moment of the run (seconds since its start), and forget samples that are too old."""
         sampled = bool(self._samples) and self.newest > edge - _QUIET
-        windows = availability.downtime(self._samples, edge) if self._samples else ()
+        windows = outages.downtime(self._samples, edge) if self._samples else ()
         answered = max((sample.start for sample in self._samples if sample.outcome == "ok"), default=-1.0)
         failing = any(sample.start > answered for sample in self._samples if sample.outcome != "ok")
         began = windows[-1][0] if failing else edge

@@ -207,26 +207,6 @@ class CpuLog:
         by = "the hypervisor or other processes" if self._notes[-1][1].others else "the hypervisor"
         return f"just then {min(shares):.0%} or more of the host's CPU was taken by {by}: {TOO_BUSY}"
 
-    def full(self, moments: Sequence[float]) -> str:
-        """Return the reason if the cores were full in each of these moments, with whatever work; else ''."""
-        busy = []
-        for moment in moments:
-            known = shares(*self._around(moment, moment))
-            busy.append(known[0] if known else 0.0)
-        if not busy or min(busy) < SATURATED:
-            return ""
-        return f"just then the host's CPU was {min(busy):.0%} busy: {TOO_BUSY}"
-
-    def seconds_full(self, start: float, end: float) -> float:
-        """Return for how many seconds of a period the cores were full, with whatever work."""
-        self.note()
-        seconds = 0.0
-        for (first, before), (last, after) in pairwise(self._notes):
-            known = shares(before, after)
-            if known and known[0] >= SATURATED:
-                seconds += max(0.0, min(last, end) - max(first, start))
-        return seconds
-
     def _share(self, start: float, end: float) -> float:
         """Return the share of the cores that others took in a period that covers at least start to end."""
         before, after = self._around(start, end)

@@ -311,6 +311,6 @@ def while_off(
 ) -> tuple[Sample, ...]:
     """Return the samples unchanged. Programs for released versions call this function.
 
-    Requests that nobody sent are a gap in the record, and `availability.gaps` gives its bounds.
+    Requests that nobody sent are a gap in the record, and `outages.gaps` gives its bounds.
     """
     return tuple(samples)

@@ -5,7 +5,7 @@ send the requests, so one that hangs does not hold up the next. There are enough
 open within the timeout.
 
 If no worker is free, or the sampler itself was not running in time, the request is skipped. It is never made up for in
-a burst. `availability.figures` reports the longest such gap between two starts as `stalled`.
+a burst. `outages.figures` reports the longest such gap between two starts as `stalled`.
 """
 
 from __future__ import annotations

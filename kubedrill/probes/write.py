@@ -29,11 +29,11 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.errors import KubedrillError
+from kubedrill.judge.writes import Write
 from kubedrill.probes.base import Answered, Probe, brief, repeated_after_login
 from kubedrill.probes.http import Answer, Endpoint, Link, Unanswered
 from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, RUN_LABEL
 from kubedrill.probes.operations import Content, Operations, content
-from kubedrill.results.availability import Write
 from kubedrill.results.run import Lane, Outcome, Sample
 
 # After this many conflicts in a row, another client must be writing, too.
@@ -264,7 +264,7 @@ def _outcome(status: int) -> Outcome:
 
 
 def ledger(samples: Iterable[Sample]) -> tuple[Write, ...]:
-    """Return the writes that the samples of an ApiWrite probe describe, for `availability.lost_writes`.
+    """Return the writes that the samples of an ApiWrite probe describe, for `writes.lost_writes`.
 
     Raises:
         ValueError: the samples belong to another probe.

@@ -15,10 +15,11 @@ from pydantic import TypeAdapter
 
 from kubedrill.checkup.findings import Disruption
 from kubedrill.host.cpu import CpuTime
+from kubedrill.judge.load import HostLoad, LoadLog
+from kubedrill.judge.verdict import Ending
 from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cause, Cell, Requirement, Verdict
-from kubedrill.scenario.judging.run_verdict import Ending
 
 FILE = "rehearsal.json"
 Window = tuple[float, float]
@@ -213,7 +214,7 @@ class ContainerEnd:
     """A container that was killed at the end of its grace period, or that crashed.
 
     Args:
-        failure: KILLED or CRASHED, of results/failures.py.
+        failure: KILLED or CRASHED, of judge/failures.py.
         reason: the kubelet's word for it, such as OOMKilled.
     """
 
@@ -265,6 +266,7 @@ class Conditions:
         kept_connections: False if the cluster's probe is too old to keep any.
         interval: seconds between two requests that the user wanted; 0 in older runs.
         unwatched: the times in which changes of pods went unseen.
+        throttled: as `waits`, for the seconds in which a CPU limit stopped the nodes.
     """
 
     slowdown: float = 1
@@ -275,6 +277,11 @@ class Conditions:
     kept_connections: bool = True
     interval: float = 0
     unwatched: tuple[Window, ...] = ()
+    throttled: tuple[tuple[float, float], ...] = ()
+
+    def read_load(self) -> HostLoad:
+        """Return the load of the host."""
+        return HostLoad(LoadLog(self.cpu, self.waits, self.throttled, self.slowdown))
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from kubedrill.judge.words import notes
 from kubedrill.rehearsal.evidence import Evidence, Played
 from kubedrill.rehearsal.install import adjustments, installation
 from kubedrill.rehearsal.install.release import OldVersionFailed
@@ -20,7 +21,6 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import player
 from kubedrill.rehearsal.report import result_files
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.results import notes
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
 from kubedrill.terminal.console import Console

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from kubedrill.judge import recoveries
 from kubedrill.report import junit
 from kubedrill.report.index import index
 from kubedrill.report.page import render
 from kubedrill.report.publish import share
-from kubedrill.results import recoveries
 from kubedrill.results.run import Run, Sample
 
 __all__ = ["index", "render", "share", "write"]

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
+from kubedrill.judge import controllers, failures
+from kubedrill.judge.words import cell_sentences, notes, sentences
 from kubedrill.report.formatting import milliseconds
-from kubedrill.results import cell_sentences, controllers, failures, notes, sentences
 from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as plain
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from kubedrill.judge.words.requirement_sentences import describe_recovery
 from kubedrill.report.formatting import NOTHING, bounded, milliseconds, moment, percent, seconds
-from kubedrill.results.availability import is_unfinished
-from kubedrill.results.requirement_sentences import describe_recovery
 from kubedrill.results.run import Lane, LaneFigures, Recovery, Run
 
 STATES = ("not met", "undecided", "met")
@@ -105,7 +104,7 @@ def _row(name: str, probe: Lane | None, figures: LaneFigures | None) -> Row:
 
 def _longest(figures: LaneFigures) -> str:
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
-    if end > start and is_unfinished(figures, end):
+    if end > start and figures.is_unfinished(end):
         return f"over {seconds(figures.longest)}"
     return bounded(figures.longest, figures.at_most)
 
@@ -114,7 +113,7 @@ def _recovery(recovery: Recovery) -> str:
     since = {"fault": f"F{recovery.fault}", "undo": f"the undo of F{recovery.fault}", "failure": "a failure"}
     failed = f"{recovery.failed:,} of {recovery.samples:,} requests failed"
     if recovery.stray:
-        failed += f", of which {recovery.stray} timed out later and do not count"
+        failed += f", of which {recovery.stray} timed out alone, outside the recovery"
     took = f"still failing after {seconds(recovery.lasted)}"
     if recovery.seconds is not None:
         most = "" if recovery.at_most is None else f", at most {seconds(recovery.at_most)}"
@@ -126,7 +125,7 @@ def _windows(figures: LaneFigures) -> Iterator[tuple[str, str, str]]:
     if not figures.gaps:  # reports of older versions have no bounds
         yield from ((moment(start), moment(end), seconds(end - start)) for start, end in figures.windows)
     for gap in figures.gaps:
-        if gap.bad and is_unfinished(figures, gap.end):
+        if gap.bad and figures.is_unfinished(gap.end):
             yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"
         elif gap.bad:
             yield moment(gap.start), moment(gap.end), bounded(gap.measured, gap.longest)

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from kubedrill.results import ruling_words
+from kubedrill.judge.words import limit_words
 
 NOTHING = "–"
 VERDICTS = {
@@ -47,7 +47,7 @@ def milliseconds(value: float | None) -> str:
     """Format a latency that is given in seconds: '3.2 ms', '412 ms'."""
     if value is None or not math.isfinite(value):
         return NOTHING
-    return ruling_words.milliseconds(value)
+    return limit_words.milliseconds(value)
 
 
 def percent(share: float) -> str:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from kubedrill.judge import controllers
+from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.words.cell_sentences import SHALLOW
+from kubedrill.judge.words.requirement_sentences import allowed, outage, seconds, subject, when
 from kubedrill.report import figures
 from kubedrill.report.formatting import count, milliseconds
-from kubedrill.results import controllers
-from kubedrill.results.cell_sentences import SHALLOW
 from kubedrill.results.old_requirements import read_found
-from kubedrill.results.requirement_sentences import allowed, outage, seconds, subject, when
-from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import OWN, Cell, Gap, LaneFigures, Requirement, Run
 
 MOST = 4

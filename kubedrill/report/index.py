@@ -11,10 +11,10 @@ from urllib.parse import quote
 from markupsafe import Markup
 
 from kubedrill.errors import KubedrillError
+from kubedrill.judge.words import sentences
 from kubedrill.report import combinations, formatting
 from kubedrill.report.page import asset, policy, template
 from kubedrill.results import run as history
-from kubedrill.results import sentences
 
 
 @dataclass(frozen=True)

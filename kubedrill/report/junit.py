@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator, Sequence
 from xml.etree import ElementTree
 
+from kubedrill.judge import controllers
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain
-from kubedrill.results import controllers
 from kubedrill.results.run import CellState, LaneFigures, Run, Step
 from kubedrill.terminal.program_name import hinted
 

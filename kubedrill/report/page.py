@@ -14,10 +14,12 @@ from markupsafe import Markup
 from plotly.offline import get_plotlyjs
 
 from kubedrill.config.parts import fingerprint
+from kubedrill.judge import controllers, failovers
+from kubedrill.judge.words import readings, sentences
 from kubedrill.report import cells, figures, formatting, glance
 from kubedrill.report.latency import latency
 from kubedrill.report.timeline import extent, rehearsed_events, timeline
-from kubedrill.results import controllers, failovers, readings, sentences, stored_words
+from kubedrill.results import stored_words
 from kubedrill.results.run import FaultSpan, Run, Sample, Step
 from kubedrill.terminal.program_name import hinted
 

@@ -15,7 +15,6 @@ from typing import Any, BinaryIO, NamedTuple
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Taken
-from kubedrill.results.availability import is_unfinished
 from kubedrill.results.run import LaneFigures, Run, Step
 from kubedrill.system import paths
 
@@ -150,7 +149,7 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
 def _of_probe(figures: LaneFigures) -> Iterator[tuple[str, float]]:
     """Yield the figures of a probe, each with the beginning of its name. One that had not ended is infinite."""
     _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
-    yield "longest gap: ", math.inf if figures.windows and is_unfinished(figures, end) else figures.longest
+    yield "longest gap: ", math.inf if figures.windows and figures.is_unfinished(end) else figures.longest
     for recovery in figures.recoveries:
         if recovery.after != "undo" and recovery.samples:
             name = f"recovery from fault {recovery.fault}: " if recovery.fault else "longest recovery: "

@@ -19,8 +19,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Literal
 
-from kubedrill.results.availability import Restored
-from kubedrill.results.run import Outcome
+from kubedrill.results.run import Outcome, Restored
 
 FILE = "operations.jsonl"
 # The value of a missing object.

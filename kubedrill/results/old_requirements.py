@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.results import notes, stored_words
+from kubedrill.results import stored_words
 from kubedrill.results.run import Requirement, Run
 
 # Where the measured text of an undecided requirement says why it is undecided.
@@ -63,7 +63,7 @@ def is_decided_by_requirements(run: Run) -> bool:
     """Return `Run.by_requirements`, also for an old report."""
     if run.by_requirements is not None:
         return run.by_requirements
-    rest = reason = notes.bare(run)
+    rest = reason = run.bare_reason if run.notes else run.reason
     for requirement in run.requirements:
         if not requirement.ok:
             rest = rest.replace(f"{requirement.text}: {requirement.measured}", "")

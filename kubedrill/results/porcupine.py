@@ -11,8 +11,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.host import processor
 from kubedrill.images.saved import loaded
 from kubedrill.results import linearizability
-from kubedrill.results.availability import Restored
 from kubedrill.results.linearizability import Judgement, Operation
+from kubedrill.results.run import Restored
 from kubedrill.system import shell
 
 COMPONENT = "porcupine"

@@ -23,6 +23,10 @@ CellState = Literal[
     "ok", "failed", "undecided", "known", "suffers", "no limit", "not hit", "not played", "not measured"
 ]
 Cause = Literal["", "busy", "other"]
+# Who took the cores: a CPU limit, other programs, or the cluster's own nodes.
+Overload = Literal["", "limit", "others", "nodes"]
+# A start and an end, in seconds of the run.
+Window = tuple[float, float]
 # The beginning of the name of each probe that samples a service of the user's.
 OWN = "own-"
 # Keys that only the report of a rehearsal has.
@@ -37,6 +41,7 @@ _OPTIONAL = (
     "summary",
     "readings",
     "later_controllers",
+    "overload",
     *_OF_ENDPOINTS,
 )
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
@@ -144,12 +149,25 @@ class Phase:
 
 
 @dataclass(frozen=True)
+class Restored:
+    """A restore of etcd from a snapshot, made on purpose during a run.
+
+    Args:
+        revision: the newest revision in the snapshot.
+        at: when the old store was replaced, in seconds of the run.
+    """
+
+    revision: int
+    at: float
+
+
+@dataclass(frozen=True)
 class Requirement:
     """One requirement of a drill: 'API reads were down for at most 15 s'.
 
     Args:
-        rule: the kind of requirement, and what scenario/judging/requirement_rules.py needs to judge it again from
-            samples; empty if it does not follow from samples.
+        rule: the kind of requirement, and what judge/requirements.py needs to judge it again from samples;
+            empty if it does not follow from samples.
         undecided: if nobody can tell whether the requirement is met, the kind of reason, as in `Run.cause`.
         excuse: why something else than the cluster may have missed the limit.
         proven: whether the requirement is certainly not met: no busy host and no late samples can explain it.
@@ -180,7 +198,7 @@ class Requirement:
 
 @dataclass(frozen=True)
 class Gap:
-    """An outage of a probe with its bounds, or a time in which an outage could have gone unseen (availability.py).
+    """An outage of a probe with its bounds, or a time in which an outage could have gone unseen (judge/outages.py).
 
     Args:
         since: the outage began no earlier (seconds of the run).
@@ -219,7 +237,7 @@ class Recovery:
         after: what the seconds count from; 'failure' is a failed request, in a run without faults.
         fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
         start: when that was set off, in seconds of the run. Requests count from then until `end`.
-        stray: those of the `failed` requests that are late timeouts, and no part of the recovery.
+        stray: 1 if one of the `failed` requests is a lone timeout outside the recovery. Older versions left more out.
         good_in_a_row: the most requests that succeeded one after another.
         first: seconds until the first failed request.
         seconds: until requests stopped failing; None if they had not by `end`.
@@ -288,6 +306,10 @@ class LaneFigures:
     def at_most(self) -> float:
         """The longest gap that the samples allow, in seconds."""
         return max([self.longest, *(gap.longest for gap in self.gaps)])
+
+    def is_unfinished(self, end: float) -> bool:
+        """Return whether an outage with this end still went on when sampling ended."""
+        return end == self.until
 
 
 @dataclass(frozen=True)
@@ -407,6 +429,7 @@ class Run:
         summary: what the drill has found out, in its own words. A pass begins with it.
         endpoint: the set-up of `--endpoint`; '' for the cluster's own load balancer.
         later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
+        overload: who took the cores, if `cause` is 'busy' and that is known.
     """
 
     drill: str
@@ -445,6 +468,7 @@ class Run:
     failovers: tuple[Failover, ...] = ()
     readings: tuple[DrillFigure, ...] = ()
     later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
+    overload: Overload = ""
 
 
 def save(run: Run, folder: Path) -> Path:

@@ -13,10 +13,10 @@ from kubedrill.endpoints.syntax import HAPROXY
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.providers.base import Node
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.checks import recovery
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 

@@ -18,6 +18,11 @@ from kubedrill.faults.model import ClusterUndo, Fault, Target
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
 from kubedrill.host.clock import Jump
+from kubedrill.judge import recoveries
+from kubedrill.judge import requirements as rules
+from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, Doubt, RequestLimit
+from kubedrill.judge.load import Excuse, HostLoad
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import client, kubeconfig, refusals, retry
 from kubedrill.kube.client import Kube
 from kubedrill.kube.missing_pods import MissingPods
@@ -25,28 +30,23 @@ from kubedrill.probes import own_service
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Computers, Node
 from kubedrill.providers.base import names as names
-from kubedrill.results import recoveries
-from kubedrill.results.availability import Restored
-from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, Doubt, RequestLimit
-from kubedrill.results.run import DrillFigure, FaultSpan, LaneFigures, Requirement
+from kubedrill.results.run import DrillFigure, FaultSpan, LaneFigures, Requirement, Restored
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.checks import dns as resolving
 from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.judging import excuses
-from kubedrill.scenario.judging import requirement_rules as rules
 from kubedrill.scenario.judging.probe_limits import ProbeLimits
-from kubedrill.scenario.judging.run_verdict import Excuse, Inconclusive, Unmet, busy
 from kubedrill.scenario.moments import HEARTBEAT, Moments
 from kubedrill.scenario.output.narrator import Narrator, describe_target
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
-from kubedrill.scenario.sampling import fault_effects
+from kubedrill.scenario.sampling import fault_effects, wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.trial import SHORTEST
 from kubedrill.scenario.user_services.lab_services import Services
-from kubedrill.system import live_line, wait_words
+from kubedrill.system import check_results, live_line, wait_words
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import until
 
 T = TypeVar("T")
 _Part = tuple[float, float] | None
@@ -262,12 +262,8 @@ class Lab:
         baseline.require_probe_pods(self)
         if inside and any(service.inside for service in self.monitor.own):
             self.services.require_responses()
-        baseline.require_good(self, self.monitor, slowness=self.excuse, stolen_cpu=lambda: self._stolen_cpu(began))
+        baseline.require_good(self, self.monitor, lambda: self.excuse([(began, self.now())]))
         self.moments.pause(HEARTBEAT)
-
-    def _stolen_cpu(self, since: float) -> Excuse | None:
-        """Return the excuse of CPU time that the hypervisor took away since a moment of the run."""
-        return busy(self.monitor.cores.taken([(since, self.now())]))
 
     def _await_probes(self) -> None:
         """Wait until pods sample, if the scheduler has to place them."""
@@ -283,6 +279,7 @@ class Lab:
             with contextlib.ExitStack() as undoing, contextlib.ExitStack() as stack:
                 for fault in faults:
                     self.rollbacks.prepare(fault)
+                    self.probe_limits.member_stops.prepare(fault)
                     start = self.now()
                     with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
                         entry = stack.enter_context(inject(fault, self.computers, self._journal, note=self.note))
@@ -315,6 +312,7 @@ class Lab:
             healed = None if self._journal.has(entry) else self._reference
             lasted = (start, math.inf if healed is None else healed)
             fault_effects.record(fault, lasted, self.cluster, self.monitor, self.services.watched)
+            self.probe_limits.member_stops.record(fault, lasted)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed))
         if undone := [span.name for span in self.spans[len(self.spans) - len(began) :] if span.healed is not None]:
             self._narrator.step("undone: " + ", ".join(undone), "heal")
@@ -348,7 +346,7 @@ class Lab:
         self,
         what: str,
         read: Callable[[], T],
-        check: Callable[[T], CheckResult],
+        check: Callable[[T], object],
         *,
         within: float,
         predicted: float | None = None,
@@ -359,7 +357,7 @@ class Lab:
         Args:
             what: the expected state, as the beginning of a sentence: 'the API answers'.
             read: returns the present state. An API that does not answer counts as "not yet".
-            check: returns (True, why) once the state is as expected.
+            check: returns (True, why), or only a true value, once the state is as expected.
             within: seconds from now; more on slow nodes.
             predicted: seconds after the fault or undo at which the check should hold, calculated from settings.
             every: seconds between two reads.
@@ -367,7 +365,7 @@ class Lab:
         Raises:
             Unmet: the check did not hold in time.
             Inconclusive: the check did not hold in time, but that says nothing about the cluster: nothing was broken
-                yet, the nodes are slow, or the host had taken this host's cores. If the drill waits for pods that
+                yet, the nodes are slow, or the host was overloaded. If the drill waits for pods that
                 the API refuses before anything is broken, the wait ends early.
         """
         began, early = self.now(), self._narrator.phase in ("assumptions", "baseline")
@@ -409,7 +407,7 @@ class Lab:
             missed = f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}"
             self._narrator.detail(missed, "fail", summary=f"gave up {wait}")
             reason = "; ".join([error.what, *error.evidence, *error.todo])
-            excuse = self.too_slow() or self._stolen_cpu(began)
+            excuse = self.excuse([(began, self.now())])
             given = excuse if excuses.ran_out_of_time(error) else None
             raise (Inconclusive(reason, given) if early or excuse else Unmet(reason)) from error
         self._narrator.step(what, "wait", predicted, self.now() - self._reference)
@@ -424,23 +422,24 @@ class Lab:
         found = find.why(self._awaited) if self._awaited else None
         return found if early or found is None else KubedrillError(found.what, todo=found.todo)
 
-    def assume(self, what: str, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float = 60) -> T:
+    def assume(self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60) -> T:
         """Wait for a precondition of the drill. If it does not hold in time, the run is inconclusive."""
         try:
             return self.expect(what, read, check, within=within)
         except Unmet as error:
             raise Inconclusive(str(error)) from error
 
-    def assume_true(self, what: str, ok: bool, measured: object) -> None:
+    def assume_true(self, what: str, ok: object, measured: object = "") -> None:
         """Report a precondition that is already known. If it does not hold, the run is inconclusive."""
-        self._narrator.detail(f"{what}: {measured}", "say" if ok else "fail")
-        if not ok:
-            raise Inconclusive(f"{what}: {measured}")
+        holds, seen = check_results.describe(ok, measured)
+        self._narrator.detail(f"{what}: {seen}", "say" if holds else "fail")
+        if not holds:
+            raise Inconclusive(f"{what}: {seen}")
 
     def expect_quietly(
         self,
         read: Callable[[], T],
-        check: Callable[[T], CheckResult],
+        check: Callable[[T], object],
         *,
         within: float,
         what: str = "a settled cluster",
@@ -463,9 +462,10 @@ class Lab:
         self.monitor.complete()
         self.services.watched.look(self.api)  # the drill may go on to restore a checkpoint
 
-    def require(self, text: str, ok: bool, measured: object) -> None:
-        """Require something of the run, such as 'no acknowledged write is lost'. The verdict depends on it."""
-        self.add_requirement(Requirement(text, str(measured), ok))
+    def require(self, text: str, ok: object, measured: object = "") -> None:
+        """Require something of the run, such as 'no write is lost'. `ok` is a truth value, or (ok, why)."""
+        holds, seen = check_results.describe(ok, measured)
+        self.add_requirement(Requirement(text, seen, holds))
 
     def has_lane(self, name: str) -> bool:
         """Return whether a probe is sampled on this kind of cluster. If not, nothing can be required of it."""
@@ -501,7 +501,7 @@ class Lab:
                 host requests are rare, and many in a row may fail without an outage.
         """
         limit = RequestLimit(DOWNTIME, at_most, between)
-        self.probe_limits.require(lane, limit, when, in_a_row=rules.IN_A_ROW if by_chance else 0)
+        self.probe_limits.require(lane, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
 
     def require_recovery(self, lane: str, at_most: float, *, between: _Part = None, when: str = "") -> float:
         """Require that a probe's requests stop failing within `at_most` seconds of each fault, and before its undo.
@@ -544,15 +544,14 @@ class Lab:
         """Require that one order explains all reads and writes. Call it last: it may build the checker first."""
         self.add_requirement(rules.linearizable(self.monitor.linearizable(self.say, restored), restored))
 
-    def require_seen(
-        self, text: str, read: Callable[[], T], check: Callable[[T], CheckResult], *, within: float
-    ) -> bool:
+    def require_seen(self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float) -> bool:
         """Require that a check holds in time, and return whether it did. The drill goes on in any case."""
+        began = self.now()
         try:
             with live_line.showing(wait_words.for_state(text)):
                 self.expect_quietly(read, check, within=within)
         except TimedOut as error:
-            self.require(text, False, "; ".join(error.evidence))
+            self.add_requirement(Requirement(text, "; ".join(error.evidence), False), [(began, self.now())])
             return False
         self.require(text, True, f"after {self.now() - self._reference:.1f} s")
         return True
@@ -569,13 +568,19 @@ class Lab:
             if lack is not None:
                 self.add_requirement(lack)
 
+    def host_load(self) -> HostLoad:
+        """Return what the nodes have gone through on this host so far."""
+        return wait_log.read_load(self.monitor.cores, self.monitor.waits, self.cluster.slow)
+
     def too_slow(self) -> Excuse | None:
         """Return the excuse for a time limit that slow nodes missed; None if the nodes are not slow."""
-        return excuses.of_nodes(self.cluster.slow)
+        return self.host_load().excuse_slow_nodes()
 
     def excuse(self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0) -> Excuse | None:
-        """Return why the host may have caused these delays, each (start, end); None if the cluster caused them."""
-        return self.too_slow() or excuses.of_cpu(self.monitor.cores, moments, at_most)
+        """Return why the host may have caused these delays, each (start, end); None if the cluster caused one."""
+        load, delays = self.host_load(), moments or [(0.0, self.now())]
+        found = [load.excuse((start, end), end - start - at_most if at_most else None) for start, end in delays]
+        return found[0] if all(found) else None
 
     def add_requirement(
         self, one: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0
@@ -586,14 +591,9 @@ class Lab:
             one = rules.excused(one, untested)
         if one.state == "undecided" and (why := self.monitor.unasked(probe)):
             one = rules.excused(one, why)
-        if excuses.may_apply(one) and (
-            excuse := self.excuse(moments, at_most)
-            or excuses.of_recovery(self.monitor.cores, moments, at_most)
-            or excuses.of_samplers(self.monitor, self.figures)
-        ):
-            self.excuses.append(f"{one.text}: {one.measured} ({excuse})")
-            one = rules.excused(one, excuse.reason, excuse.cause)
-        elif one.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
+        excuse = self.excuse(moments, at_most) if not one.ok and (moments or one.kind == "within") else None
+        one = rules.with_excuse(one, excuse)
+        if excuse or one.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
             self.excuses.append(f"{one.text}: {one.measured} ({one.excuse})")
         self.requirements.append(one)
         self._narrator.requirement(one)

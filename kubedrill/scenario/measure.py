@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.results import notes
+from kubedrill.judge.verdict import Inconclusive, Unmet
+from kubedrill.judge.words import notes
 from kubedrill.scenario import Scenario, workload
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import until
 

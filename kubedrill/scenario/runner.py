@@ -21,25 +21,30 @@ from kubedrill.faults.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
+from kubedrill.judge.verdict import Ending, Inconclusive, Unmet, judge
+from kubedrill.judge.words import notes
 from kubedrill.kube.static_manifest import SettingsClash
-from kubedrill.results import live, notes
+from kubedrill.results import live
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run, Sample
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
-from kubedrill.scenario.judging import excuses
-from kubedrill.scenario.judging.run_verdict import Ending, Inconclusive, Unmet, busy, judge
+from kubedrill.scenario.judging import excuses, rejudge
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.output import result_screen
+from kubedrill.scenario.output import mistakes, result_screen
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.safeguards import kept_secrets
 from kubedrill.scenario.sampling import engine_cores, probe_pod
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import live_line, paths, system_errors
+from kubedrill.system.check_results import NoTruthValue
 from kubedrill.system.locks import Owner, only_one
 from kubedrill.terminal.console import Console
+
+# Seconds before an error in which an overload may have caused it. Most commands may take longer.
+_RECENT = 30
 
 
 def runs() -> Path:
@@ -122,8 +127,8 @@ def run(
     with measure(drill, cluster, console, slow=slow, parts=parts, watching=watching) as measured:
         done = notes.noted(measured.run)
         measured.keep(done)
-    if summary:
-        result_screen.show(done, measured.directory, console, cluster_flags or ("--name", cluster.spec.name))
+        if summary:
+            result_screen.show(done, measured.directory, console, cluster_flags or ("--name", cluster.spec.name))
     return done, measured.directory
 
 
@@ -155,17 +160,19 @@ def measure(
         made = parts or Parts(Lab, Monitor, Caretaker)
         run_name = f"{drill.name}-{secrets.token_hex(4)}"
         monitor = made.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
+        stack.callback(lambda: monitor.waits.stop())  # `start` replaces the log
         lab: Lab = made.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
         about = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
         with live.going_on(directory, about, lambda: _present(narrator, monitor, clock)) as tell:
             tell()
             caretaker = made.caretaker(cluster, console)
             measured = _sample_and_judge(drill, caretaker, lab, narrator, directory, clock, watching or Watching())
-            stack.enter_context(live_line.running("the report, and the removal of the drill's objects"))
             try:
-                yield measured
+                with live_line.running("the report, and the logs of a run that has not passed"):
+                    yield measured
             finally:  # a full disk must not leave the drill's objects in the cluster
-                caretaker.clear(lab)
+                with live_line.running("the removal of the drill's objects"):
+                    caretaker.clear(lab)
 
 
 def _doing(drill: Scenario) -> str:
@@ -195,19 +202,25 @@ def _sample_and_judge(
         _abandon(error, caretaker, lab, journal)
         raise
     monitor.stop()
-    left = [*_healed(lab, journal, console), *caretaker.unhealthy(lab)]
+    stopped = lab.now()
+    with live_line.running("the cluster to be healthy again"):
+        not_undone = _healed(lab, journal, console)
+        left = [*not_undone, *caretaker.unhealthy(lab)]
     for loss in lab.rollbacks.describe():
         lab.note(loss)
     # If the API was down when the drill ended, it is back now.
     monitor.complete()
     sampled = bool(monitor.names()) or not ending.untrustworthy
-    doubts = [*probe_pod.examine(lab), *(monitor.doubts() if sampled else []), *lab.doubts, *left]
+    with live_line.running("the API, to look at the probe's pod"):
+        doubts = [*probe_pod.examine(lab), *(monitor.doubts() if sampled else []), *lab.doubts, *left]
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
         doubts.append(ending.error)
     # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only have
     # been late.
-    if ending.late and not left and (excuse := busy(lab.monitor.cores.excuse())):
+    if ending.late and not left and (excuse := lab.excuse([(lab.span()[0], stopped)] if lab.spans else [])):
         ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
+    elif left and not (not_undone or ending.untrustworthy) and (excuse := lab.excuse([(stopped, lab.now())])):
+        ending = Ending.of(Inconclusive("; ".join(doubts), excuse))
     doubts += _judge_flags(lab, watching, sampled=sampled, finished=not ending.error)
     lab.require_trustworthy(clock.jumps())
     narrator.end()
@@ -236,6 +249,7 @@ def _sample_and_judge(
         targets=lab.targets,
         facts=lab.facts,
         cause=judged.cause,
+        overload=judged.overload,
         lanes_in_reason=judged.probes,
         notes=tuple(lab.notes),
         by_requirements=judged.by_requirements,
@@ -246,15 +260,17 @@ def _sample_and_judge(
         readings=tuple(lab.readings),
     )
 
-    keep = partial(_keep, caretaker, monitor, directory, taken)
+    keep = partial(_keep, caretaker, lab, directory, taken)
     return Measured(done, directory, monitor.samples(), ending, tuple(doubts), keep)
 
 
-def _keep(caretaker: Caretaker, monitor: Monitor, directory: Path, taken: cpu.Taken, final: Run) -> None:
+def _keep(caretaker: Caretaker, lab: Lab, directory: Path, taken: cpu.Taken, final: Run) -> None:
+    monitor = lab.monitor
     if final.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
         kept_secrets.remove_from_logs(directory / "logs", monitor.own)
     history.save(final, directory)
+    rejudge.save_load(lab.host_load(), directory)
     report.write(final, monitor.samples(), directory)
     report.index(runs())
     caretaker.record(final, taken)
@@ -315,6 +331,8 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         return Ending(str(error))
     except Inconclusive as error:
         return Ending.of(error)
+    except NoTruthValue as error:
+        return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
     except (FaultRefused, SettingsClash) as error:
         return Ending.of(Inconclusive(f"refused: {error}"))
     except HealFailed as error:
@@ -323,9 +341,8 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
             raise error.during from error
         return Ending.of(Inconclusive(f"the heal failed: {error}"), late=error.late)
     except KubedrillError as error:
-        excuse = None
-        if excuses.ran_out_of_time(error):
-            excuse = busy(lab.monitor.cores.taken([(0.0, lab.now())]))
+        recently = (max(0.0, lab.now() - _RECENT), lab.now())
+        excuse = lab.excuse([recently]) if excuses.ran_out_of_time(error) else None
         return Ending.of(Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
 
@@ -347,7 +364,8 @@ def _healed(lab: Lab, journal: Journal, console: Console) -> list[str]:
 def _events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
-        found = lab.read(lab.api.events, within=6)
+        with live_line.running("the cluster's events"):
+            found = lab.read(lab.api.events, within=6)
     except TimedOut:
         return ()
     events = [

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Protocol, TypeVar
 
 from kubedrill.errors import Hopeless, KubedrillError, TimedOut
-from kubedrill.system import connection_errors
+from kubedrill.system import check_results, connection_errors
 
 # Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds before the end.
 _TICK = 1e-6
@@ -36,7 +36,7 @@ class Clock(Protocol):
 
 def until(
     read: Callable[[], T],
-    check: Callable[[T], CheckResult],
+    check: Callable[[T], object],
     *,
     within: float,
     what: str,
@@ -49,7 +49,8 @@ def until(
     """Read a state again and again until a check passes, and return that state.
 
     Args:
-        check: returns (True, why) if the state is as it should be, and (False, what is missing) if not.
+        check: returns (True, why) if the state is as it should be, and (False, what is missing) if not. A bare
+            truth value will do.
         within: seconds to wait at most. A state that passes at the very end still counts.
         what: a name of the condition, for the error.
         every: seconds between two reads.
@@ -92,7 +93,8 @@ def until(
             last_error = error
         else:
             last_error = None
-            ok, why = check(state)
+            ok, why = check_results.read(check(state))
+            why = why or "the check does not hold"  # the state itself may be a secret
             state_or_none = state
         if not ok and why != last and seen is not None:
             seen(why)

@@ -10,13 +10,14 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import TimedOut
+from kubedrill.judge.load import Excuse
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.controllers import controller_check, leaders, workloads
 from kubedrill.scenario.controllers.api_requests import ApiRequest
 from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.controllers.workloads import ContainerRun
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 FIRST, SECOND = "shop/mirror-1", "shop/mirror-2"
 DNS = "kube-system/coredns-1"
@@ -49,7 +50,8 @@ class ControllerLab:
         self.add_requirement = self.requirements.append
         self.controllers = ControllerDemands()
         self.cluster = SimpleNamespace(limit=lambda seconds: seconds)
-        self.monitor = SimpleNamespace(own=[], cores=SimpleNamespace(taken=lambda _: self.busy))
+        self.monitor = SimpleNamespace(own=[])
+        self.excuse = lambda _: Excuse(self.busy, "busy") if self.busy else None
         self.api = SimpleNamespace(pods=self._list_pods, items=self._list_leases)
         log = SimpleNamespace(read=self._read_log, rewind=_ignore, mark_cut=self.cuts.append)
         monkeypatch.setattr(controller_check, "AuditLog", lambda *_: log)

@@ -9,8 +9,8 @@ from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints.running import ApiEndpoint
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.providers.base import Node
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 # What a drill calls without a result.
 SILENT = re.compile(

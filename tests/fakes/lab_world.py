@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, ClassVar, cast
 
 import pytest
@@ -17,12 +18,12 @@ from fake_provider import FakeProvider
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import StopUnit
 from kubedrill.faults.journal import Journal
+from kubedrill.judge import outages
+from kubedrill.judge.writes import WritesCheck
 from kubedrill.kube import retry
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, PodSnapshot
-from kubedrill.results import availability
-from kubedrill.results.availability import Restored, WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures, Sample
+from kubedrill.results.run import Lane, LaneFigures, Restored, Sample
 from kubedrill.scenario import lab
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
@@ -51,32 +52,6 @@ class Clock:
         self.time += seconds
 
 
-class FakeCores:
-    """Cores that the host took in a part of the run."""
-
-    def __init__(self) -> None:
-        self.away = (0.0, 0.0)
-        self.full = ""
-        self.full_part = (0.0, 0.0)
-
-    def seconds_full(self, start: float, end: float) -> float:
-        """How much of a period is in the part in which they were full."""
-        return max(0.0, min(end, self.full_part[1]) - max(start, self.full_part[0]))
-
-    def notes(self) -> tuple[()]:
-        """The waits of the monitor stand for them."""
-        return ()
-
-    def excuse(self, moments: Sequence[tuple[float, float]] = ()) -> str:
-        """They were full all the time, or all of the moments are in that part."""
-        return self.full or self.taken(moments)
-
-    def taken(self, moments: Sequence[tuple[float, float]]) -> str:
-        """All of the moments are in that part."""
-        inside = [self.away[0] <= start and end <= self.away[1] for start, end in moments]
-        return "the host had them" if inside and all(inside) else ""
-
-
 class FakeMonitor:
     """Lanes whose figures a test sets."""
 
@@ -96,10 +71,17 @@ class FakeMonitor:
         self.judgement = Judgement("linearizable", "all of it", 20, 9)
         self.restored: list[Restored | None] = []
         self.faults: Sequence[tuple[float, float]] = ()
-        self.cores = FakeCores()
+        self.cores = SimpleNamespace(notes=tuple)
         self.waits = WaitLog((), float)
         # How the requests in `gaps` fail.
         self.failure = "timeout"
+
+    def starve(self, start: float, end: float) -> None:
+        """Let the nodes wait for a core throughout a part of the run."""
+        self.waits.totals = [(start, 0), (end, end - start)]
+
+    def list_own_failing(self) -> list[str]:
+        return []
 
     def start(self, inside: str, _every: float) -> None:
         self.inside.append(inside)
@@ -145,7 +127,7 @@ class FakeMonitor:
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> LaneFigures:
         self.faults = faults
-        found = availability.figures(self.lane(name), self.samples()[name], faults, self.count / 10)
+        found = outages.figures(self.lane(name), self.samples()[name], faults, self.count / 10)
         return replace(found, overhead=self.overhead, refused=self.refused.get(name, ()))
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:

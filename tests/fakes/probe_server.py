@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 from kubeconfigs import login
 
+from kubedrill.judge import outages
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.manifest import READ
 from kubedrill.probes.sampler import RunPace, Sampler
-from kubedrill.results import availability
 from kubedrill.results.run import Lane, Outcome
 from kubedrill.system import shell
 
@@ -263,5 +263,5 @@ def sampled(probe: Probe, seconds: float, during: Callable[[], None], timeout: f
     threading.Event().wait(seconds)
     recording = sampler.stop()
     assert recording.broken == ()
-    figures = availability.figures(probe.lane, recording.samples, [], time.monotonic() - origin)
+    figures = outages.figures(probe.lane, recording.samples, [], time.monotonic() - origin)
     return recording, figures, origin

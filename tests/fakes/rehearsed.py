@@ -10,6 +10,8 @@ from shop_objects import BARE, SERVICE, deployment
 
 from kubedrill.application.files import ManifestFile
 from kubedrill.application.objects import objects
+from kubedrill.judge import outages
+from kubedrill.judge.verdict import Ending
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.rehearsal.evidence import (
@@ -28,9 +30,7 @@ from kubedrill.rehearsal.plan import given_limits
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.play.events import EVENTS
-from kubedrill.results import availability
 from kubedrill.results.run import Cell, Lane, Run, Sample
-from kubedrill.scenario.judging.run_verdict import Ending
 
 CART = "shop/cart"
 DB = "shop/db"
@@ -89,7 +89,7 @@ def measured(samples: Mapping[str, Samples], **more: Any) -> Run:
     for row, of_row in samples.items():
         lane = Lane(PROBES[row].lane, row, 0.1, "service", "new")
         lanes.append(lane)
-        figures.append(availability.figures(lane, of_row, [(10, 50)], 60))
+        figures.append(outages.figures(lane, of_row, [(10, 50)], 60))
     about = ("rehearse", "", "inconclusive", "not judged", "2026-01-01T00:00:00+00:00", 60)
     return Run(*about, {}, "v1", "", lanes=tuple(lanes), figures=tuple(figures), **more)
 

@@ -9,7 +9,9 @@ from dataclasses import replace
 from random import Random
 from typing import Any
 
-from kubedrill.results import availability, notes
+from kubedrill.judge import outages as availability
+from kubedrill.judge import verdict as run_verdict
+from kubedrill.judge.words import notes
 from kubedrill.results.run import (
     Cell,
     ClusterEvent,
@@ -23,7 +25,7 @@ from kubedrill.results.run import (
     Sample,
     Step,
 )
-from kubedrill.scenario.judging import requirement_rules, run_verdict
+from kubedrill.scenario import requirement_rules as rules
 
 Samples = Mapping[str, Sequence[Sample]]
 KILLED, BACK, CUT, JOINED, END = 42.3, 91.0, 108.5, 112.6, 150.0
@@ -187,7 +189,7 @@ def quorum_lost() -> tuple[Run, Samples]:
     )
     run, samples = measured({replace(lane, interval=0.1): its for lane, its in outages.items()}, faults=faults)
     limits = [
-        requirement_rules.gap(lane.title, figures, 3, (9.9, 20), "while one is down")
+        rules.gap(lane.title, figures, 3, (9.9, 20), "while one is down")
         for lane, figures in zip(run.lanes, run.figures, strict=True)
     ]
     stored = Requirement("every write is stored", "118 acknowledged, 0 lost", True, {"kind": "writes"})
@@ -198,7 +200,7 @@ def drained() -> tuple[Run, Samples]:
     """A run that failed: the user's Service was down for 4.5 s."""
     fault = FaultSpan("drain", "lab-worker-1", "runs a pod of default/web", 9.9, 20)
     run, samples = measured({LANES[0]: [], WEB: [(10, 14.5)]}, faults=(fault,), drill="drain")
-    limit = requirement_rules.gap(WEB.title, run.figures[1], 0, None)
+    limit = rules.gap(WEB.title, run.figures[1], 0, None)
     judged = run_verdict.judge(run_verdict.Ending(), [limit], [])
     return replace(run, verdict=judged.verdict, reason=judged.reason, requirements=(limit,)), samples
 
@@ -209,7 +211,7 @@ def rehearsed() -> tuple[Run, Samples]:
     run, samples = measured({LANES[0]: [], WEB: [(21, 25.5)]}, faults=faults, drill="rehearse")
     limits = []
     for event, between in (("rollout", (5, 19)), ("drain", (20, 58))):
-        limit = requirement_rules.gap(WEB.title, run.figures[1], 0, between, event)
+        limit = rules.gap(WEB.title, run.figures[1], 0, between, event)
         limits.append(replace(limit, rule={**limit.rule, "event": event}))
     allowed = "no failed request"
     cells = (

@@ -23,6 +23,7 @@ from kubedrill.scenario import Scenario, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.sampling.wait_log import WaitLog
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -48,7 +49,8 @@ class World:
         self.cluster = self.provider.lab(1, 1)
         FakeKubernetes.put(self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN)
         self.stopped = False
-        self.taken = ""
+        self.waited: list[tuple[float, float]] = []
+        self.throttled: list[tuple[float, float]] = []
         self.events: list[EventSnapshot] = []
 
     def answer(self, _node: FakeNode, call: Call) -> Result | None:
@@ -107,7 +109,9 @@ def monitor_of(world: World) -> type:
             self.own: list[Any] = []
             self.stopped = False
             self.kubectl = kubectl
-            self.cores = SimpleNamespace(taken=lambda moments: world.taken, excuse=lambda moments=(): world.taken)
+            self.cores = SimpleNamespace(notes=tuple)
+            self.waits = WaitLog((), float)
+            self.waits.totals, self.waits.throttled = world.waited, world.throttled
 
         def start(self, inside: str, _every: float) -> None:
             self.kubectl("apply", "-f", "-", stdin="kind: Pod")

@@ -20,6 +20,8 @@ from kubedrill.errors import TimedOut
 from kubedrill.faults.changes import Script
 from kubedrill.faults.needs import TRIALS
 from kubedrill.host.cpu import CpuLog
+from kubedrill.judge import outages
+from kubedrill.judge.verdict import Ending, Inconclusive, Unmet
 from kubedrill.rehearsal import steps
 from kubedrill.rehearsal.install import adjustments, applier, front_door, installation
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE
@@ -27,12 +29,10 @@ from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import events, node_loss, pod_history
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.results import availability
 from kubedrill.results import run as runs
 from kubedrill.results.run import Lane, Requirement, Run, Sample
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.judging.run_verdict import Ending, Inconclusive, Unmet
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 
@@ -232,7 +232,7 @@ class ScriptedCluster:
             stop=lambda: self.stopped_after.append(len(self.removed)),
             unasked=lambda _: "",
             cores=CpuLog(self.now, lambda: None, 2),
-            waits=SimpleNamespace(totals=[]),
+            waits=SimpleNamespace(totals=(), throttled=()),
         )
 
     @contextlib.contextmanager
@@ -376,7 +376,7 @@ class ScriptedCluster:
 
     def figures(self, lane: str) -> Any:
         about = Lane(lane, lane, 0.1, "service", "new")
-        return availability.figures(about, self._samples[lane], [(3, self.now())], self.now())
+        return outages.figures(about, self._samples[lane], [(3, self.now())], self.now())
 
     def _watch(self, probe: Any, service: Item) -> None:
         self.watched.append((probe.lane, service["metadata"]["name"]))

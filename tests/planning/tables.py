@@ -96,6 +96,8 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _CONTROLLERS.format("silent-connections"), _KOPF),
     "kubedrill/scenario/": ("test_probe_pod.py", "test_released_drills.py"),
     "kubedrill/results/": ("test_checker_in_container.py",),
+    "kubedrill/judge/": ("test_drills.py*fails[drain", "test_released_drills.py"),
+    "kubedrill/_compat/": ("test_released_drills.py",),
     "kubedrill/probes/": ("test_probe_pod.py",),
     "kubedrill/rehearsal/": (
         *(_APPLICATION.format(name) for name in ("orders", "mailer")),

@@ -21,12 +21,13 @@ from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES, Power
 from kubedrill.faults.perform import NoControlPlane, running_control_planes, running_members
 from kubedrill.host.cpu import DISTURBED
+from kubedrill.judge.words import sentences
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import hand
 from kubedrill.remote.node import RemoteComputers
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.report import changes, formatting, trends
-from kubedrill.results import history, sentences
+from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, caretaker, discovery
 from kubedrill.scenario import settings as cluster_settings

@@ -10,6 +10,7 @@ from kubedrill.application.objects import Located, as_manifests
 from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
+from kubedrill.judge.verdict import Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.install import (
     adjustments,
@@ -28,7 +29,6 @@ from kubedrill.rehearsal.plan.manifests import Manifests, stub
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.system import paths

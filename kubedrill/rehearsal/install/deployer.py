@@ -9,11 +9,11 @@ from kubedrill.application import charts
 from kubedrill.application.metadata import annotations_of, key_of
 from kubedrill.application.objects import OF_KUBEDRILL, Located, list_hooks
 from kubedrill.checkup import component
+from kubedrill.judge.verdict import Unmet
 from kubedrill.rehearsal.install import adjustments, guards, refusals
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.startup import Startup
 from kubedrill.rehearsal.plan.manifests import Manifests, stub
-from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
 
 _CRD = "CustomResourceDefinition"

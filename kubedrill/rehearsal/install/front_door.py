@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from kubedrill.course import tools, traefik
 from kubedrill.errors import BuildFailed, TimedOut
 from kubedrill.images.nodes.store import HELLO
+from kubedrill.judge.verdict import Unmet
 from kubedrill.kube import rbac
 from kubedrill.probes import manifest
 from kubedrill.rehearsal.install import adjustments
@@ -19,7 +20,6 @@ from kubedrill.rehearsal.plan import routing
 from kubedrill.rehearsal.plan.routing import TRAEFIK, PlannedRoute
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 

@@ -9,9 +9,9 @@ from kubedrill.application.dry_api import name_resource
 from kubedrill.application.metadata import api_group
 from kubedrill.application.objects import Located, of_kubedrill
 from kubedrill.application.pods import find_containers
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 _NEW_CLUSTER = "without --name, a rehearsal has a cluster of its own"
 _NAMED_AT_MOST = 5

@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 from kubedrill.application.metadata import named
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
+from kubedrill.judge import controllers
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.evidence import RowKind
@@ -27,10 +29,8 @@ from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.results import controllers
 from kubedrill.results.run import Run
 from kubedrill.scenario.controllers.workloads import is_users, name_workloads
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
 
 

@@ -9,6 +9,7 @@ from kubedrill.application import objects
 from kubedrill.application.metadata import key_of
 from kubedrill.application.objects import Located
 from kubedrill.errors import TimedOut
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import unreachable
 from kubedrill.rehearsal.evidence import EventFailure, EventPart
 from kubedrill.rehearsal.install import (
@@ -27,7 +28,6 @@ from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.witness import Witness
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.user_services.diagnosis import PROBES
 

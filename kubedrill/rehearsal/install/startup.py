@@ -12,6 +12,8 @@ from kubedrill.application import operators, workloads
 from kubedrill.application.metadata import key_of, named
 from kubedrill.application.references import Reference
 from kubedrill.errors import TimedOut
+from kubedrill.judge import failures
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import objects
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
@@ -23,8 +25,6 @@ from kubedrill.rehearsal.play import quotes, readiness
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource
-from kubedrill.results import failures
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 

@@ -8,6 +8,7 @@ from enum import Flag, auto
 from itertools import pairwise
 
 from kubedrill.checkup.findings import Disruption
+from kubedrill.judge import failures
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import (
     CLIENT_PATIENCE,
@@ -21,7 +22,6 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.judge import containers, dependencies
 from kubedrill.rehearsal.judge.measured_row import LAG, MeasuredRow, count_failures
-from kubedrill.results import failures
 from kubedrill.results.run import Sample
 
 UNKNOWN = "no cause is known; the timeline shows what happened at the first failed request"

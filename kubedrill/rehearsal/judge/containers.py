@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from kubedrill.judge import failures
 from kubedrill.rehearsal.evidence import ContainerEnd, PlayedEvent, PodLife
 from kubedrill.rehearsal.judge.measured_row import LAG
-from kubedrill.results import failures
 
 
 @dataclass(frozen=True)

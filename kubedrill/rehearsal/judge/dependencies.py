@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from kubedrill.judge.outages import percentile
 from kubedrill.rehearsal.evidence import Dependency, EventPart, PlayedEvent
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow
 from kubedrill.report.formatting import milliseconds
-from kubedrill.results.availability import percentile
 
 
 @dataclass(frozen=True)

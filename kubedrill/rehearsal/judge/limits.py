@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from kubedrill.judge import failures
+from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME
+from kubedrill.judge.words.cell_sentences import CHECK
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import (
     RECOVERY_SECONDS,
@@ -12,9 +15,6 @@ from kubedrill.rehearsal.evidence import (
     TableRow,
     UserLimits,
 )
-from kubedrill.results import failures
-from kubedrill.results.cell_sentences import CHECK
-from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME
 from kubedrill.results.run import Cell
 
 # A figure is worse than the baseline's beyond this factor, plus seconds or percentage points.

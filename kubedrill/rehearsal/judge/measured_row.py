@@ -6,10 +6,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from kubedrill.judge import failures
+from kubedrill.judge.limits import list_api_stalls
+from kubedrill.judge.outages import percentile
+from kubedrill.judge.recoveries import Period
 from kubedrill.rehearsal.evidence import Evidence, PodLife, RowKind, TableRow, Window
-from kubedrill.results import failures
-from kubedrill.results.availability import percentile
-from kubedrill.results.recoveries import Period
 from kubedrill.results.run import Lane, Sample
 
 # Seconds by which kubedrill may learn of a pod's deletion later than its kubelet.
@@ -36,6 +37,7 @@ class MeasuredRow:
         series: that of new connections, then that of kept ones if there is one.
         usual_latency: the median before the first event, in seconds.
         faults: the time from each fault of the run to its undo.
+        api_stalls: as in `Sampling`.
     """
 
     row: TableRow
@@ -43,6 +45,7 @@ class MeasuredRow:
     pods: Sequence[PodLife]
     usual_latency: float
     faults: Sequence[Period] = ()
+    api_stalls: Sequence[Window] = ()
 
     def sent_in(self, *windows: Window) -> list[Sample]:
         """Return the requests that count for some times, in the order of their starts."""
@@ -76,6 +79,7 @@ def measure_rows(
     """Return each row of a run with its evidence. A probe without samples has no requests."""
     by_name = {probe.name: probe for probe in probes}
     starts = [event.window[0] for event in evidence.played.events if event.parts]
+    api_stalls = list_api_stalls(samples, evidence.played.conditions.read_load())
     rows = []
     for row in evidence.rows:
         pods = [pod for pod in evidence.played.pods if row.name in pod.rows]
@@ -87,7 +91,7 @@ def measure_rows(
             probe = by_name.get(name) or Lane(name, row.name, 0.1, "service", "new")
             series.append(RequestSeries(probe, _prepare(row, samples.get(name, ()), pods)))
         usual = _find_usual_latency(series[0].samples, min(starts, default=0))
-        rows.append(MeasuredRow(row, series, pods, usual, faults))
+        rows.append(MeasuredRow(row, series, pods, usual, faults, api_stalls))
     return rows
 
 

@@ -5,6 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from kubedrill.judge import limits as request_limits
+from kubedrill.judge import recoveries
+from kubedrill.judge.limits import (
+    DOWNTIME,
+    RECOVERY,
+    RECOVERY_TIME,
+    Doubt,
+    LimitResult,
+    RequestLimit,
+    Sampling,
+)
+from kubedrill.judge.load import HostLoad
+from kubedrill.judge.outages import UNSEEN, is_within
+from kubedrill.judge.quorum import Explanation
+from kubedrill.judge.recoveries import Period
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import (
     CLIENT_PATIENCE,
@@ -16,19 +31,6 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.judge import limits
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, RequestSeries, count_failures
-from kubedrill.results import recoveries, rulings
-from kubedrill.results.availability import UNSEEN
-from kubedrill.results.core_waits import CoreWaits
-from kubedrill.results.recoveries import Period
-from kubedrill.results.rulings import (
-    DOWNTIME,
-    RECOVERY,
-    RECOVERY_TIME,
-    Doubt,
-    LimitVerdict,
-    RequestLimit,
-    Sampling,
-)
 from kubedrill.results.run import Cell, Gap, Recovery, Sample
 
 
@@ -42,14 +44,14 @@ class LimitWindow:
 
 
 @dataclass(frozen=True)
-class RowRuling:
-    """The ruling on one series of requests in one span.
+class RowResult:
+    """The result on one series of requests in one span.
 
     Args:
         is_known: whether a limit is met only because the baseline has widened it.
     """
 
-    ruling: LimitVerdict
+    result: LimitResult
     series: RequestSeries
     span: LimitWindow
     is_known: bool = False
@@ -69,14 +71,14 @@ class RowJudge:
         event: PlayedEvent,
         parts: Sequence[EventPart],
         conditions: Conditions,
-        waits: CoreWaits,
+        load: HostLoad,
         before: Cell | None,
     ) -> None:
         self._measured = measured
         self._event = event
         self._parts = parts
         self._conditions = conditions
-        self._waits = waits
+        self._load = load
         self._before = before
         # After a crash, requests go to dead and living pods by chance until the dead are evicted.
         self._by_chance: list[Window] = []
@@ -87,11 +89,11 @@ class RowJudge:
                 window = (part.start, part.eviction.time if part.eviction else part.end)
                 (self._without_pod if is_wiped else self._by_chance).append(window)
 
-    def rule(self, kind: str, wanted: float, *, is_default: bool) -> Iterator[RowRuling]:
-        """Yield a ruling on one limit for each span and series."""
+    def judge(self, kind: str, wanted: float, *, is_default: bool) -> Iterator[RowResult]:
+        """Yield a result on one limit for each span and series."""
         for span in self.list_windows(kind):
             for series in self._measured.series:
-                yield self._rule(kind, wanted, span, series, is_default=is_default)
+                yield self._judge_series(kind, wanted, span, series, is_default=is_default)
 
     def list_windows(self, kind: str) -> list[LimitWindow]:
         """Return one span for each recovery or fault of a dependency, or else one in all."""
@@ -117,7 +119,7 @@ class RowJudge:
         for span in self.list_windows(DOWNTIME):
             for series in self._measured.series:
                 samples = self._measured.select(series, span.window)
-                outages += rulings.find_gaps(samples, self._describe(series, span))
+                outages += request_limits.find_gaps(samples, self._describe(series, span))
         return [outage for outage in outages if outage.bad]
 
     def list_recoveries(self) -> list[Recovery]:
@@ -139,7 +141,7 @@ class RowJudge:
     def is_excused(self, sample: Sample) -> bool:
         """Return whether a request timed out while its pod, if there was one, waited for a core."""
         span = LimitWindow((sample.start, sample.start))
-        return rulings.is_excused(sample, self._describe(self._measured.series[0], span))
+        return request_limits.is_excused(sample, self._describe(self._measured.series[0], span))
 
     def _list_periods(self, part: EventPart) -> list[Period]:
         """Return the times in which requests must stop failing."""
@@ -166,10 +168,10 @@ class RowJudge:
             series.probe,
             until=span.window[1],
             first_fault=span.window[0],
-            slowdown=conditions.slowdown,
             unseen=UNSEEN * conditions.slowdown,
-            waits=self._waits,
-            without_pod=self._without_pod,
+            load=self._load,
+            explained=[Explanation(*window) for window in self._without_pod],
+            api_stalls=self._measured.api_stalls,
             by_chance=self._by_chance,
             others=others,
             patience=CLIENT_PATIENCE if kind is RowKind.CLIENT else 0,
@@ -179,7 +181,7 @@ class RowJudge:
             is_settled=bool(span.period and span.period.is_settled),
         )
 
-    def _rule(
+    def _judge_series(
         self,
         kind: str,
         wanted: float,
@@ -187,7 +189,7 @@ class RowJudge:
         series: RequestSeries,
         *,
         is_default: bool,
-    ) -> RowRuling:
+    ) -> RowResult:
         seen = self._measured.select(series, span.window)
         if kind == DOWNTIME and is_default and self._measured.row.kind is RowKind.CLIENT:
             seen = self._without_unavoidable(seen)
@@ -195,30 +197,30 @@ class RowJudge:
         period = span.period
         in_place = period.in_place if period and period.after == "fault" else None
 
-        def rule(at_most: float) -> LimitVerdict:
+        def judge(at_most: float) -> LimitResult:
             limit = RequestLimit(kind, at_most, span.window, in_place)
-            return rulings.rule(limit, seen, sampling)
+            return request_limits.judge_limit(limit, seen, sampling)
 
         strict = self._allow(kind, wanted, seen)
-        ruling = rule(strict)
-        if ruling.state == "missed" and self._before:
+        result = judge(strict)
+        if result.state == "not met" and self._before:
             # Timeouts that a wait explains may be all that sets this run apart from the baseline.
-            lenient = self._allow(kind, wanted, rulings.without_waits(seen, sampling))
-            if lenient > strict and rule(lenient).state != "missed":
-                ruling = replace(ruling, state="undecided", doubt=Doubt.BUSY, cause="busy")
-        if ruling.doubt is Doubt.LATE:
-            ruling = self._blame_pause(ruling, series, span)
-        is_known = ruling.state == "met" and strict > wanted and rule(wanted).state != "met"
-        return RowRuling(ruling, series, span, is_known)
+            lenient = self._allow(kind, wanted, request_limits.without_waits(seen, sampling))
+            if lenient > strict and judge(lenient).state != "not met":
+                result = request_limits.excuse_result(result, 0, self._load.blame([span.window]))
+        if result.doubt is Doubt.LATE:
+            result = self._blame_pause(result, series, span)
+        is_known = result.state == "met" and strict > wanted and judge(wanted).state != "met"
+        return RowResult(result, series, span, is_known)
 
     def _blame_pause(
-        self, ruling: LimitVerdict, series: RequestSeries, span: LimitWindow
-    ) -> LimitVerdict:
+        self, result: LimitResult, series: RequestSeries, span: LimitWindow
+    ) -> LimitResult:
         """Requests after the span show that the probe has not died."""
-        since = span.window[1] - ruling.unseen / 2
+        since = span.window[1] - result.unseen / 2
         goes_on = bool(series.samples) and series.samples[-1].start >= since
         is_busy = goes_on and self._measured.row.name not in self._conditions.unsampled
-        return replace(ruling, cause="busy" if is_busy else "other")
+        return replace(result, cause="busy" if is_busy else "other")
 
     def _allow(self, kind: str, wanted: float, samples: Sequence[Sample]) -> float:
         """Return a limit, widened if the baseline has missed it in the same way."""
@@ -237,6 +239,6 @@ class RowJudge:
                 windows.append((part.start, part.eviction.not_ready))
         changed = []
         for sample in samples:
-            is_unavoidable = rulings.is_within(sample.start, windows)
+            is_unavoidable = is_within(sample.start, windows)
             changed.append(replace(sample, outcome="ok") if is_unavoidable else sample)
         return changed

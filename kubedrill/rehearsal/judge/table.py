@@ -11,17 +11,19 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.checkup.findings import Disruption
+from kubedrill.judge import failures, recoveries
+from kubedrill.judge.limits import Doubt
+from kubedrill.judge.load import HostLoad
+from kubedrill.judge.outages import measure_longest, percentile
+from kubedrill.judge.requirements import excused, with_excuse
+from kubedrill.judge.words import cell_sentences, limit_words
+from kubedrill.judge.words.cell_sentences import CHECK, COMPLETES, CONTAINERS, FAILURES, VERIFY
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits, wording
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
 from kubedrill.rehearsal.judge.row_judge import RowJudge
-from kubedrill.results import cell_sentences, failures, recoveries, ruling_words
-from kubedrill.results.availability import percentile
-from kubedrill.results.cell_sentences import CHECK, COMPLETES, CONTAINERS, FAILURES, VERIFY
-from kubedrill.results.core_waits import CoreWaits
-from kubedrill.results.rulings import Doubt
-from kubedrill.results.run import Cause, Cell, CellState, Requirement, Sample
+from kubedrill.results.run import Cell, CellState, Requirement, Sample
 
 # Seconds at the end of an event whose requests show why it did not complete.
 _LAST = 5
@@ -56,11 +58,10 @@ class JudgedCell:
 
 def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> list[JudgedCell]:
     """Return the cells of each event: one for each row, then those of the checks."""
-    conditions = evidence.played.conditions
-    waits = CoreWaits(conditions.cpu, conditions.waits)
+    load = evidence.played.conditions.read_load()
     judged = []
     for event in evidence.played.events:
-        judge = _EventJudge(event, rows, evidence, waits)
+        judge = _EventJudge(event, rows, evidence, load)
         judged += [judge.judge_row(measured) for measured in rows]
         judged += [*judge.judge_missing_rows(), *judge.judge_checks()]
     return judged
@@ -92,7 +93,7 @@ class _EventJudge:
     """Makes the cells of one event."""
 
     def __init__(
-        self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence, waits: CoreWaits
+        self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence, load: HostLoad
     ) -> None:
         self._event = event
         self._kind = event.kind
@@ -100,7 +101,7 @@ class _EventJudge:
         self._evidence = evidence
         self._limits = evidence.limits
         self._conditions = evidence.played.conditions
-        self._waits = waits
+        self._load = load
 
     def judge_row(self, measured: MeasuredRow) -> JudgedCell:
         """Return what the clients and the pods of a row went through, judged and explained."""
@@ -142,7 +143,7 @@ class _EventJudge:
         name = measured.row.name
         parts = dependencies.list_parts_for(name, self._event)
         before = limits.find_baseline(self._limits, name, self._kind)
-        return RowJudge(measured, self._event, parts, self._conditions, self._waits, before)
+        return RowJudge(measured, self._event, parts, self._conditions, self._load, before)
 
     def _judges_containers(self, measured: MeasuredRow) -> bool:
         """A drill may kill containers on purpose."""
@@ -194,9 +195,9 @@ class _EventJudge:
         row = measured.row
         users = limits.list_users(self._limits, row.name, self._kind)
         for kind, limit in wanted.items():
-            for ruling in row_judge.rule(kind, limit, is_default=kind not in users):
-                requirement = wording.as_requirement(ruling, row, self._kind.name, self._conditions)
-                yield Claim(kind, requirement, ruling.is_known)
+            for result in row_judge.judge(kind, limit, is_default=kind not in users):
+                requirement = wording.as_requirement(result, row, self._kind.name, self._conditions)
+                yield Claim(kind, requirement, result.is_known)
 
     def _claim_containers(
         self, measured: MeasuredRow, failed: Sequence[containers.FailedContainer]
@@ -238,10 +239,10 @@ class _EventJudge:
         text = f"{subject}: {wanted} ({self._kind.name})"
         rule = {wording.EVENT: self._kind.name}
         requirement = Requirement(text, problem or "yes", is_known or not (problem or doubt), rule)
-        if doubt and not is_known:
-            excuse = ruling_words.describe_doubt(doubt)
-            cause: Cause = "busy" if doubt is Doubt.BUSY else "other"
-            requirement = replace(requirement, undecided=cause, excuse=excuse)
+        if doubt is Doubt.BUSY:
+            requirement = with_excuse(requirement, self._load.blame([self._event.window]))
+        elif doubt and not is_known:
+            requirement = excused(requirement, limit_words.describe_doubt(doubt))
         return Claim(kind, requirement, is_known and bool(problem))
 
     def _explain(
@@ -346,7 +347,7 @@ class _EventJudge:
                 return None
         start, end = self._event.window
         since = start if setback is EventFailure.NOT_READY else end - _LAST
-        return Doubt.BUSY if self._waits.explains((since, end)) else None
+        return Doubt.BUSY if self._load.explains((since, end)) else None
 
 
 def _add_figures(
@@ -357,7 +358,7 @@ def _add_figures(
     latencies = [sample.end - sample.start for sample in requests if sample.outcome == "ok"]
     outages = [] if measured.row.kind is RowKind.SLOW else row_judge.list_outages()
     found = [] if measured.row.kind is RowKind.SLOW else row_judge.list_recoveries()
-    recovery = recoveries.worst(found)
+    recovery, longest = recoveries.find_longest(found), measure_longest(outages)
     return replace(
         cell,
         recovery=round(recovery.lasted, 2) if recovery else 0.0,
@@ -368,9 +369,9 @@ def _add_figures(
         failures=count_failures(requests),
         kept_requests=len(kept),
         kept_failed=sum(sample.outcome != "ok" for sample in kept),
-        downtime=round(max((outage.measured for outage in outages), default=0.0), 2),
-        at_least=round(max((outage.shortest for outage in outages), default=0.0), 2),
-        at_most=round(max((outage.longest for outage in outages), default=0.0), 2),
+        downtime=round(longest.value, 2),
+        at_least=round(longest.at_least, 2),
+        at_most=round(longest.at_most, 2),
         p99=round(percentile(latencies, 99), 4) if latencies else None,
     )
 

@@ -9,15 +9,15 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from kubedrill.judge import controllers, recoveries
+from kubedrill.judge import verdict as run_verdict
+from kubedrill.judge.requirements import AWAKE
+from kubedrill.judge.words import notes
+from kubedrill.judge.words.cell_sentences import CONTROLLER, SHALLOW
 from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
 from kubedrill.rehearsal.judge import containers, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
-from kubedrill.results import controllers, notes, recoveries
-from kubedrill.results.cell_sentences import CONTROLLER, SHALLOW
-from kubedrill.results.core_waits import CoreWaits
 from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
-from kubedrill.scenario.judging import run_verdict
-from kubedrill.scenario.judging.requirement_rules import AWAKE
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
 # A route may only pass on the health check of its Service.
@@ -69,6 +69,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         notes.drop_failed_requests(run),
         verdict=worst.verdict,
         cause=worst.cause,
+        overload=evidence.ending.overload or run_verdict.find_overload([*of_drill, *of_cells]),
         reason=reason,
         bare_reason=reason,
         lanes_in_reason=(),
@@ -193,7 +194,7 @@ def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[
     slow = [measured.usual_latency for measured in probed if measured.usual_latency > _SLOW]
     # A handler that waits for something takes no core.
     conditions, begin = evidence.played.conditions, windows[0][0]
-    is_busy = CoreWaits(conditions.cpu, conditions.waits).explains((begin - _REST, begin))
+    is_busy = conditions.read_load().explains((begin - _REST, begin))
     if is_busy and sum(slow) > new.probe.interval:
         yield _OVERLOAD
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from kubedrill.judge.limits import Doubt
+from kubedrill.judge.words import limit_words
 from kubedrill.rehearsal.evidence import Conditions, TableRow
-from kubedrill.rehearsal.judge.row_judge import RowRuling
-from kubedrill.results import ruling_words
-from kubedrill.results.rulings import Doubt
+from kubedrill.rehearsal.judge.row_judge import RowResult
 from kubedrill.results.run import Requirement
 
 # The key in `Requirement.rule` that ties a requirement to an event.
@@ -20,13 +20,13 @@ ONLY_PLANNED = "slow requests need only survive planned events, such as a rollou
 
 
 def as_requirement(
-    ruled: RowRuling, row: TableRow, event: str, conditions: Conditions
+    of_row: RowResult, row: TableRow, event: str, conditions: Conditions
 ) -> Requirement:
-    """Return a ruling as a report lists it."""
-    ruling, part, probe = ruled.ruling, ruled.span.part, ruled.series.probe
+    """Return the result of a limit as a report lists it."""
+    result, part, probe = of_row.result, of_row.span.part, of_row.series.probe
     when = f"while {part.situation}" if part else event
-    requirement = ruling_words.as_requirement(ruling, probe.name, probe.title, when, {EVENT: event})
-    if ruling.doubt is Doubt.LATE and row.name in conditions.unsampled:
-        why = f"no request was sent for {ruling.unseen:.1f} s: {conditions.unsampled[row.name]}"
+    requirement = limit_words.as_requirement(result, probe.name, probe.title, when, {EVENT: event})
+    if result.doubt is Doubt.LATE and row.name in conditions.unsampled:
+        why = f"no request was sent for {result.unseen:.1f} s: {conditions.unsampled[row.name]}"
         return replace(requirement, excuse=why)
     return requirement

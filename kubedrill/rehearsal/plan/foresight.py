@@ -10,9 +10,9 @@ from kubedrill.application.objects import Located
 from kubedrill.application.references import Reference
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup import placement
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.rehearsal.install import guards
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 _IN_EACH_NAMESPACE = "kube-root-ca.crt"
 # Findings that no installation gets past.

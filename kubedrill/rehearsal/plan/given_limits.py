@@ -12,10 +12,11 @@ from pydantic import TypeAdapter
 
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
+from kubedrill.judge import controllers, failures
+from kubedrill.judge.controllers import ControllerRow, ReactionTime
+from kubedrill.judge.words.cell_sentences import DOWNTIME
 from kubedrill.rehearsal.evidence import GivenLimit
-from kubedrill.results import controllers, failures, old_rehearsals
-from kubedrill.results.cell_sentences import DOWNTIME
-from kubedrill.results.controllers import ControllerRow, ReactionTime
+from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cell, Requirement
 from kubedrill.scenario.safeguards.stop_when import Limit
 

@@ -11,6 +11,7 @@ from kubedrill.application.metadata import key_of, named
 from kubedrill.application.objects import Installation
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
+from kubedrill.judge.limits import FAILURES, LATENCY
 from kubedrill.kube import namespaces
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.evidence import Advice, RowKind, UserLimits
@@ -23,7 +24,6 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS, Event
-from kubedrill.results.rulings import FAILURES, LATENCY
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
 

@@ -14,6 +14,8 @@ from kubedrill.application.metadata import is_deleting, named, selects_pod
 from kubedrill.application.pods import grace_period
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.errors import TimedOut
+from kubedrill.judge.failures import kind_of
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import namespaces, objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
@@ -24,8 +26,6 @@ from kubedrill.rehearsal.play import probe_log, readiness
 from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.rehearsal.play.setbacks import Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
-from kubedrill.results.failures import kind_of
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 

@@ -12,6 +12,8 @@ from datetime import datetime
 from typing import Any
 
 from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.judge import failures
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod, manifest
@@ -21,9 +23,7 @@ from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import quotes
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
-from kubedrill.results import failures
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.lab import Lab
 
 # The beginning of a line in a container's log that is a result. The rest may hold a password.

@@ -9,6 +9,8 @@ from dataclasses import replace
 from kubedrill.application.metadata import key_of
 from kubedrill.faults import needs
 from kubedrill.faults.errors import Unsupported
+from kubedrill.judge import outages
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod
 from kubedrill.probes.access import Access
@@ -37,12 +39,10 @@ from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import Unplayable, Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
-from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample, write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.controllers import audit_switch, workloads
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -91,6 +91,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     lab.services.has_table = True
     conditions = _read_conditions(lab, application, has_drill=drill is not None)
     conditions = replace(conditions, waits=tuple(lab.monitor.waits.totals), unwatched=unwatched)
+    conditions = replace(conditions, throttled=tuple(lab.monitor.waits.throttled))
     if drill is None:  # a drill sets its own pace
         conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
     return Played(tuple(events), conditions, pods, left_out), more_samples
@@ -126,7 +127,7 @@ def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.
         samples[probe.name] = of_probe
         write_samples(of_probe, measured.directory, probe.name)
         end = max((sample.end for sample in of_probe), default=run.duration)
-        figures = availability.figures(probe, of_probe, faults, end)
+        figures = outages.figures(probe, of_probe, faults, end)
         run = replace(run, lanes=(*run.lanes, probe), figures=(*run.figures, figures))
     return replace(measured, run=run, samples=samples)
 

@@ -14,11 +14,11 @@ from dataclasses import dataclass, field
 
 from kubedrill.application.metadata import is_deleting, is_owned_by, named
 from kubedrill.application.pods import grace_period
+from kubedrill.judge import failures
 from kubedrill.kube import objects
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import ContainerEnd, PodLife, Window
-from kubedrill.results import failures
 from kubedrill.scenario.lab import Lab
 
 # Seconds of each request for changes, and of the pause after one that failed.

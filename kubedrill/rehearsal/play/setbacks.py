@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kubedrill.judge.verdict import Unmet
 from kubedrill.rehearsal.evidence import EventFailure
-from kubedrill.scenario.judging.run_verdict import Unmet
 
 
 class Unsettled(Unmet):

@@ -8,13 +8,13 @@ from dataclasses import replace
 from typing import Protocol
 
 from kubedrill.application.workloads import Workload
+from kubedrill.judge.failures import NO_POD
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.probes.base import Answered, Probe
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.rehearsal.evidence import TableRow
-from kubedrill.results.failures import NO_POD
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.lab import Lab
 
 # Seconds between two looks at a workload. A kubelet checks readiness once a second at most.

@@ -12,12 +12,12 @@ from kubedrill import report
 from kubedrill.checkup import component
 from kubedrill.checkup.findings import describe_held_back
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.judge.words import notes
 from kubedrill.rehearsal import evidence as evidence_file
 from kubedrill.rehearsal.evidence import Evidence
 from kubedrill.rehearsal.judge import table
 from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
 from kubedrill.report import cells
-from kubedrill.results import notes
 from kubedrill.results import run as runs
 from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import runner

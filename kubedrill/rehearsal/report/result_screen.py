@@ -7,10 +7,11 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from kubedrill.judge import controllers, failures
+from kubedrill.judge.words import cell_sentences
 from kubedrill.rehearsal.judge.crashes import UNAVOIDABLE
 from kubedrill.rehearsal.report import result_files
 from kubedrill.report import cells
-from kubedrill.results import cell_sentences, controllers, failures
 from kubedrill.results.run import Cell, Run
 from kubedrill.scenario.output.result_screen import show_controllers, show_verdict
 from kubedrill.terminal.console import Console

@@ -6,13 +6,14 @@ from collections.abc import Callable
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import TimedOut
+from kubedrill.judge.load import Excuse
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import client, kubeconfig
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import API_PORT
 from kubedrill.probes import manifest as probes
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import dns
-from kubedrill.scenario.judging.run_verdict import Excuse, Inconclusive
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.sampling.monitor import Monitor
 
@@ -39,19 +40,12 @@ def require_probe_pods(lab: Observer) -> None:
             raise Inconclusive(reason)
 
 
-def require_good(
-    lab: Observer,
-    monitor: Monitor,
-    *,
-    slowness: Callable[[], Excuse | None],
-    stolen_cpu: Callable[[], Excuse | None],
-) -> None:
+def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excuse | None]) -> None:
     """Require that every probe succeeds at the end of the baseline.
 
     Args:
-        slowness: returns what may explain a probe that began to fail, such as a busy CPU.
-        stolen_cpu: returns what may explain a probe that has never succeeded: only CPU time that
-            the hypervisor took away.
+        find_excuse: returns what may explain a probe that began to fail. The nodes' own work does
+            not explain one that has never succeeded.
 
     Raises:
         Inconclusive: the cluster does not work even before any fault.
@@ -66,7 +60,10 @@ def require_good(
         failing = silent()
         if not failing:  # they succeed by now
             return
-        excuse = slowness() if all(map(monitor.has_worked, failing)) else stolen_cpu()
+        excuse = find_excuse()
+        is_of_others = excuse is not None and excuse.overload in ("limit", "others")
+        if not (is_of_others or all(map(monitor.has_worked, failing))):
+            excuse = None
         reason = f"before any fault, all requests failed on: {', '.join(failing)}"
         raise Inconclusive(reason, excuse) from error
 

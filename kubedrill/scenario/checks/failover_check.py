@@ -14,13 +14,12 @@ from kubedrill.faults.model import Fault
 from kubedrill.faults.nodes import KillNode
 from kubedrill.faults.pods import FreezePod
 from kubedrill.faults.processes import StopUnit
-from kubedrill.results import failovers, recoveries
-from kubedrill.results.availability import Window
-from kubedrill.results.failovers import PROBES
-from kubedrill.results.rulings import RECOVERY_TIME, Doubt, RequestLimit
-from kubedrill.results.run import Failover
+from kubedrill.judge import failovers, recoveries
+from kubedrill.judge.failovers import PROBES
+from kubedrill.judge.limits import RECOVERY_TIME, Doubt, RequestLimit
+from kubedrill.judge.verdict import Unmet
+from kubedrill.results.run import Failover, Window
 from kubedrill.scenario.checks import recovery
-from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 
@@ -210,7 +209,7 @@ class FailoverCheck:
                 lab.probe_limits.require(probe, RequestLimit(RECOVERY_TIME, limit, window), when)
             description, samples = lab.monitor.lane(probe), lab.monitor.samples()[probe]
             episodes = recoveries.list_episodes(samples, window)
-            worst = recoveries.worst([recoveries.measure(description, samples, part) for part in episodes])
+            worst = recoveries.find_longest([recoveries.measure(description, samples, part) for part in episodes])
             found.append(worst.seconds if worst else 0.0)
         explained = (causes.UNKNOWN,) if self._was_slow(when) else ()
         return Failover("it comes back", when, tuple(found), explained, is_return=True)

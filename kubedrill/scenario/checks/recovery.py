@@ -11,9 +11,9 @@ from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
 from kubedrill.faults.model import Target
+from kubedrill.judge.recoveries import CALM
 from kubedrill.kube import checks, etcd
 from kubedrill.kube.client import ApiUnavailable
-from kubedrill.results.recoveries import CALM
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 

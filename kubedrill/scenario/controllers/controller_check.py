@@ -8,8 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.errors import KubedrillError
-from kubedrill.results import controllers
-from kubedrill.results.controllers import (
+from kubedrill.judge import controllers
+from kubedrill.judge import requirements as rules
+from kubedrill.judge.controllers import (
     ControllerRow,
     NoEvidence,
     Observation,
@@ -17,6 +18,7 @@ from kubedrill.results.controllers import (
     RestartCount,
     Unmeasured,
 )
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.scenario import workload
 from kubedrill.scenario.controllers import audit_switch, coverage, watches, workloads
 from kubedrill.scenario.controllers.api_requests import ApiRequest
@@ -25,10 +27,8 @@ from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
 from kubedrill.scenario.controllers.reactions import BuiltInReactions, ReactionTimer
 from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison
 from kubedrill.scenario.controllers.workloads import is_users
-from kubedrill.scenario.judging import requirement_rules
-from kubedrill.scenario.judging.run_verdict import Inconclusive, busy
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import live_line
+from kubedrill.system import check_results, live_line
 from kubedrill.system.wait import CheckResult
 
 _BASELINE_SECONDS = 5
@@ -97,7 +97,7 @@ class ControllerCheck:
         timers = [ReactionTimer(lab, reaction) for reaction in self._reactions]
         for timer in timers[: len(lab.controllers.reactions)]:
             with contextlib.suppress(KubedrillError):
-                if timer.reaction.check(timer.word)[0]:
+                if check_results.read(timer.reaction.check(timer.word))[0]:
                     raise Inconclusive(
                         f'the effect of "{timer.reaction.name}" is there before its change; let '
                         "both commands use $KUBEDRILL_WORD, which is new for each try"
@@ -215,12 +215,11 @@ class ControllerCheck:
         """A busy host may make a controller late, or cost it a Lease. It makes none deaf."""
         lab = self._lab
         requirement = controllers.as_requirement(observation)
-        excuse = lab.too_slow()
         is_timed = isinstance(observation, ControllerRow | ReactionTime) and observation.after
-        if is_timed or isinstance(observation, RestartCount):
-            excuse = excuse or busy(lab.monitor.cores.taken([self._waited]))
-        if excuse and requirement.state == "not met":
-            requirement = requirement_rules.excused(requirement, excuse.reason, excuse.cause)
+        may_be_late = is_timed or isinstance(observation, RestartCount)
+        if requirement.state == "not met":
+            excuse = lab.excuse([self._waited]) if may_be_late else lab.too_slow()
+            requirement = rules.with_excuse(requirement, excuse)
         lab.add_requirement(requirement)
 
 

@@ -6,9 +6,9 @@ import secrets
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from kubedrill.judge.controllers import ReactionTime
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
-from kubedrill.results.controllers import ReactionTime
 from kubedrill.scenario.controllers.api_requests import WRITES, ApiRequest
 from kubedrill.scenario.controllers.controller_check import ControllerCheck
 from kubedrill.scenario.controllers.demands import Reaction

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from kubedrill.errors import KubedrillError
+from kubedrill.judge.controllers import ReactionTime
 from kubedrill.kube import checks
 from kubedrill.kube.client import PodSnapshot
-from kubedrill.results.controllers import ReactionTime
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import dns
 from kubedrill.scenario.controllers.demands import OVERTIME, Reaction

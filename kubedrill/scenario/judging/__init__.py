@@ -1,1 +1,1 @@
-"""Turn samples and requirements into a verdict. Start with `run_verdict.py`."""
+"""Collect the evidence that `kubedrill.judge` needs, from a running drill or from a saved run."""

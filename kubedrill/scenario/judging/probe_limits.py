@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from typing import Protocol
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.results import recoveries
-from kubedrill.results.availability import UNSEEN, Window
-from kubedrill.results.core_waits import CoreWaits
-from kubedrill.results.recoveries import Period
-from kubedrill.results.rulings import RECOVERY_TIME, RequestLimit
-from kubedrill.results.run import LaneFigures, Requirement
-from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.judge import failures, limits, quorum, recoveries, requirements
+from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit, Sampling
+from kubedrill.judge.load import HostLoad
+from kubedrill.judge.measurement import from_stored
+from kubedrill.judge.outages import UNSEEN
+from kubedrill.judge.quorum import Explanation
+from kubedrill.judge.recoveries import Period
+from kubedrill.results.run import Lane, LaneFigures, Requirement, Window
+from kubedrill.scenario.judging.member_stops import MemberStops
 from kubedrill.scenario.sampling.monitor import Monitor
 
 
@@ -22,10 +23,13 @@ class Measuring(Protocol):
 
     cluster: Cluster
     monitor: Monitor
+    shared: bool
 
     def has_lane(self, name: str) -> bool: ...
 
     def figures(self, lane: str) -> LaneFigures: ...
+
+    def host_load(self) -> HostLoad: ...
 
     def windows(self) -> list[Window]: ...
 
@@ -52,6 +56,7 @@ class ProbeLimits:
         self._lab = lab
         self._periods = periods
         self._without_pod = without_pod
+        self.member_stops = MemberStops(lab.cluster, is_shared=lab.shared)
         self.of_user: list[tuple[str, str, float]] = []
 
     def take_over(self, probe: str, kind: str, default: float) -> float:
@@ -78,21 +83,38 @@ class ProbeLimits:
         lab = self._lab
         if not lab.has_lane(probe):
             return None
-        monitor = lab.monitor
-        figures = lab.figures(probe)
-        sampling = replace(
-            rules.sampling_of(figures, UNSEEN * lab.cluster.slow, in_a_row),
-            probe=monitor.lane(probe),
-            first_fault=min((start for start, _ in lab.windows()), default=float("inf")),
-            slowdown=lab.cluster.slow,
-            waits=CoreWaits(monitor.cores.notes(), monitor.waits.totals),
-            without_pod=self._without_pod(probe),
-        )
-        requirement = rules.of_requests(limit, figures, monitor.samples()[probe], sampling, when)
+        figures, sampling = lab.figures(probe), self._describe_sampling(probe, in_a_row)
+        requirement = requirements.of_requests(limit, figures, lab.monitor.samples()[probe], sampling, when)
         if counts_failures:
-            requirement = rules.as_no_failure(requirement, sampling.probe.title, figures)
+            requirement = requirements.as_no_failure(requirement, sampling.probe.title, figures)
         lab.add_requirement(requirement)
         return requirement
+
+    def _describe_sampling(self, name: str, in_a_row: int) -> Sampling:
+        lab = self._lab
+        probe, load = lab.monitor.lane(name), lab.host_load()
+        return requirements.describe_sampling(
+            probe,
+            lab.figures(name),
+            unseen=UNSEEN * lab.cluster.slow,
+            in_a_row=in_a_row,
+            first_fault=min((start for start, _ in lab.windows()), default=float("inf")),
+            load=load,
+            explained=self._list_explanations(probe),
+            api_stalls=limits.list_api_stalls(lab.monitor.samples(), load),
+        )
+
+    def _list_explanations(self, probe: Lane) -> list[Explanation]:
+        """Return the times in which the state of the cluster made a probe's requests fail."""
+        stops = self.member_stops.stops
+        found = [Explanation(*time, "the fault hit every pod") for time in self._without_pod(probe.name)]
+        for stop in stops:
+            if probe.name == stop.member.replace("control-plane", "cp"):
+                found.append(Explanation(*stop.down, f"{stop.member} was down"))
+        if stops and failures.is_of_control_plane(probe):
+            outages = self._lab.figures(probe.name).windows
+            found += quorum.explain_api_outages(stops, self.member_stops.count_members(), outages)
+        return found
 
     def require_recovery(self, probe: str, at_most: float, between: Window | None = None, when: str = "") -> float:
         """Do what `Lab.require_recovery` says."""
@@ -102,17 +124,16 @@ class ProbeLimits:
         until = min(end, self._lab.figures(probe).until or end)
         periods = recoveries.list_sampled(self._periods(), until)
         faults = [period for period in periods if period.after == "fault" and period.start >= start]
-        limits = []
+        of_faults = []
         for period in faults:
             limit = RequestLimit(RECOVERY_TIME, at_most, (period.start, period.end), period.in_place)
             name = "the fault" if len(faults) == 1 else f"fault {period.fault}"
-            limits.append((limit, when or f"after {name}"))
+            of_faults.append((limit, when or f"after {name}"))
         if not faults:
-            limits = [(RequestLimit(RECOVERY_TIME, at_most, between, between and start), when)]
+            of_faults = [(RequestLimit(RECOVERY_TIME, at_most, between, between and start), when)]
         longest = 0.0
-        for limit, words in limits:
+        for limit, words in of_faults:
             requirement = self.require(probe, limit, words)
             assert requirement, "the probe is sampled"
-            seconds = requirement.found["measured"]
-            longest = max(longest, float("inf") if seconds is None else seconds)
+            longest = max(longest, from_stored(requirement.found["measured"]))
         return longest

@@ -4,21 +4,30 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
+
+from pydantic import TypeAdapter
 
 from kubedrill import report
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import TOO_BUSY
+from kubedrill.judge import limits, outages, recoveries
+from kubedrill.judge import requirements as rules
+from kubedrill.judge.limits import Doubt
+from kubedrill.judge.load import HostLoad, LoadLog
+from kubedrill.judge.quorum import Explanation
+from kubedrill.judge.verdict import Ending, judge
+from kubedrill.judge.words import notes
+from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes.write import ledger, load_found
-from kubedrill.results import availability, linearizability, notes, porcupine, recoveries, run
-from kubedrill.results.availability import Restored, WritesCheck
+from kubedrill.results import linearizability, porcupine, run
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, Sample
-from kubedrill.scenario.judging import requirement_rules as rules
-from kubedrill.scenario.judging.run_verdict import Ending, judge
+from kubedrill.results.run import OWN, Lane, LaneFigures, Requirement, Restored, Run, Sample
 
+# What a run has recorded of its host. Runs of b2230a5d and older lack this file.
+LOAD = "load.json"
 # Versions up to 0.1 gave this reason for probes with few or late samples. Now such samples widen the bounds of gaps.
 _LATE = re.compile(
     r"([a-z0-9-]+: )?(\d+ samples, \d+ are needed|a question was [0-9.]+ s late, at most [0-9.]+ s is allowed)"
@@ -46,11 +55,25 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     if not final and not saved.cells:
         judged = judge(Ending(saved.ended), now.requirements, [])
         now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause)
-        now = replace(now, lanes_in_reason=judged.probes, by_requirements=judged.by_requirements)
+        now = replace(
+            now, lanes_in_reason=judged.probes, by_requirements=judged.by_requirements, overload=judged.overload
+        )
     now = notes.noted(now)
     run.save(now, folder)
     report.write(now, samples, folder)
     return saved, now
+
+
+def save_load(load: HostLoad, directory: Path) -> None:
+    """Write the load of the host into the directory of a run."""
+    (directory / LOAD).write_bytes(TypeAdapter(LoadLog).dump_json(load.log))
+
+
+def _read_load(directory: Path) -> HostLoad:
+    try:
+        return HostLoad(TypeAdapter(LoadLog).validate_json((directory / LOAD).read_bytes()))
+    except (OSError, ValueError):  # `keep_excuse` stands in for it
+        return HostLoad()
 
 
 def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
@@ -86,27 +109,92 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: 
         was = before.get(probe.name)
         # Reports of older versions do not say when sampling ended.
         end = last if was is None or was.until is None else was.until
-        return availability.figures(probe, samples[probe.name], faults, end, overhead=was.overhead if was else 0.0)
+        return outages.figures(probe, samples[probe.name], faults, end, overhead=was.overhead if was else 0.0)
 
     figures = {probe.name: add_up(probe) for probe in saved.lanes if probe.name in samples}
 
     def check(restored: Restored | None) -> WritesCheck:
         found = load_found(directory / "writes-found.json")
-        return availability.lost_writes(ledger(samples["api-write"]), found, restored)
+        return lost_writes(ledger(samples["api-write"]), found, restored)
 
     def judge_order(restored: Restored | None) -> Judgement:
         return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
 
-    titles = {probe.name: probe.title for probe in saved.lanes}
+    probes = {probe.name: probe for probe in saved.lanes}
     first_fault = min((start for start, _ in faults), default=math.inf)
-    requirements = tuple(
-        rules.again(requirement, titles, figures, check, judge_order, samples, first_fault)
-        for requirement in saved.requirements
-        if requirement.kind != rules.ANSWERED
-    )
-    if dead := rules.answered({titles[name]: item for name, item in figures.items()}):
-        requirements = (*requirements, dead)
-    return recoveries.add_to_run(replace(saved, requirements=requirements, figures=tuple(figures.values())), samples)
+    evidence = SavedEvidence(probes, samples, figures, _read_load(directory), first_fault, check, judge_order)
+    requirements = [evidence.judge_again(old) for old in saved.requirements if old.kind != rules.ANSWERED]
+    if dead := rules.answered({probes[name].title: item for name, item in figures.items()}):
+        requirements.append(dead)
+    now = replace(saved, requirements=tuple(requirements), figures=tuple(figures.values()))
+    return recoveries.add_to_run(now, samples)
+
+
+@dataclass(frozen=True)
+class SavedEvidence:
+    """All that the judge had while a run went on. The mappings are by probe."""
+
+    probes: Mapping[str, Lane]
+    samples: Mapping[str, Sequence[Sample]]
+    figures: Mapping[str, LaneFigures]
+    load: HostLoad
+    first_fault: float
+    check_writes: Callable[[Restored | None], WritesCheck]
+    check_order: Callable[[Restored | None], Judgement]
+
+    def judge_again(self, old: Requirement) -> Requirement:
+        """Judge a saved requirement again. Return it unchanged if it does not follow from samples."""
+        name = old.rule.get("lane", "")
+        if old.kind not in rules.ON_REQUESTS or name not in self.figures:
+            return judge_history_again(old, self.figures, self.check_writes, self.check_order)
+        probe, figures = self.probes[name], self.figures[name]
+        sampling = rules.describe_sampling(
+            probe,
+            figures,
+            unseen=old.rule.get("unseen", outages.UNSEEN),
+            in_a_row=old.rule.get("in_a_row", 0),
+            first_fault=self.first_fault,
+            load=self.load,
+            explained=[Explanation(*stored) for stored in old.rule.get("explained", ())],
+            api_stalls=limits.list_api_stalls(self.samples, self.load),
+        )
+        when = old.rule.get("when", "")
+        new = rules.of_requests(rules.read_limit(old), figures, self.samples[name], sampling, when)
+        if old.kind == "no-failure":
+            new = rules.as_no_failure(new, probe.title, figures)
+        return keep_excuse(old, new, figures)
+
+
+def judge_history_again(
+    old: Requirement,
+    figures: Mapping[str, LaneFigures],
+    check_writes: Callable[[Restored | None], WritesCheck],
+    check_order: Callable[[Restored | None], Judgement],
+) -> Requirement:
+    """Judge a saved requirement on writes or on the order of events again. Return any other as it is."""
+    restored = Restored(**old.rule["restored"]) if "restored" in old.rule else None
+    if old.kind == "together" and figures.keys() >= {*old.rule["lanes"]}:
+        return rules.never_together(old.rule["what"], [figures[name] for name in old.rule["lanes"]])
+    if old.kind == "writes":
+        return rules.writes(check_writes(restored), restored)
+    return rules.linearizable(check_order(restored), restored) if old.kind == "linearizable" else old
+
+
+def keep_excuse(old: Requirement, new: Requirement, figures: LaneFigures) -> Requirement:
+    """Return a new requirement with the old one's excuse, if that does not follow from the samples."""
+    doubt = old.found.get("doubt", "")
+    # Older versions let busy cores excuse a Service that refused connections.
+    if not doubt and old.undecided == "busy" and new.state == "not met" and figures.lane.startswith(OWN):
+        limit = rules.read_limit(old)
+        for gap in outages.counted(figures, limit.window):
+            is_refused = any(gap.start <= last and first <= gap.end for first, last in figures.refused)
+            if is_refused and gap.bad and gap.measured > limit.at_most:
+                return new
+    is_of_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
+    if old.excuse == rules.NOT_HIT or (old.excuse and not new.ok and not is_of_samples):
+        found = {**new.found, "doubt": doubt} if doubt else new.found
+        return rules.excused(replace(new, found=found), old.excuse, old.undecided)
+    return new
 
 
 def _excused(saved: Run) -> tuple[Sequence[Requirement], bool]:

@@ -7,6 +7,16 @@ import traceback
 from pathlib import Path
 
 
+def locate(error: BaseException) -> str:
+    """Return the file and the line at which a drill called the part of kubedrill that raised."""
+    package = Path(__file__).parents[2]
+    stack = traceback.extract_tb(error.__traceback__)
+    own = itertools.dropwhile(lambda frame: package in Path(frame.filename).parents, stack)
+    calls = list(itertools.takewhile(lambda frame: package not in Path(frame.filename).parents, own))
+    call = (calls or stack)[-1]
+    return f"{call.filename}, line {call.lineno}"
+
+
 def traced(error: BaseException, place: Path) -> list[str]:
     """Return the lines of a traceback from the first frame in the user's own code on.
 

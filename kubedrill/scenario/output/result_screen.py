@@ -7,9 +7,10 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.results import availability, controllers, failovers, readings, sentences
-from kubedrill.results import requirement_sentences as words
-from kubedrill.results.rulings import RECOVERY_TIME
+from kubedrill.judge import controllers, failovers, load
+from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.words import readings, sentences
+from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.results.run import LaneFigures, Requirement, Run
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
@@ -72,7 +73,7 @@ def show_verdict(run: Run, console: Console) -> None:
     for line in sentences.details(run):
         console.line(printable(line if line.startswith(" ") else f"  {line}"))
     if run.verdict == "inconclusive" and run.cause == "busy":
-        console.line("  -> close other programs, and run the same command again")
+        console.line(f"  -> {load.ADVICE[run.overload]}")
 
 
 def show_controllers(run: Run, console: Console) -> None:
@@ -129,7 +130,7 @@ def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
 def _part(run: Run, figures: LaneFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
     """Return the row of a part of the run. The limit on its outage comes first."""
     limits = sorted(limits, key=lambda requirement: requirement.kind)
-    outages = words.outages(run, limits[0])
+    outages = words.list_outages(run, limits[0])
     return (
         f" {words.when(limits[0])}",
         _outage(figures, [(gap.start, gap.end) for gap in outages]),
@@ -143,7 +144,7 @@ def _outage(figures: LaneFigures, windows: Sequence[tuple[float, float]]) -> str
     start, end = max(windows, key=lambda window: window[1] - window[0], default=(0, 0))
     if start == end:
         return "none"
-    return f"{'over ' if availability.is_unfinished(figures, end) else ''}{words.seconds(end - start)}"
+    return f"{'over ' if figures.is_unfinished(end) else ''}{words.seconds(end - start)}"
 
 
 def _all_figures(figures: LaneFigures) -> tuple[str, ...]:

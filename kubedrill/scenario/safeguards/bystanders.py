@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 
 from kubedrill.faults import user_data
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import namespaces
 from kubedrill.kube.objects import Object
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.lab import Lab
 
 _UNREACHABLE = "node.kubernetes.io/unreachable"

@@ -13,9 +13,9 @@ from types import FrameType
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
+from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
+from kubedrill.judge.verdict import Unmet
 from kubedrill.probes.own_service import OwnService, shown
-from kubedrill.results.rulings import FAILURES, LATENCY, RECOVERY_TIME
-from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.measure import duration
 from kubedrill.system import endings
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kubedrill.judge import requirements
 from kubedrill.probes.api_from_pod import PING_AFTER, PING_TIMEOUT, PINGING, PLAIN, READS
-from kubedrill.results.run import Sample
+from kubedrill.results.run import Requirement, Sample
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
@@ -95,7 +96,12 @@ class ControllerProbes:
             if not since or since != self._ready_since[name]:
                 changed.append(name)
         measured = f"NotReady at some time: {', '.join(changed) or 'none'}"
-        self._lab.require("no worker becomes NotReady", not changed, measured)
+        requirement = Requirement("no worker becomes NotReady", measured, not changed)
+        if changed:  # a worker's heartbeats are late if the API is
+            lab = self._lab
+            excuses = [lab.excuse([(start, lab.now())]) for start, _ in lab.windows()]
+            requirement = requirements.with_excuse(requirement, next(filter(None, excuses), None))
+        self._lab.add_requirement(requirement)
 
     def explain(self, cause: str) -> None:
         """Note why these probes differ from the others, and whether a watch is still deaf.

@@ -7,6 +7,7 @@ from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.model import Fault, LeftOut
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode, nodes_of
+from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.vms import KernelPanic, PowerCut
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -15,6 +16,14 @@ from kubedrill.scenario.user_services.watched import Watched
 # Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
 _OFF = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPanic | EngineOff
 _CUT = Partition | PacketLoss | DropForward | SlowNetwork
+
+
+def list_without_etcd(fault: Fault, cluster: Cluster) -> list[str]:
+    """Return the nodes on which a fault stops etcd, if they have a member."""
+    done = fault.fault if isinstance(fault, LeftOut) else fault
+    if isinstance(done, _OFF) or (isinstance(done, RemoveStaticPod) and done.component == "etcd"):
+        return [cluster.node(name).name for name in nodes_of(done)]
+    return []
 
 
 def record(

@@ -15,6 +15,10 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import ipv6
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
+from kubedrill.judge import outages
+from kubedrill.judge.recoveries import CALM
+from kubedrill.judge.verdict import Inconclusive
+from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes import api_from_pod, in_pod, manifest
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
@@ -27,15 +31,13 @@ from kubedrill.probes.sampler import Recording, RunPace, Sampler, stop_all
 from kubedrill.probes.watch import Watch
 from kubedrill.probes.write import ApiWrite, ledger, save_found
 from kubedrill.providers import speed
-from kubedrill.results import availability, linearizability, porcupine
-from kubedrill.results.availability import Restored, WritesCheck
+from kubedrill.results import linearizability, porcupine
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.recoveries import CALM
-from kubedrill.results.run import Lane, LaneFigures, Sample, write_samples
+from kubedrill.results.run import Lane, LaneFigures, Restored, Sample, write_samples
 from kubedrill.scenario import workload
-from kubedrill.scenario.judging.run_verdict import Inconclusive, busy
 from kubedrill.scenario.sampling import engine_cores, pod_time, service_lanes, wait_log
 from kubedrill.scenario.sampling.trial import REST, SHORTEST, Trial, come_to_rest, interval
+from kubedrill.system import live_line
 from kubedrill.system.wait import until
 
 # Seconds between two requests of a probe, unless there is a reason for fewer requests.
@@ -69,7 +71,7 @@ class Monitor:
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
         dense: whether `hello` is requested as often as the drill wants, even on a busy host. That costs little.
         comfort: of the pod that samples from inside.
-        waits: for how long the nodes waited for a core while they were sampled.
+        waits: for how long the nodes waited for a core. Its log goes on until the run ends.
     """
 
     namespace = workload.NAMESPACE
@@ -141,14 +143,14 @@ class Monitor:
         """
         self._inside = inside
         way = access(self._cluster.admin_conf())
+        self.waits = wait_log.of_containers(self._containers(), self._now)
+        self.waits.start()
         why = self._fit(way, every)
         self._create(service_lanes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else "")
         for probe in self._probes(way, self._run):
             self._sampler(probe)
         self._noting = Sampler(Cores(self.cores), RunPace(self._now))
         self._noting.start()
-        self.waits = wait_log.of_containers(self._containers(), self._now)
-        self.waits.start()
         # Start the probes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
@@ -178,7 +180,8 @@ class Monitor:
                 cost = trial.cost(speed.patience(slow))
             except TimedOut as error:
                 why = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
-                raise Inconclusive(why, busy(self.cores.taken([(began, self._now())]))) from error
+                load = wait_log.read_load(self.cores, self.waits, slowdown=1)
+                raise Inconclusive(why, load.excuse((began, self._now()))) from error
             # A probe with kept connections or slow requests sends fewer of them, and costs little.
             intervals = [pod_probe.lane.interval for pod_probe in self._pod_probes()]
             probe_count = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
@@ -230,7 +233,6 @@ class Monitor:
         self._recordings = {**stop_all(going_on), **self._early}
         if self._noting is not None:
             self._noting.stop()
-        self.waits.stop()
         for name, recording in self._recordings.items():
             self._doubts += [f"the probe of {name} broke: {what}" for what in recording.broken]
 
@@ -246,17 +248,15 @@ class Monitor:
         if self._writer is None or self._found is not None:
             return []
         read_back = partial(self._writer.read_back, self._cluster.limit(READ_ALL))
+        limit = self._cluster.limit(READ_BACK)
         try:
             # If the API was down when the drill ended, it is on its way back: the fault was undone a moment ago.
-            self._found = until(
-                read_back,
-                lambda _: (True, "read"),
-                within=self._cluster.limit(READ_BACK),
-                what="what was written",
-                transient=(KubedrillError,),
-            )
+            with live_line.running("the API, to read the drill's writes back"):
+                self._found = until(
+                    read_back, lambda _: True, within=limit, what="the writes", transient=(KubedrillError,)
+                )
         except KubedrillError as error:
-            return [f"the writes could not be read back: {'; '.join([error.what, *error.evidence])}"]
+            return ["; ".join([f"the writes could not be read back in {limit:g} s", *error.evidence])]
         save_found(self._found, self._directory / "writes-found.json")
         linearizability.save(self._history.all(), self._directory)
         return []
@@ -268,10 +268,25 @@ class Monitor:
 
     def is_calm(self, name: str) -> bool:
         """Return whether so many of a probe's newest requests succeeded that it has recovered."""
-        sampler = self._samplers[name]
+        return self._ends_calmly(name, self._samplers[name].samples())
+
+    def list_own_failing(self) -> list[str]:
+        """Return the probes of the user's services that have worked, but have not recovered yet."""
+        in_pods = self.heard() if any(service.inside for service in self.own) else []
+        failing = []
+        for service in self.own:
+            samples = [sample for pod in in_pods for sample in pod.lanes.get(service.lane, ())]
+            if service.lane in self._samplers:
+                samples = list(self._samplers[service.lane].samples())
+            has_worked = any(sample.outcome == "ok" for sample in samples)
+            if has_worked and not self._ends_calmly(service.lane, sorted(samples, key=lambda sample: sample.end)):
+                failing.append(service.lane)
+        return failing
+
+    def _ends_calmly(self, name: str, samples: Sequence[Sample]) -> bool:
         # Requests that were sent between the newest good ones may still time out.
-        count = CALM + 1 + round(2 * self._timeout / sampler.lane.interval)
-        return all(sample.outcome == "ok" for sample in sampler.samples()[-count:])
+        count = CALM + 1 + round(2 * self._timeout / self.lane(name).interval)
+        return all(sample.outcome == "ok" for sample in samples[-count:])
 
     def use_connection(self, name: str, link: Link) -> None:
         """Let a probe that keeps its connection go on over this one."""
@@ -328,7 +343,7 @@ class Monitor:
             raise KubedrillError(
                 f"the probe {name} has no samples", todo=["in the drill, call lab.verify() before requirements"]
             )
-        return availability.figures(self.lane(name), recording.samples, faults, self._end, overhead=recording.overhead)
+        return outages.figures(self.lane(name), recording.samples, faults, self._end, overhead=recording.overhead)
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
         """Compare the acknowledged writes with those that were read back.
@@ -338,7 +353,7 @@ class Monitor:
         """
         if self._found is None:
             raise KubedrillError("the writes could not be read back", todo=["see the cluster: invoke status"])
-        return availability.lost_writes(ledger(self._recordings["api-write"].samples), self._found, restored)
+        return lost_writes(ledger(self._recordings["api-write"].samples), self._found, restored)
 
     def linearizable(self, say: Callable[[str], None], restored: Restored | None = None) -> Judgement:
         """Check whether one order explains all reads and writes of each list.

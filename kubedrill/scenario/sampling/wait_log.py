@@ -10,6 +10,8 @@ import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from kubedrill.host.cpu import CpuLog
+from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.providers.docker.engine import Engine
 
 CGROUPS = Path("/sys/fs/cgroup")
@@ -20,22 +22,31 @@ _PLACES = (
     "unified/system.slice/docker-{}.scope",
     "unified/docker/{}",
 )
+# The cgroups above Docker's containers, which may have a CPU limit.
+_OF_DOCKER = ("docker", "system.slice")
+# Keys of cpu.stat in cgroup v2 and v1, each with its units in a second.
+_THROTTLED = {"throttled_usec": 1e6, "throttled_time": 1e9}
 _EVERY = 0.25
 
 
 class WaitLog:
     """The seconds in which the most starved node has waited, added up.
 
+    Args:
+        limit_files: the cpu.stat of each cgroup whose CPU limit would slow the run.
+
     Attributes:
         totals: times, each with the seconds until then. Empty if the kernel does not tell.
+        throttled: the same for the seconds in which a CPU limit has stopped processes.
     """
 
-    def __init__(self, files: Sequence[Path], now: Callable[[], float]) -> None:
-        self._files = files
+    def __init__(self, files: Sequence[Path], now: Callable[[], float], limit_files: Sequence[Path] = ()) -> None:
+        self._files, self._limit_files = files, limit_files
         self._now = now
         self._last: dict[Path, float] = {}
         self._stop = threading.Event()
         self.totals: list[tuple[float, float]] = []
+        self.throttled: list[tuple[float, float]] = []
 
     def start(self) -> None:
         """Note the waits several times a second, until `stop`."""
@@ -44,7 +55,7 @@ class WaitLog:
             while not self._stop.wait(_EVERY):
                 self.note()
 
-        if self._files:
+        if self._files or self._limit_files:
             threading.Thread(target=follow, name="core-waits", daemon=True).start()
 
     def stop(self) -> None:
@@ -53,16 +64,50 @@ class WaitLog:
 
     def note(self) -> None:
         """Add the waits since the last call."""
-        seconds = {}
-        for file in self._files:
+        self._add(self.totals, self._files, _parse_pressure)
+        self._add(self.throttled, self._limit_files, _parse_throttled)
+
+    def _add(self, totals: list[tuple[float, float]], files: Sequence[Path], parse: Callable[[str], float]) -> None:
+        increases = []
+        for file in files:
+            before = self._last.pop(file, None)
             # A dead node has no cgroup, and a kernel may have the file without its content.
             with contextlib.suppress(OSError):
-                seconds[file] = int(file.read_text().splitlines()[0].rpartition("=")[2]) / 1e6
-        if seconds:
-            waits = [total - self._last.get(file, total) for file, total in seconds.items()]
-            before = self.totals[-1][1] if self.totals else 0.0
-            self.totals.append((round(self._now(), 3), round(before + max(0, *waits), 3)))
-        self._last = seconds
+                self._last[file] = seconds = parse(file.read_text())
+                increases.append(0.0 if before is None else seconds - before)
+        if increases:
+            total = totals[-1][1] if totals else 0.0
+            totals.append((round(self._now(), 3), round(total + max(0, *increases), 3)))
+
+
+def _parse_pressure(text: str) -> float:
+    return int(text.splitlines()[0].rpartition("=")[2]) / 1e6
+
+
+def _parse_throttled(text: str) -> float:
+    counters = dict(line.split() for line in text.splitlines())
+    return sum(int(counters.get(key, 0)) / unit for key, unit in _THROTTLED.items())
+
+
+def read_load(cores: CpuLog, waits: WaitLog, slowdown: float) -> HostLoad:
+    """Return the load of the host in a run, up to now."""
+    return HostLoad(LoadLog(cores.notes(), tuple(waits.totals), tuple(waits.throttled), slowdown))
+
+
+def find_limit_files(own_cgroups: str, cgroups: Path = CGROUPS) -> list[Path]:
+    """Return the cpu.stat of Docker's cgroups, and of this process's and those above it.
+
+    The limit of a single node is a setting of its cluster, and no part of the host's load.
+
+    Args:
+        own_cgroups: the text of /proc/self/cgroup.
+    """
+    groups = {Path(name) for name in _OF_DOCKER}
+    for line in own_cgroups.splitlines():
+        own = Path(line.split(":", 2)[2].lstrip("/"))
+        groups |= {own, *own.parents}
+    files = [root / group / "cpu.stat" for root in (cgroups, cgroups / "cpu") for group in groups]
+    return sorted(file for file in files if file.exists())
 
 
 def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Path]:
@@ -76,4 +121,5 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
 def of_containers(names: Sequence[str], now: Callable[[], float]) -> WaitLog:
     """Return a log for some containers of Docker."""
     container_ids = [Engine().inspect_container(name)["Id"] for name in names]
-    return WaitLog(find_files(container_ids), now)
+    limit_files = find_limit_files(Path("/proc/self/cgroup").read_text()) if names else []
+    return WaitLog(find_files(container_ids), now, limit_files)

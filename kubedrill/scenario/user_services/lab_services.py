@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import math
 from collections.abc import Sequence
@@ -11,14 +12,14 @@ from typing import Protocol
 from kubedrill.config.node_settings import ZONE
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.faults.model import Target
+from kubedrill.judge import requirements as rules
+from kubedrill.judge.limits import DOWNTIME, FEWEST, RECOVERY_TIME, RequestLimit
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
-from kubedrill.results.rulings import DOWNTIME, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import LaneFigures, Requirement, Sample
-from kubedrill.scenario.judging import requirement_rules as rules
 from kubedrill.scenario.judging.probe_limits import ProbeLimits
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
@@ -32,6 +33,8 @@ _OLD_PROBE = "is neither http nor dns"
 _FIRST, _SILENT = 30, 4
 # Seconds for which a drill waits until the user's pods are ready again.
 _BACK = 120
+# Seconds for which it then waits until their requests succeed again.
+_SERVING = 60
 
 
 class RunRecorder(Observer, Protocol):
@@ -101,13 +104,19 @@ class Services:
         return found
 
     def await_pods(self) -> None:
-        """Wait until the watched Services have all their pods again, so that the run measures their whole outage."""
+        """Wait until the watched Services have their pods and serve again, so that the run has their whole outage."""
         try:
             with live_line.running("your Services to have all their pods again"):
                 self._lab.expect_quietly(lambda: self.watched.back(self._lab.api), lambda back: back, within=_BACK)
         except TimedOut:
             self._lab.note(
                 f"{self.watched.back(self._lab.api)[1] or 'a Service'} had fewer ready pods at the end than before"
+            )
+            return
+        # If requests go on failing, the figures say so.
+        with contextlib.suppress(TimedOut), live_line.running("requests to your Services to succeed again"):
+            self._lab.expect_quietly(
+                self._lab.monitor.list_own_failing, lambda failing: (not failing, ""), within=_SERVING
             )
 
     def conclude(self) -> None:
@@ -116,7 +125,7 @@ class Services:
         for text in self.watched.spared(only_unknown=self.has_table) if self._lab.monitor.names() else ():
             self._lab.note(text)
         for probe, samples in self._lab.monitor.samples().items():
-            never = len(samples) >= rules.FEWEST and not any(sample.outcome == "ok" for sample in samples)
+            never = len(samples) >= FEWEST and not any(sample.outcome == "ok" for sample in samples)
             if never and probe in self._lab.monitor.inside_names() and self._diagnose(probe, samples[-1]).down:
                 self._lab.add_requirement(
                     Requirement(f"{self._lab.monitor.lane(probe).title}: a pod is ready", "never", False)

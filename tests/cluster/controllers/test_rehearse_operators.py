@@ -18,8 +18,9 @@ from verdicts import demand
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
-from kubedrill.results import controllers, sentences
-from kubedrill.results.controllers import ControllerRow, ReactionTime
+from kubedrill.judge import controllers
+from kubedrill.judge.controllers import ControllerRow, ReactionTime
+from kubedrill.judge.words import sentences
 from kubedrill.results.run import Run
 from kubedrill.terminal.console import Console
 

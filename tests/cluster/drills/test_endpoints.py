@@ -17,8 +17,8 @@ from verdicts import demand
 from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status, until
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.journal import Journal
+from kubedrill.judge.words import sentences
 from kubedrill.results import run as history
-from kubedrill.results import sentences
 from kubedrill.results.run import Run
 from kubedrill.scenario import endpoint_swap, runner
 from kubedrill.system import shell

@@ -11,7 +11,7 @@ from rehearsing import list_traces, rehearse
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.results import sentences
+from kubedrill.judge.words import sentences
 from kubedrill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

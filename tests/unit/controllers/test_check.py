@@ -10,11 +10,11 @@ from controller_lab import FIRST, ControllerLab, watch
 
 from kubedrill.api import ControllerCheck, Interruption, Reaction
 from kubedrill.errors import KubedrillError
+from kubedrill.judge import verdict as run_verdict
 from kubedrill.scenario.controllers import audit_switch
 from kubedrill.scenario.controllers.audit_switch import Watchers
 from kubedrill.scenario.controllers.reactions import ReactionTimer
 from kubedrill.scenario.controllers.workloads import ContainerRun
-from kubedrill.scenario.judging import run_verdict
 
 AT_ONCE = Reaction("at once", len, lambda _: (True, ""), within=279)
 

@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 from controller_lab import FIRST, SECOND, watch
 
+from kubedrill.judge import controllers
+from kubedrill.judge.controllers import ControllerRow, DeafPod, NoEvidence, ReactionTime, RestartCount, Unmeasured
+from kubedrill.judge.words.controller_advice import Symptom, find_remedy
 from kubedrill.kube.client import PodSnapshot
-from kubedrill.results import controllers
-from kubedrill.results.controller_advice import Symptom, find_remedy
-from kubedrill.results.controllers import ControllerRow, DeafPod, NoEvidence, ReactionTime, RestartCount, Unmeasured
 from kubedrill.scenario.controllers import api_requests, leaders, watches, workloads
 from kubedrill.scenario.controllers.api_requests import ApiRequest
 from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 from rehearsed import measured
 
-from kubedrill.results import controllers
-from kubedrill.results.controllers import (
+from kubedrill.judge import controllers
+from kubedrill.judge.controllers import (
     ControllerRow,
     DeafPod,
     NoEvidence,

@@ -17,9 +17,9 @@ from fake_provider import FakeProvider
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.faults import EngineOff, Fault
 from kubedrill.host import dockerd
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot
 from kubedrill.providers.base import Node
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 

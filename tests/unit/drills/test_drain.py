@@ -12,8 +12,8 @@ from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
 from kubedrill.faults import Target, user_data
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system.shell import Result
 
 ONE, TWO = "lab-worker-1", "lab-worker-2"

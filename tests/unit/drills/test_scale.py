@@ -18,10 +18,10 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Partition
 from kubedrill.faults.model import ShrinkBack, Whole
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import etcd
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system.shell import Result
 
 

@@ -14,8 +14,8 @@ from kubedrill.clusters import checkpoints
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import HealFailed, user_data, whole_cluster
 from kubedrill.faults.model import PutBack
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.providers.base import Checkpoint
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

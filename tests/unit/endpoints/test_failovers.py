@@ -16,12 +16,14 @@ from kubedrill.endpoints import directory, guard, layout, node_files
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.install import SwapEndpoint
 from kubedrill.endpoints.running import ApiEndpoint, parse_holder
+from kubedrill.judge import failovers
+from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.verdict import Ending, judge
+from kubedrill.judge.words import sentences
 from kubedrill.report.timeline import timeline
-from kubedrill.results import failovers, history, sentences
+from kubedrill.results import history
 from kubedrill.results import run as saved
-from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import Holder, Run
-from kubedrill.scenario.judging.run_verdict import Ending, judge
 
 make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
 KUBEADM = layout.arrange(directory.read("kubeadm"))

@@ -96,12 +96,6 @@ class TestDiary:
     def test_one_moment_without_an_excuse_is_enough(self, moments: list[tuple[float, float]]) -> None:
         assert self.diary().excuse(moments) == ""
 
-    def test_cores_that_were_full_in_one_part_of_the_run(self) -> None:
-        busy = [(0.0, CpuTime(0, 0, 0)), (10.0, CpuTime(2000, 1500, 0)), (30.0, CpuTime(6000, 1700, 0))]
-        diary = CpuLog.replay(busy)
-        assert [diary.seconds_full(0, end) for end in (10, 15, 40)] == [0, 5, 20]
-        assert diary.excuse([(10.0, 30.0)]) == ""
-
     def test_without_a_proc(self) -> None:
         diary = CpuLog(lambda: 0.0, lambda: None)
         diary.note()

@@ -15,13 +15,13 @@ import yaml
 from lab_world import Clock
 from probe_server import PLENTY, Handler, Server, kubeconfig, lane
 
+from kubedrill.judge.outages import REFUSED
 from kubedrill.kube import credentials
 from kubedrill.probes import tunnel
 from kubedrill.probes.access import access
 from kubedrill.probes.read import ApiRead
 from kubedrill.probes.watch import Watch
 from kubedrill.probes.write import ApiWrite
-from kubedrill.results.availability import REFUSED
 
 keys, server = probe_server.keys, probe_server.server  # fixtures
 

@@ -10,11 +10,11 @@ import tarfile
 import pytest
 import yaml
 
+from kubedrill.judge import outages
 from kubedrill.probes import in_pod
 from kubedrill.probes.manifest import NAMESPACE, READ, manifest
-from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario import requirement_rules as rules
 
 T = "2026-11-24T20:00:00.123456789Z"
 DNS = in_pod.PodLane(Lane("dns", "DNS", 0.1, "dns", "new"), "hello.default.svc.cluster.local.")
@@ -101,7 +101,7 @@ def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
     """The pod's own node was down from second 1.2 to 4. The Service may have been away for that time, or never."""
     asked = tuple(Sample(at, at + 0.01, "ok", "") for at in (0.0, 0.1, 1.0, 5.0, 5.1))
     assert in_pod.while_off(asked, 0.1, [(1.2, 4.0)], 5.2) == asked
-    found = availability.figures(HTTP.lane, asked, [(1.2, 4.0)], 5.2)
+    found = outages.figures(HTTP.lane, asked, [(1.2, 4.0)], 5.2)
     assert (found.failed, found.downtime) == (0, 0)
     assert found.at_most == pytest.approx(4.01)
     assert [one.state for one in (rules.gap("S", found, 3, None), rules.gap("S", found, 5, None))] == [

@@ -129,7 +129,7 @@ def test_a_hang_of_three_seconds_is_a_downtime_of_three_seconds(server: Server, 
 
     recording, figures, origin = sampled(ApiRead(lane(), way.endpoint()), 1, during)
     began, ended = (moment - origin for moment in times)
-    # An answer takes as long as this machine lets it; a window is overstated by that (availability.py).
+    # An answer takes as long as this machine lets it; a window is overstated by that (outages.py).
     slowest = max(sample.end - sample.start for sample in recording.samples if sample.outcome == "ok")
     assert len(figures.windows) == 1
     start, end = figures.windows[0]

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 from kubedrill.errors import InvalidSpec
+from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import EventFailure, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import limits
 from kubedrill.rehearsal.plan.given_limits import read_baseline
-from kubedrill.results import sentences
 from kubedrill.results.run import Cell
 from rehearsed import CART, DB, cell, event, judge, kind_of, requests
 

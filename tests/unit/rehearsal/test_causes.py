@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.rules import RULES
+from kubedrill.judge import failures
 from kubedrill.rehearsal.evidence import ContainerEnd, PodLife, RowKind
 from kubedrill.rehearsal.judge import causes
-from kubedrill.results import failures
 from rehearsed import CART, HIT, cell, event, manifests, requests
 from shop_objects import BARE, deployment
 

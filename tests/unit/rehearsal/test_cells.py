@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 from kubedrill.host.cpu import CpuTime
+from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import (
     Conditions,
     Dependency,
@@ -16,8 +17,6 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.judge import causes
 from kubedrill.report import cells
-from kubedrill.results import sentences
-from kubedrill.results.core_waits import CoreWaits
 from kubedrill.results.run import Cell
 from rehearsed import (
     CART,
@@ -58,7 +57,7 @@ BUSY = waiting(0.6)
 def test_a_wait_explains_a_timeout_if_it_took_half_of_the_time(
     share: float, seconds: float, *, is_explained: bool
 ) -> None:
-    assert CoreWaits(waits=waiting(share).waits).explains((0, seconds)) == is_explained
+    assert waiting(share).read_load().explains((0, seconds)) == is_explained
 
 
 class TestFigures:
@@ -181,7 +180,8 @@ class TestExcuses:
     def test_waits_for_a_core_leave_timeouts_undecided(self) -> None:
         run = judge(TIMEOUTS, event("drain"), conditions=BUSY)
         assert (run.verdict, run.cause, run.cells[0].state) == ("inconclusive", "busy", "undecided")
-        assert sentences.verdict(run).endswith("waited for a core: too busy for a verdict")
+        assert sentences.verdict(run).endswith("all cores: too busy for a verdict on this")
+        assert run.overload == "nodes"
         assert cell(requests(), "drain", conditions=BUSY).state == "ok"
 
     @pytest.mark.parametrize(

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import Conditions, ContainerEnd, PodLife, RowKind
 from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.report import cells
-from kubedrill.results import sentences
 from kubedrill.scenario.sampling import wait_log
 from rehearsed import CART, HIT, cell, event, judge, requests
 

@@ -6,14 +6,15 @@ import contextlib
 from xml.etree import ElementTree
 
 import pytest
+from kubedrill.judge import controllers
+from kubedrill.judge.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
+from kubedrill.judge.words import sentences
+from kubedrill.judge.words.cell_sentences import CONTROLLER
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.plan import given_limits
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.report import cells, glance
-from kubedrill.results import controllers, sentences
 from kubedrill.results import run as runs
-from kubedrill.results.cell_sentences import CONTROLLER
-from kubedrill.results.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.controllers import audit_switch

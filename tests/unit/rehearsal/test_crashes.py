@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, RowKind
 from kubedrill.rehearsal.judge import crashes, wording
 from kubedrill.report import cells
-from kubedrill.results import sentences
 from kubedrill.results.run import Cell
 from rehearsed import CART, DB, HIT, cell, event, judge, requests
 from scripted_cluster import ScriptedCluster, application

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 import pytest
+from kubedrill.judge.verdict import Ending
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import (
     Conditions,
@@ -26,7 +27,6 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.judge import verdict
 from kubedrill.results.run import Cell, Lane, Run, Sample
-from kubedrill.scenario.judging.run_verdict import Ending
 from rehearsed import CART, DB, DRILL, kind_of, waiting
 from seeds import seeds
 

@@ -6,8 +6,8 @@ import contextlib
 from unittest.mock import MagicMock
 
 import pytest
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.rehearsal.install import adjustments, admission, applier
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 
 def test_a_release_of_the_same_name_is_a_conflict(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from kubedrill.judge import failures
+from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.plan.given_limits import read_baseline
 from kubedrill.rehearsal.report import again
-from kubedrill.results import failures, sentences
 from kubedrill.results import run as runs
 from kubedrill.results.run import Sample
 from kubedrill.system import paths, shell

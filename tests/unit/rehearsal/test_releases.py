@@ -13,6 +13,7 @@ import pytest
 import yaml
 from kubedrill.application import workloads
 from kubedrill.errors import InvalidSpec
+from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.install import refusals
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.plan import new_version, rehearsal_plan
@@ -20,7 +21,6 @@ from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings, load
 from kubedrill.rehearsal.play import readiness
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.results import sentences
 from kubedrill.system import locks, shell
 from kubedrill.system.wait import until
 from rehearsed import CART, cell, requests

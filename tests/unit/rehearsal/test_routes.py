@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from kubedrill.application.routes import RouteRule
 from kubedrill.errors import BuildFailed, InvalidSpec
+from kubedrill.judge.verdict import Unmet
 from kubedrill.kube import rbac
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.install import front_door
@@ -14,7 +15,6 @@ from kubedrill.rehearsal.install.front_door import Statuses
 from kubedrill.rehearsal.plan import routing
 from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.scenario.judging.run_verdict import Unmet
 from rehearsed import manifests
 from scripted_cluster import Item, ScriptedCluster, application
 

@@ -6,11 +6,11 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from kubedrill.judge import controllers
 from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.judge import causes
 from kubedrill.rehearsal.report import result_screen
 from kubedrill.report import cells
-from kubedrill.results import controllers
 from kubedrill.results.run import Run
 from kubedrill.terminal import terminal_text
 from kubedrill.terminal.console import Console

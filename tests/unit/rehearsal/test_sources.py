@@ -13,13 +13,13 @@ from typing import Any
 
 import pytest
 from kubedrill.errors import InvalidSpec
+from kubedrill.judge.words import sentences
 from kubedrill.probes import in_pod
 from kubedrill.rehearsal.evidence import TableRow
 from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.results import run as runs
-from kubedrill.results import sentences
 from kubedrill.results.run import Lane, Sample
 from kubedrill.system import shell
 from scripted_cluster import ScriptedCluster, application

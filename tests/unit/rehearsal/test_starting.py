@@ -6,10 +6,11 @@ from typing import Any
 
 import pytest
 import yaml
+from kubedrill.judge import failures
+from kubedrill.judge.load import Excuse
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.rehearsal.install import start_problems
-from kubedrill.results import failures
 from kubedrill.results.run import Run
-from kubedrill.scenario.judging.run_verdict import Excuse, Inconclusive
 from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)

@@ -12,16 +12,16 @@ from kubedrill import report
 from kubedrill.cli.commands import drills
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import CpuTime
+from kubedrill.judge.verdict import Ending
+from kubedrill.judge.words import notes
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, Evidence, RunOutcome
 from kubedrill.rehearsal.judge import verdict
 from kubedrill.rehearsal.report import again, result_files
 from kubedrill.report import cells, junit
-from kubedrill.results import notes
 from kubedrill.results import run as runs
 from kubedrill.results.run import Cell, Requirement, Run
 from kubedrill.scenario import runner
-from kubedrill.scenario.judging.run_verdict import Ending
 from kubedrill.terminal.console import Console
 from rehearsed import (
     CART,

@@ -9,12 +9,12 @@ import report_demo
 from drill_limits import require
 from report_demo import WEB
 
+from kubedrill.judge import controllers
+from kubedrill.judge.limits import FAILURES, LATENCY, RequestLimit
+from kubedrill.judge.writes import WritesCheck
 from kubedrill.report.glance import first_figures, intended_outages
-from kubedrill.results import controllers
-from kubedrill.results.availability import WritesCheck
-from kubedrill.results.rulings import FAILURES, LATENCY, RequestLimit
 from kubedrill.results.run import Cell, FaultSpan, Run
-from kubedrill.scenario.judging import requirement_rules
+from kubedrill.scenario import requirement_rules as rules
 
 API = report_demo.LANES[0]
 KILLED = FaultSpan("kill node", "lab-worker-1", "", 29.9, 40)
@@ -41,7 +41,7 @@ def test_a_missed_limit_comes_first() -> None:
         "60 s | run time | 1 fault, 2 probes",
     ]
     run = report_demo.quorum_lost()[0]
-    missed = requirement_rules.gap("writes", run.figures[1], 3, None)
+    missed = rules.gap("writes", run.figures[1], 3, None)
     first = first_figures(replace(run, verdict="failed", requirements=(*run.requirements, missed)))[0]
     assert (first.value, first.subject, first.tone) == ("15.5 s", "API writes", "failed")
 
@@ -61,13 +61,13 @@ def test_which_outages_are_on_purpose(
     outage: tuple[float, float], between: tuple[float, float] | None, expected: int
 ) -> None:
     run, _ = report_demo.measured({API: [outage]}, faults=(KILLED,))
-    limit = requirement_rules.gap("reads", run.figures[0], 3, between)
+    limit = rules.gap("reads", run.figures[0], 3, between)
     assert len(intended_outages(replace(run, requirements=(limit,)))) == expected
 
 
 def test_no_outage_of_the_users_service_or_of_a_broken_run_is_on_purpose() -> None:
     run, _ = report_demo.measured({WEB: [(30, 47)]}, faults=(KILLED,))
-    limit = requirement_rules.gap("web", run.figures[0], 3, (0, 20))
+    limit = rules.gap("web", run.figures[0], 3, (0, 20))
     assert intended_outages(replace(run, requirements=(limit,))) == []
     assert intended_outages(replace(report_demo.quorum_lost()[0], ended="the API stays down")) == []
 
@@ -94,7 +94,7 @@ def test_limits_on_single_requests(kind: str, limit: float, expected: str) -> No
 def test_lost_writes_are_counted_unless_a_restore_loses_some_on_purpose() -> None:
     run, _ = report_demo.measured({API: []})
     check = WritesCheck(1200, (4, 5), (), 0, 0)
-    lost = replace(run, verdict="failed", requirements=(requirement_rules.writes(check),))
+    lost = replace(run, verdict="failed", requirements=(rules.writes(check),))
     assert "2 | writes lost | of 1,200 that the API acknowledged | allowed: none | failed" in shown(lost)
     restored = replace(lost.requirements[0], rule={"kind": "writes", "restored": {}})
     assert "writes lost" not in str(shown(replace(lost, requirements=(restored,))))

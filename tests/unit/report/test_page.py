@@ -15,10 +15,10 @@ from plotly import graph_objects
 
 from kubedrill import report
 from kubedrill.config.parts import NodePart, fingerprint
+from kubedrill.judge.words import sentences
 from kubedrill.report import formatting
 from kubedrill.report.timeline import timeline
 from kubedrill.results import run as history
-from kubedrill.results import sentences
 from kubedrill.results.run import ClusterEvent, FaultSpan, Lane, LaneFigures, Phase, Requirement, Run, Sample, Step
 from kubedrill.terminal import program_name
 

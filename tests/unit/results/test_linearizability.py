@@ -13,10 +13,9 @@ import pytest
 from kubedrill.errors import KubedrillError
 from kubedrill.results import linearizability, porcupine
 from kubedrill.results import run as history
-from kubedrill.results.availability import Restored
 from kubedrill.results.linearizability import NOTHING, Judgement, Operation, value
-from kubedrill.results.run import Outcome, Requirement, Run
-from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.results.run import Outcome, Requirement, Restored, Run
+from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.judging.rejudge import rejudge
 
 ONE, TWO, THREE = value((1,)), value((1, 5)), value((1, 5, 9))

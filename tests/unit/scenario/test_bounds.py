@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from kubedrill.results import availability
+from kubedrill.judge import outages
+from kubedrill.judge.verdict import Ending, judge
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Sample
-from kubedrill.scenario.judging import requirement_rules as rules
-from kubedrill.scenario.judging.run_verdict import Ending, judge
+from kubedrill.scenario import requirement_rules as rules
 
 LANE = Lane("api-read", "API read", 0.1, "read", "new")
 END = 30.0
@@ -24,7 +24,7 @@ def asked(*, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[floa
         for at in moments
         if not any(start < at < end for start, end in late)
     ]
-    return availability.figures(LANE, samples, [(10, 20)], END)
+    return outages.figures(LANE, samples, [(10, 20)], END)
 
 
 def judged(one: Requirement) -> tuple[str, str, object]:
@@ -137,7 +137,7 @@ def test_no_failure() -> None:
 def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
     """It is asked less often where the computer cannot bear more: that is time on busy cores, too."""
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
-    figures = availability.figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
+    figures = outages.figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
     said = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
     assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", said, "busy")
     assert rules.gap("API", figures, 4, None).ok
@@ -185,7 +185,7 @@ class TestAPartOfTheRun:
             Sample(n / 10, n / 10 + (1 if 98 <= n < 140 else 0.004), "unknown" if 98 <= n < 140 else "ok")
             for n in range(300)
         ]
-        figures = availability.figures(LANE, samples, [(9.85, 20)], END)
+        figures = outages.figures(LANE, samples, [(9.85, 20)], END)
         assert figures.windows[0][0] == 9.8
         assert rules.gap("API", figures, 3, (9.85, 20.0)).state == "not met"
         assert rules.gaps(figures, (9.85, 20.0), 3) == figures.windows
@@ -225,7 +225,7 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
     away = [
         Sample(n * interval, n * interval + 0.004, "failed" if 10 <= n * interval < 16 else "ok") for n in range(count)
     ]
-    figures = availability.figures(replace(LANE, interval=interval), away, [(10, 20)], END)
+    figures = outages.figures(replace(LANE, interval=interval), away, [(10, 20)], END)
     assert rules.gap("Service", figures, 5, None).state == "not met"
     one = rules.gap("Service", figures, 5, None, in_a_row=rules.IN_A_ROW)
     assert one.state == state
@@ -235,7 +235,7 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
 def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
     """The lane had ended before."""
     asked = [Sample(n / 10, n / 10, "ok") for n in range(100)]
-    found = availability.figures(Lane("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30)
+    found = outages.figures(Lane("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30)
     assert rules.gap("API", found, 3, (2, 9)).state == "met"
     late = rules.gap("API", found, 3, (12, 20))
     assert (late.state, late.measured, late.excuse) == ("undecided", "unknown", "too few requests were sent")
@@ -243,5 +243,5 @@ def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
 
 @pytest.mark.parametrize("count", [0, 1])
 def test_fewer_than_two_lanes_are_no_two_that_answer_in_turn(count: int) -> None:
-    found = availability.figures(Lane("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1)
+    found = outages.figures(Lane("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1)
     assert rules.never_together("API servers", [found] * count).state == "undecided"

@@ -12,7 +12,7 @@ from surveyed import cluster as cluster
 
 from kubedrill.faults import user_data
 from kubedrill.faults.errors import FaultRefused
-from kubedrill.scenario.judging.run_verdict import Inconclusive
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.scenario.safeguards import bystanders
 
 UNREACHABLE = "node.kubernetes.io/unreachable"

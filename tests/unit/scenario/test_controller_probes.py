@@ -10,11 +10,11 @@ import yaml
 from lab_world import FakeKube, Make, World
 
 from kubedrill.api import ControllerProbes, Unmet
+from kubedrill.judge import outages
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.probes import api_from_pod
 from kubedrill.probes.api_from_pod import PINGING, PLAIN, READS
-from kubedrill.results import availability
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.sampling import service_lanes
 
 make = lab_world.make  # a fixture
@@ -54,7 +54,7 @@ def deaf_for(world: World, seconds: float) -> None:
         outcome = "unknown" if 10 <= tenth / 10 < 10 + seconds else "ok"
         samples.append(Sample(tenth / 10, tenth / 10 + 0.01, outcome))
     world.monitor.samples = lambda: dict.fromkeys([PINGING, "pod-watch-plain", "pod-api"], samples)
-    world.monitor.figures = lambda name, faults: availability.figures(
+    world.monitor.figures = lambda name, faults: outages.figures(
         Lane(name, name, 0.1, "watch", "kept"), samples, faults, 100
     )
 

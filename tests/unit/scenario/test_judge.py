@@ -5,17 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from kubedrill.scenario.run_verdict import busy, verdict
 
+from kubedrill.judge.load import Excuse
+from kubedrill.judge.verdict import Ending, Inconclusive, Judged, judge
 from kubedrill.results.run import Requirement
-from kubedrill.scenario.judging.run_verdict import (
-    Ending,
-    Excuse,
-    Inconclusive,
-    Judged,
-    busy,
-    judge,
-    verdict,
-)
 
 MET = Requirement("DNS is up", "0 s", True, {"kind": "gap", "lane": "dns"})
 MISSED = Requirement("API is up", "9 s", False, {"kind": "gap", "lane": "api"})

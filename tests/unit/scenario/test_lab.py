@@ -13,11 +13,11 @@ from kubedrill.faults import FaultRefused, HealFailed, KillNode, LeftOut
 from kubedrill.faults.nodes import PowerOff
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.client import ApiUnavailable, PodSnapshot
 from kubedrill.results.run import FaultSpan
 from kubedrill.scenario.checks import dns
 from kubedrill.scenario.checks.dns import Told
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 
 make, world = lab_world.make, lab_world.world  # fixtures
 
@@ -52,14 +52,14 @@ class TestExpect:
         assert world.kinds()[-1] == (phase, "fail", "the API responds: not seen within 5 s; last seen: 0")
         assert world.clock.time == pytest.approx(5)
 
-    @pytest.mark.parametrize(("away", "error"), [((0, 9), Inconclusive), ((2, 9), Unmet), ((0, 4), Unmet)])
-    def test_the_host_had_the_cores_all_the_time(
+    @pytest.mark.parametrize(("away", "error"), [((2, 9), Inconclusive), ((3, 9), Unmet), ((0, 2), Unmet)])
+    def test_the_nodes_waited_for_half_of_the_time(
         self, world: World, away: tuple[float, float], error: type[Exception]
     ) -> None:
         world.narrator.enter("fault")
-        world.monitor.cores.away = away
+        world.monitor.starve(*away)
         with pytest.raises(
-            error, match=r"last seen: 0" + (r" \(the host had them\)$" if error is Inconclusive else "$")
+            error, match=r"last seen: 0" + (r" \(.*too busy for a verdict on this\)$" if error is Inconclusive else "$")
         ):
             world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
 
@@ -263,21 +263,11 @@ class TestPhases:
         with pytest.raises(Inconclusive, match=r"^before any fault, all requests failed on: service$"):
             world.lab.baseline(1)
 
-    @pytest.mark.parametrize(
-        ("away", "said"),
-        [
-            ((0.0, 99.0), "before any fault, all requests failed on: service (the host had them)"),
-            ((0.5, 99.0), "before any fault, all requests failed on: service"),
-        ],
-    )
-    def test_a_host_that_had_the_cores_all_the_while_is_why(
-        self, world: World, away: tuple[float, float], said: str
-    ) -> None:
+    def test_a_cpu_limit_may_keep_a_probe_from_its_first_response(self, world: World) -> None:
         world.monitor.silent = world.monitor.dead = {"service"}
-        world.monitor.cores.away, world.monitor.cores.full = away, "cores were 95% busy"
-        with pytest.raises(Inconclusive) as caught:
+        world.monitor.waits.throttled = [(0, 0), (99, 99)]
+        with pytest.raises(Inconclusive, match=r"failed on: service \(a CPU limit"):
             world.lab.baseline(1)
-        assert str(caught.value) == said
 
     def test_nothing_is_sampled_before_each_api_server_is_ready(self, make: Make) -> None:
         world = make(control_planes=3)

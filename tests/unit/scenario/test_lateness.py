@@ -41,10 +41,10 @@ def test_an_error_that_ends_a_drill(world: World, error: KubedrillError, cause: 
     def body(_: Lab) -> None:
         raise error
 
-    world.taken = "the host had them"
+    world.waited = [(0, 0), (1000, 1000)]
     run, _ = world.run(body)
     assert (run.verdict, run.cause) == ("inconclusive", cause)
-    assert (world.taken in run.reason) == (cause == "busy")
+    assert ("too busy" in run.reason) == (cause == "busy")
 
 
 @pytest.mark.parametrize("wait", ["read", "expect"])
@@ -66,6 +66,6 @@ def test_an_error_that_lasts_through_a_wait(world: World, wait: str, error: Kube
             lab.read(read)
         lab.expect("the log is there", read, lambda _: (True, "yes"), within=5)
 
-    world.taken = "the host had them"
+    world.waited = [(0, 0), (1000, 1000)]
     run, _ = world.run(body)
     assert (run.verdict, run.cause) == ("inconclusive", cause)

@@ -7,8 +7,8 @@ import pytest
 from lab_world import World
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.scenario import measure
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.system.wait import until
 
 make, world = lab_world.make, lab_world.world  # fixtures

@@ -22,10 +22,11 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
 from kubedrill.host.cpu import CpuLog
+from kubedrill.judge.verdict import Inconclusive
+from kubedrill.probes import own_service
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.probes.sampler import Sampler
 from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.sampling import monitor as module
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.trial import Free, Trial
@@ -103,7 +104,7 @@ def test_what_could_not_be_read_back_is_read_once_the_cluster_is_healed(
     assert writer.reads == 0, "who ends a drill does not wait for that"
     monitor.complete()
     (doubt,) = monitor.doubts()
-    assert doubt.startswith("the writes could not be read back: ")
+    assert doubt.startswith("the writes could not be read back in 0.01 s; ")
     assert "the API refuses" in doubt
     with pytest.raises(KubedrillError, match="could not be read back"):
         monitor.writes_check()
@@ -302,3 +303,18 @@ def test_a_pod_that_never_sampled_is_no_good_news(monitor: Monitor) -> None:
     monitor._clock, monitor._inside = RunClock(), "worker-1"
     assert monitor._take_from_the_pod() == []
     assert monitor._doubts == ["no pod has sampled"]
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "is_failing"),
+    [("o" * 50, False), ("ox" + "o" * 41, False), ("ox" + "o" * 40, True), ("x" * 50, False)],
+    ids=["unharmed", "recovered", "too few good ones", "it never worked"],
+)
+def test_a_users_service_is_awaited_until_its_requests_succeed(
+    monitor: Monitor, monkeypatch: pytest.MonkeyPatch, outcomes: str, is_failing: bool
+) -> None:
+    service = own_service.of_service("shop/cart:80/")
+    monitor.own, monitor._inside = [service], "worker-1"
+    samples = [Sample(time, time, "ok" if mark == "o" else "failed") for time, mark in enumerate(outcomes)]
+    monkeypatch.setattr(monitor, "heard", lambda: [SimpleNamespace(lanes={service.lane: samples})])
+    assert monitor.list_own_failing() == [service.lane] * is_failing

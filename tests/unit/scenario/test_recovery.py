@@ -9,10 +9,10 @@ import pytest
 from lab_world import Make, World
 
 from kubedrill.faults.model import Target
+from kubedrill.judge.verdict import Unmet
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
-from kubedrill.scenario.judging.run_verdict import Unmet
 from kubedrill.scenario.lab import Lab
 
 make = lab_world.make  # a fixture

@@ -7,9 +7,9 @@ import pytest
 from lab_world import FakeKube, World, at_least
 
 from kubedrill.errors import CommandFailed
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.client import EventSnapshot, PodSnapshot
 from kubedrill.scenario import workload
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill import report
-from kubedrill.results import notes
+from kubedrill.judge.words import notes
 from kubedrill.results import run as history
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.judging.rejudge import rejudge

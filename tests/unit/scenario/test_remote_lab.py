@@ -19,9 +19,9 @@ from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
 from kubedrill.faults.scheduling import Drain
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
 from kubedrill.scenario import lab, workload
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker, RemoteLab
 from kubedrill.scenario.output.narrator import Narrator

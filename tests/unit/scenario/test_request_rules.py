@@ -6,15 +6,15 @@ import pytest
 from drill_limits import require
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.report.latency import POINTS, points
-from kubedrill.results.rulings import FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import Lane, Sample
 from kubedrill.scenario.safeguards.stop_when import Limit
 
 LANE = Lane("service", "S", 0.1, "service", "new")
 FAST = [Sample(number / 10, number / 10 + 0.01, "ok") for number in range(198)]
-SLOW, REFUSED = Sample(20, 20.5, "ok"), Sample(21, 21.001, "failed", "connect: connection refused")
-LATE = [Sample(22, 23, "unknown", "no response"), Sample(22, 23, "failed", "connect: timed out")]
+SLOW, REFUSED = Sample(19.8, 20.3, "ok"), Sample(19.8, 19.801, "failed", "connect: connection refused")
+LATE = [Sample(19.9, 20.9, "unknown", "no response"), Sample(19.9, 20.9, "failed", "connect: timed out")]
 
 
 @pytest.mark.parametrize(("percent", "state"), [(1, "met"), (0.9, "not met")])
@@ -72,10 +72,10 @@ def test_a_mistyped_recovery_gets_the_right_form(text: str) -> None:
 
 
 def test_the_plot_keeps_each_peak_and_breaks_at_failures() -> None:
-    many = [Sample(number / 100, number / 100 + 0.002, "ok") for number in range(2100)]
+    many = [Sample(number / 100, number / 100 + 0.002, "ok") for number in range(1980)]
     line = points([*many, SLOW, *LATE], 24)
     assert len(line) <= POINTS
-    assert ({took for _, took in line}, line[-1]) == ({2.0, 500.0, None}, (22, None))
+    assert ({took for _, took in line}, line[-1]) == ({2.0, 500.0, None}, (19.9, None))
     assert points(LATE, 24) == []
 
 
@@ -103,7 +103,7 @@ def test_a_latency_at_the_limit_is_within_it() -> None:
     assert require(LANE, RequestLimit(LATENCY, 0.5), [SLOW] * 20).state == "met"
 
 
-@pytest.mark.parametrize(("between", "failed"), [((20, 21), 0), ((21, 22), 1)])
+@pytest.mark.parametrize(("between", "failed"), [((19, 19.8), 0), ((19.8, 22), 1)])
 def test_a_request_at_the_border_of_two_parts_counts_for_the_later_one(between: tuple[int, int], failed: int) -> None:
     assert require(LANE, RequestLimit(FAILURES, 0, between), [REFUSED]).found["failed"] == failed
 

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from kubedrill.results.availability import WritesCheck
+from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Gap, LaneFigures, Requirement
-from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario import requirement_rules as rules
 
 HEALTHY = LaneFigures("api", 300, 0, 0, 0, 0, (), until=30, interval=0.1)
 
@@ -39,7 +39,7 @@ def test_of_an_earlier_gap_only_the_time_in_this_part_counts() -> None:
     figures = lane_with(silence(5, 12))
     assert rules.counted(figures, (10, 20)) == (silence(10, 12),)
     assert rules.counted(figures, (11, 20)) == (silence(11, 12),)
-    assert rules.counted(figures, (11.5, 20)) == ()
+    assert [gap.longest for gap in rules.counted(figures, (11.5, 20))] == [0.5]
 
 
 def test_only_outages_of_this_part_and_beyond_a_length_are_listed() -> None:
@@ -131,25 +131,6 @@ def test_requests_may_be_two_seconds_late(end: float, expected: str) -> None:
 @pytest.mark.parametrize(("samples", "expected"), [(5, "met"), (4, "other")])
 def test_five_samples_are_needed(samples: int, expected: str) -> None:
     assert outcome(rules.no_failure("API", replace(HEALTHY, samples=samples))) == expected
-
-
-@pytest.mark.parametrize(
-    ("lane", "moment", "expected"),
-    [
-        ("own-web", (1, 5), True),
-        ("own-web", (6, 9), True),
-        ("own-web", (1, 4), False),
-        ("own-web", (7, 9), False),
-        ("api", (1, 9), False),
-    ],
-)
-def test_refusals_of_a_users_service_count_if_they_touch_the_outage(
-    lane: str,
-    moment: tuple[float, float],
-    expected: bool,
-) -> None:
-    figures = replace(HEALTHY, lane=lane, refused=((5, 6),))
-    assert rules.refused(figures, [moment]) is expected
 
 
 def test_a_time_limit_is_undecided_if_the_state_was_read_too_rarely() -> None:

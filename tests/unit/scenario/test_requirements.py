@@ -6,11 +6,11 @@ import lab_world
 import pytest
 from lab_world import WORKER, Make, World, at_least
 
-from kubedrill.results.availability import Restored, WritesCheck
+from kubedrill.judge.verdict import Inconclusive
+from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Requirement
-from kubedrill.scenario.judging import requirement_rules as rules
-from kubedrill.scenario.judging.run_verdict import Inconclusive
+from kubedrill.results.run import Requirement, Restored
+from kubedrill.scenario import requirement_rules as rules
 
 make, world = lab_world.make, lab_world.world  # fixtures
 
@@ -18,8 +18,7 @@ make, world = lab_world.make, lab_world.world  # fixtures
 @pytest.fixture
 def full(make: Make) -> World:
     made = make()
-    made.monitor.cores.full = "cores were 95% busy"
-    made.monitor.waits.totals = [(0, 0), (40, 40)]
+    made.monitor.starve(0, 40)
     return made
 
 
@@ -221,7 +220,7 @@ class TestFullCores:
         full.monitor.gaps = ((1.0, 9.0),)
         full.lab.require_downtime("service", 2)
         (doubt,) = full.lab.excuses
-        assert doubt.endswith("waited for a core: too busy for a verdict)")
+        assert doubt.endswith("the nodes themselves used all cores: too busy for a verdict on this)")
 
     def test_a_wait_that_is_missed_by_far_is_none(self, full: World) -> None:
         full.lab.require_within("the API is back", 10, 111, 25)
@@ -234,25 +233,19 @@ class TestFullCores:
 
     @pytest.mark.parametrize(
         ("full_part", "back", "state"),
-        [((20, 24), 38, "undecided"), ((20, 23), 38, "not met"), ((0, 9), 35.4, "not met"), ((9, 200), 111, "not met")],
+        [
+            ((20, 24), 38, "undecided"),
+            ((20, 22), 38, "not met"),
+            ((0, 9), 35.4, "not met"),
+            ((9, 200), 111, "undecided"),
+        ],
     )
     def test_a_late_recovery_is_judged_by_the_cores_of_its_own_time(
         self, world: World, full_part: tuple[float, float], back: float, state: str
     ) -> None:
-        world.monitor.cores.full_part = full_part
+        world.monitor.starve(*full_part)
         world.lab.require_within("the API is back", 10, back, 25)
         assert world.lab.requirements[-1].state == state
-
-    def test_an_outage_is_not(self, world: World) -> None:
-        world.monitor.gaps, world.monitor.cores.full_part = ((10.0, 17.0),), (9, 200)
-        world.lab.require_downtime("api-read", 2)
-        assert world.lab.requirements[-1].state == "not met"
-
-    def test_a_sampler_that_costs_much_excuses_a_late_wait(self, world: World) -> None:
-        world.monitor.overhead = 0.2
-        world.lab.require_within("the API is back", 10, 37, 25)
-        assert world.lab.requirements[0].undecided == "other"
-        assert "service used 20% of a core, at most 10% is allowed" in world.lab.excuses[0]
 
     @pytest.mark.parametrize(("until", "state"), [(40, "undecided"), (20, "not met")])
     def test_each_long_outage_needs_a_wait_of_its_own_time(self, world: World, until: float, state: str) -> None:
@@ -261,19 +254,16 @@ class TestFullCores:
         world.lab.require_downtime("api-read", 2)
         assert world.lab.requirements[0].state == state
 
-    @pytest.mark.parametrize(
-        ("away", "excused"),
-        [((9.0, 40.0), ["the API is back within 25 s: 27.0 s (the host had them)"]), ((9.0, 30.0), [])],
-    )
-    def test_what_took_too_long_is_excused_as_a_gap_is(
-        self, world: World, away: tuple[float, float], excused: list[str]
-    ) -> None:
-        world.monitor.cores.away = away
-        world.lab.require_within("the API is back", 10, 37, 25)
-        assert world.lab.excuses == excused
-        assert world.required() == [("the API is back within 25 s", "27.0 s", False, "within")]
-        world.lab.require_within("it is back", 10, 35, 25)
-        assert world.lab.requirements[-1].ok
+    def test_what_took_too_long_is_excused_as_a_gap_is(self, full: World) -> None:
+        full.lab.require_within("the API is back", 10, 37, 25)
+        assert full.lab.excuses[0].startswith("the API is back within 25 s: 27.0 s (the nodes themselves")
+        assert full.required() == [("the API is back within 25 s", "27.0 s", False, "within")]
+        full.lab.require_within("it is back", 10, 35, 25)
+        assert full.lab.requirements[-1].ok
+
+    def test_a_state_that_never_came_is_a_doubt(self, full: World) -> None:
+        assert not full.lab.require_seen("it comes", list, bool, within=2)
+        assert full.lab.requirements[0].undecided == "busy"
 
     def test_one_that_is_met_is_met(self, full: World) -> None:
         full.lab.require_downtime("service", 2)
@@ -286,7 +276,7 @@ class TestFullCores:
 
     def test_a_lane_that_fell_silent_has_its_reason(self, full: World) -> None:
         full.monitor.silent = {"service"}
-        with pytest.raises(Inconclusive, match=r"failed on: service \(cores were 95% busy"):
+        with pytest.raises(Inconclusive, match=r"failed on: service \(the nodes themselves used all cores"):
             full.lab.baseline(1)
 
     def test_one_that_never_worked_has_none_in_the_cores(self, full: World) -> None:

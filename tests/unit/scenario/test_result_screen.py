@@ -10,10 +10,10 @@ from rehearsed import requests
 from run_world import World, good
 
 from kubedrill.errors import Busy
-from kubedrill.results import availability, recoveries
+from kubedrill.judge import outages, recoveries
 from kubedrill.results.run import Lane, Run
 from kubedrill.scenario import Scenario, runner
-from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.locks import only_one
@@ -72,7 +72,7 @@ def test_the_users_service_is_first_and_checkup_is_next(
         Lane("watch", "Watch", 0.1, "watch", "kept"): requests(),
         Lane("own-shop-web", "shop/web:8080/ from pods", 0.1, "service", "new"): requests(range(200, 245)),
     }
-    figures = tuple(availability.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
+    figures = tuple(outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
     missed = rules.gap("shop/web", figures[2], 0, None)
     about = ("drain", "", "failed", f"not met: {missed.text}: {missed.measured}", "", 60, {}, "", "")
     run = Run(*about, lanes=tuple(samples), figures=figures, requirements=(missed,))

@@ -12,6 +12,7 @@ import pytest
 import run_world
 from fake_computer import Computer
 from fake_node import Call
+from kubedrill.scenario.run_verdict import verdict
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
@@ -21,16 +22,18 @@ from kubedrill.faults import LeftOut
 from kubedrill.faults.journal import Journal
 from kubedrill.host.clock import Reading, RunClock
 from kubedrill.host.cpu import TOO_BUSY
+from kubedrill.judge.verdict import Ending, Unmet
 from kubedrill.probes import manifest
 from kubedrill.results import history, run
 from kubedrill.results.run import Requirement
 from kubedrill.scenario import discovery, runner, workload
 from kubedrill.scenario.judging import rejudge
-from kubedrill.scenario.judging.run_verdict import Ending, Unmet, verdict
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
+ALWAYS = [(0.0, 0.0), (1000.0, 1000.0)]
+FULL = f"the nodes themselves used all cores: {TOO_BUSY}"
 
 
 def unseen(lab: Lab) -> None:
@@ -197,7 +200,7 @@ class TestVerdicts:
         assert world.run(body)[0].reason == "nothing was sampled; the pod cannot start"
 
     def test_a_limit_that_is_missed_on_full_cores(self, world: World) -> None:
-        world.taken = f"cores were full: {TOO_BUSY}"
+        world.waited = ALWAYS
 
         def body(lab: Lab) -> None:
             lab.baseline(0)
@@ -206,7 +209,7 @@ class TestVerdicts:
 
         done, folder = world.run(body)
         assert (done.verdict, done.cause) == ("inconclusive", "busy")
-        assert done.reason == f"the API is back within 25 s: 27.0 s ({world.taken})"
+        assert done.reason == f"the API is back within 25 s: 27.0 s ({FULL})"
         assert "the API is back within 25 s: 27.0 s (undecided)" in report.junit.xml(done).decode()
         assert run.load(folder) == done
 
@@ -244,20 +247,20 @@ class TestVerdicts:
         assert not Journal.of("lab").is_empty()
 
     def test_a_heal_that_fails_for_good_has_no_excuse(self, world: World) -> None:
-        world.broken, world.taken = engine_gone, "cores were full"
+        world.broken, world.waited = engine_gone, ALWAYS
         done, _ = world.run(good)
-        assert "cores were full" not in done.reason
+        assert FULL not in done.reason
 
     @pytest.mark.parametrize(
         ("full", "error", "excused"),
         [
-            ("cores were full", TimedOut("too late"), True),
-            ("", TimedOut("too late"), False),
-            ("cores were full", KubedrillError("no"), False),
+            (ALWAYS, TimedOut("too late"), True),
+            ([], TimedOut("too late"), False),
+            (ALWAYS, KubedrillError("no"), False),
         ],
     )
     def test_a_heal_that_works_at_the_second_try(
-        self, world: World, full: str, error: KubedrillError, excused: bool
+        self, world: World, full: list[tuple[float, float]], error: KubedrillError, excused: bool
     ) -> None:
         tries: list[Call] = []
 
@@ -267,11 +270,11 @@ class TestVerdicts:
                 raise error
             return None
 
-        world.broken, world.taken = once, full
+        world.broken, world.waited = once, full
         done, _ = world.run(good)
         assert done.verdict == "inconclusive"
         assert done.reason == done.ended
-        assert done.reason.endswith("; the second try worked (cores were full)") is excused
+        assert done.reason.endswith(f"; the second try worked ({FULL})") is excused
         assert Journal.of("lab").is_empty()
 
     def test_a_heal_that_was_left_out_is_made_up_for_before_the_cluster_is_looked_at(self, world: World) -> None:

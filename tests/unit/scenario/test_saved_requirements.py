@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import json
+import math
 from dataclasses import replace
 from functools import partial
 
 import pytest
 from drill_limits import require
 
-from kubedrill.results import availability
-from kubedrill.results.availability import Restored, WritesCheck
+from kubedrill.judge import outages
+from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
+from kubedrill.judge.load import HostLoad
+from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Sample
-from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.results.run import Lane, LaneFigures, Requirement, Restored, Sample
+from kubedrill.scenario import requirement_rules as rules
+from kubedrill.scenario.judging.rejudge import SavedEvidence
 
 LANE = Lane("own-web", "Web", 0.1, "service", "new")
 RESTORED = Restored(revision=7, at=5)
@@ -34,7 +37,7 @@ def sample_lane(
     for number in range(150):
         start = number / 10
         if refused[0] <= start < refused[1]:
-            samples.append(Sample(start, start + 0.01, "failed", availability.REFUSED))
+            samples.append(Sample(start, start + 0.01, "failed", outages.REFUSED))
         elif timed_out[0] <= start < timed_out[1]:
             samples.append(Sample(start, start + 0.05, "unknown"))
         elif not silent[0] <= start < silent[1]:
@@ -44,21 +47,16 @@ def sample_lane(
 
 def add_up(samples: list[Sample]) -> LaneFigures:
     """The figures of the lane."""
-    return availability.figures(LANE, samples, [], 15)
+    return outages.figures(LANE, samples, [], 15)
 
 
 def judge_again(requirement: Requirement, samples: list[Sample]) -> Requirement:
     """Judge a requirement again, after its rule has been through JSON."""
     saved = replace(requirement, rule=json.loads(json.dumps(requirement.rule)))
     figures = {LANE.name: add_up(samples), "other": replace(add_up(samples), lane="other")}
-    return rules.again(
-        saved,
-        {LANE.name: LANE.title},
-        figures,
-        {RESTORED: INTACT}.__getitem__,
-        {RESTORED: LINEARIZABLE}.__getitem__,
-        {LANE.name: samples},
-    )
+    checks = {RESTORED: INTACT}.__getitem__, {RESTORED: LINEARIZABLE}.__getitem__
+    evidence = SavedEvidence({LANE.name: LANE}, {LANE.name: samples}, figures, HostLoad(), math.inf, *checks)
+    return evidence.judge_again(saved)
 
 
 def make_requirements(samples: list[Sample]) -> list[Requirement]:

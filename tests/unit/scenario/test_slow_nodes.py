@@ -9,8 +9,8 @@ import pytest
 import yaml
 from lab_world import Make, World, at_least
 
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.scenario import workload
-from kubedrill.scenario.judging.run_verdict import Inconclusive
 
 make, world = lab_world.make, lab_world.world  # fixtures
 

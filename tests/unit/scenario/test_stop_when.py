@@ -12,7 +12,7 @@ import run_world
 from run_world import KUBELET, World
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.scenario.judging.run_verdict import Unmet
+from kubedrill.judge.verdict import Unmet
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.safeguards.stop_when import Limit
 from kubedrill.system.shell import Result

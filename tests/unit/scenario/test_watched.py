@@ -12,10 +12,10 @@ from lab_world import World
 from shop_api import ShopApi, pod, policy
 
 from kubedrill.faults import KillNode
+from kubedrill.judge import requirements as rules
+from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.probes.in_pod import PodSamples
 from kubedrill.results.run import Sample
-from kubedrill.scenario.judging import requirement_rules as rules
-from kubedrill.scenario.judging.run_verdict import Inconclusive, Unmet
 from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures

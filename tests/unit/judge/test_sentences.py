@@ -10,12 +10,13 @@ import pytest
 from drill_limits import require
 from rehearsed import HIT, event, judge, requests
 
-from kubedrill.results import availability, notes, sentences
-from kubedrill.results.rulings import FAILURES, LATENCY, RequestLimit
+from kubedrill.judge import outages
+from kubedrill.judge import verdict as run_verdict
+from kubedrill.judge.limits import FAILURES, LATENCY, RequestLimit
+from kubedrill.judge.verdict import Ending
+from kubedrill.judge.words import notes, sentences
 from kubedrill.results.run import Lane, Requirement, Run, Sample, Step
-from kubedrill.scenario.judging import requirement_rules as rules
-from kubedrill.scenario.judging import run_verdict
-from kubedrill.scenario.judging.run_verdict import Ending
+from kubedrill.scenario import requirement_rules as rules
 
 WEB = Lane("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
 WRITES = Lane("api-write", "API write", 0.1, "write", "new")
@@ -24,7 +25,7 @@ BUSY = "the host's CPU was 94% busy: too busy for a verdict on this"
 
 
 def gap(lane: Lane, samples: Sequence[Sample], limit: float, *part: Any) -> Requirement:
-    figures = availability.figures(lane, samples, [(10, 50)], 60)
+    figures = outages.figures(lane, samples, [(10, 50)], 60)
     return rules.gap(lane.title, figures, limit, *(part or [None]))
 
 
@@ -32,7 +33,7 @@ def run_of(samples: dict[Lane, list[Sample]], *required: Requirement, ending: En
     """Return a run as the runner judges and stores it."""
     ending = ending or Ending()
     judged = run_verdict.judge(ending, required, [])
-    figures = tuple(availability.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
+    figures = tuple(outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
     run = Run("drain", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ending.error)
     return notes.noted(replace(run, lanes=tuple(samples), figures=figures, requirements=required))
 

@@ -12,7 +12,7 @@ from typing import ClassVar, NamedTuple
 
 from pydantic import TypeAdapter
 
-from kubedrill.results.controller_advice import RELIST, Symptom, find_remedy
+from kubedrill.judge.words.controller_advice import RELIST, Symptom, find_remedy
 from kubedrill.results.run import CellState, Requirement, Run
 
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")

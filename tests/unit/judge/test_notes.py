@@ -10,10 +10,10 @@ import pytest
 
 from kubedrill import report
 from kubedrill.cli.drill_summary import Line, summary
+from kubedrill.judge.verdict import Ending, judge
+from kubedrill.judge.words import notes
 from kubedrill.report import figures
-from kubedrill.results import notes
 from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, load, save
-from kubedrill.scenario.judging.run_verdict import Ending, judge
 
 TOLD = "17 of 60, longest outage 2.50 s"
 

@@ -6,11 +6,14 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kubedrill.results import availability, controllers, plain_reasons, recoveries, stored_words
+from kubedrill.judge import controllers, outages, recoveries
+from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.words import plain_reasons
+from kubedrill.judge.words.limit_words import milliseconds
+from kubedrill.results import stored_words
 from kubedrill.results.old_requirements import read_doubt, read_found
-from kubedrill.results.ruling_words import milliseconds
-from kubedrill.results.rulings import RECOVERY_TIME
 from kubedrill.results.run import OWN, Gap, LaneFigures, Recovery, Requirement, Run
+from kubedrill.terminal.console import several
 
 _SUBJECTS = {
     "api-read": "API reads",
@@ -33,6 +36,8 @@ _PAST = {"is": "was", "are": "were", "has": "had"}
 _FACTOR, _MARGIN = 2, 3
 # A few failed requests are no lasting failure, however far apart they are.
 _MANY = 5
+# The table marks a figure whose upper bound is so many seconds above it.
+_IMPRECISE = 2
 
 
 def subject(run: Run, probe: str) -> str:
@@ -76,6 +81,8 @@ def requirement(run: Run, item: Requirement) -> str:
     else:
         measured, count = _of_kind(run, item), ""
     doubt = plain_reasons.reworded(read_doubt(item)) if item.state == "undecided" else ""
+    if explanation := item.found.get("explanation"):
+        return f"{measured}{count}; {explanation}"
     if not doubt or doubt in measured:
         return f"{measured}{count}"
     between = item.rule.get("between")
@@ -88,19 +95,19 @@ def _figures(run: Run, item: Requirement) -> LaneFigures | None:
     return next((figures for figures in run.figures if figures.lane == item.rule.get("lane")), None)
 
 
-def outages(run: Run, item: Requirement) -> list[Gap]:
+def list_outages(run: Run, item: Requirement) -> list[Gap]:
     """Return the outages in the part of a run for which a requirement holds."""
     figures = _figures(run, item)
     if figures is None:
         return []
     between = item.rule.get("between")
-    counted = availability.counted(figures, (between[0], between[1]) if between else None)
+    counted = outages.counted(figures, (between[0], between[1]) if between else None)
     return [gap for gap in counted if gap.bad]
 
 
 def outage(run: Run, item: Requirement) -> float:
-    """Return the seconds of the longest of `outages`."""
-    return max((gap.measured for gap in outages(run, item)), default=0.0)
+    """Return the seconds of the longest of `list_outages`."""
+    return max((gap.measured for gap in list_outages(run, item)), default=0.0)
 
 
 def when(item: Requirement) -> str:
@@ -129,7 +136,7 @@ def allowed(item: Requirement) -> str:
 
 def _downtime(run: Run, item: Requirement, figures: LaneFigures) -> tuple[str, str]:
     """Return a sentence on the longest outage, and the failed requests that can follow it."""
-    found = outages(run, item)
+    found = list_outages(run, item)
     between = item.rule.get("between")
     if not found:
         count = "" if between else f"; {_failed(figures)}"
@@ -145,7 +152,7 @@ def _downtime(run: Run, item: Requirement, figures: LaneFigures) -> tuple[str, s
 
 
 def _length(figures: LaneFigures, start: float, end: float, limit: float | None = None) -> str:
-    if availability.is_unfinished(figures, end):
+    if figures.is_unfinished(end):
         return f"still down at the end, after {seconds(end - start, limit)}"
     return f"down for {seconds(end - start, limit)}"
 
@@ -159,7 +166,8 @@ def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
         failing = f"{seconds(found['at_least'])}{when(item)}"
         return f"{who} kept failing for {failing}, and did not recover {limit}", count
     if not found["measured"]:
-        return f"{who} needed no recovery{when(item)}", count
+        lone = ", apart from one lone timeout" if found["failed"] else ""
+        return f"{who} needed no recovery{when(item)}{lone}", count
     failing = seconds(found["measured"], item.rule["at_most"])
     if item.ok:
         return f"{who} recovered in {failing}{when(item)} {limit}", count
@@ -176,13 +184,26 @@ def recoveries_in(figures: LaneFigures, between: Sequence[float] | None) -> list
 
 def describe_recovery(figures: LaneFigures, between: Sequence[float] | None = None) -> str:
     """Return the longest recovery of a probe in few words; '' if an older version measured none."""
-    worst = recoveries.worst(recoveries_in(figures, between))
+    found = recoveries_in(figures, between)
+    words = _describe_longest_recovery(figures, between)
+    worst = recoveries.find_longest(found)
+    if worst is None or worst.seconds is None:
+        return words
+    at_most = max(recoveries.as_measurement(recovery).at_most for recovery in found)
+    if at_most > worst.seconds + _IMPRECISE:
+        words += " or more"
+    lone = sum(recovery.stray for recovery in found)
+    return f"{words} + {several(lone, 'lone timeout')}" if lone else words
+
+
+def _describe_longest_recovery(figures: LaneFigures, between: Sequence[float] | None) -> str:
+    worst = recoveries.find_longest(recoveries_in(figures, between))
     if worst is None:
         return "" if figures.failed or figures.unknown else "0 s"
     if worst.seconds:
         return seconds(worst.seconds)
     if worst.seconds is not None:
-        undo = recoveries.worst([recovery for recovery in figures.recoveries if recovery.after == "undo"])
+        undo = recoveries.find_longest([recovery for recovery in figures.recoveries if recovery.after == "undo"])
         if between or undo is None or undo.seconds == 0:
             return "0 s"
         return f"undo: {'never' if undo.seconds is None else seconds(undo.seconds)}"
@@ -204,7 +225,7 @@ def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
         failed = recovery.failed - recovery.stray
         if is_lasting(failed, recovery.lasted - recovery.first, longest_outage):
             lasting.append(recovery)
-    worst = recoveries.worst(lasting)
+    worst = recoveries.find_longest(lasting)
     if worst is None:
         return ""
     how = "were still failing" if worst.seconds is None else "kept failing until"

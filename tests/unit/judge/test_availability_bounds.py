@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 from seeds import seeds
 
-from kubedrill.results import availability
+from kubedrill.judge import outages
 from kubedrill.results.run import Gap, Lane, Sample
-from kubedrill.scenario.judging import requirement_rules as rules
+from kubedrill.scenario import requirement_rules as rules
 
 LANE = Lane("api-read", "API read", 0.1, "read", "new")
 
@@ -33,7 +33,7 @@ def samples(*rows: tuple[float, float, str]) -> list[Sample]:
         ),
         pytest.param(
             [(0, 0.01, "ok"), (0.1, 0.11, "failed"), (2.1, 2.11, "failed"), (2.2, 2.21, "ok")],
-            [Gap(0, 0.1, 0.11, 2.21, 0.1, 1.9, 2)],
+            [Gap(0, 0.1, 0.11, 2.21, 0, 1.9, 2)],
             id="late-within-it",
         ),
         pytest.param(
@@ -45,7 +45,7 @@ def samples(*rows: tuple[float, float, str]) -> list[Sample]:
                 (1.0, 1.15, "ok"),
                 (2.1, 2.11, "ok"),
             ],
-            [Gap(0, 0.1, 1.1, 1.15, 0.2, 0.65, 1), Gap(1.0, 2.11, 2.11, 2.11, 0, 1)],
+            [Gap(0, 0.1, 1.1, 1.15, 0.1, 0.65, 1), Gap(1.0, 2.11, 2.11, 2.11, 0, 1)],
             id="questions-that-hang-until-it-is-back-and-then-none",
         ),
         pytest.param(
@@ -56,16 +56,16 @@ def samples(*rows: tuple[float, float, str]) -> list[Sample]:
     ],
 )
 def test_bounds(rows: list[tuple[float, float, str]], gaps: list[Gap]) -> None:
-    found = availability.gaps(samples(*rows), 0.1, 2.2)
+    found = outages.gaps(samples(*rows), 0.1, 2.2)
     assert [tuple(vars(gap).values()) for gap in found] == [pytest.approx(tuple(vars(gap).values())) for gap in gaps]
 
 
 def test_a_lane_that_begins_after_the_first_fault_has_not_seen_its_beginning() -> None:
     found = samples((9, 9.01, "ok"), (9.1, 9.11, "ok"))
-    assert availability.figures(LANE, found, [(10, 11)], 9.2).gaps == ()
-    (gap,) = availability.figures(LANE, found, [(5, 6)], 9.2).gaps
+    assert outages.figures(LANE, found, [(10, 11)], 9.2).gaps == ()
+    (gap,) = outages.figures(LANE, found, [(5, 6)], 9.2).gaps
     assert (gap.since, gap.end, gap.bad) == (5, 9.01, 0)
-    (gap,) = availability.figures(LANE, samples((9, 9.01, "failed"), (9.1, 9.11, "ok")), [(5, 6)], 9.2).gaps
+    (gap,) = outages.figures(LANE, samples((9, 9.01, "failed"), (9.1, 9.11, "ok")), [(5, 6)], 9.2).gaps
     assert (gap.since, gap.start, gap.end, gap.bad) == (5, 9, 9.11, 1)
 
 
@@ -95,7 +95,7 @@ def test_a_late_sampler_gives_no_false_verdict(seed: int, way: str) -> None:
     gone = dice.uniform(5, 20)
     back = gone + dice.uniform(1.1, 8)
     history = sampled(dice, interval, gone, back, way)
-    found = availability.figures(replace(LANE, interval=interval), history, [(gone, back)], 30)
+    found = outages.figures(replace(LANE, interval=interval), history, [(gone, back)], 30)
     for limit in (1, 2, 3, 5, 8):
         state = rules.gap("API", found, limit, None).state
         assert state != ("met" if back - gone > limit else "not met"), (limit, back - gone, found.gaps)
@@ -104,6 +104,6 @@ def test_a_late_sampler_gives_no_false_verdict(seed: int, way: str) -> None:
 @pytest.mark.parametrize("length", [0.5, 2.5, 4, 7])
 def test_a_sampler_in_time_leaves_nothing_undecided(length: float) -> None:
     history = [sample(n / 10, n / 10 + 0.004, "failed" if 50 <= n < 50 + 10 * length else "ok") for n in range(200)]
-    found = availability.figures(LANE, history, [(5, 5 + length)], 20)
+    found = outages.figures(LANE, history, [(5, 5 + length)], 20)
     states = [rules.gap("API", found, limit, None).state for limit in (1, 2, 3, 5, 8)]
     assert states == ["met" if length < limit else "not met" for limit in (1, 2, 3, 5, 8)]

@@ -12,10 +12,10 @@ from itertools import pairwise
 import pytest
 from seeds import seeds
 
+from kubedrill.judge.writes import Write, WritesCheck
 from kubedrill.probes.http import Endpoint, Link, Unanswered
 from kubedrill.results import availability
-from kubedrill.results.availability import Window, Write, WritesCheck
-from kubedrill.results.run import Lane, LaneFigures, Outcome, Sample
+from kubedrill.results.run import Lane, LaneFigures, Outcome, Sample, Window
 
 LANE = Lane("api-read", "API read", 0.1, "read", "new")
 

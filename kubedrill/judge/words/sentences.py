@@ -8,11 +8,13 @@ from __future__ import annotations
 from functools import partial
 from itertools import chain
 
-from kubedrill.results import cell_sentences, controllers, failovers, notes, old_requirements, plain_reasons
-from kubedrill.results import requirement_sentences as words
-from kubedrill.results.requirement_sentences import requirement as requirement
-from kubedrill.results.requirement_sentences import subject as subject
-from kubedrill.results.rulings import RECOVERY_TIME
+from kubedrill.judge import controllers, failovers
+from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.words import cell_sentences, notes, plain_reasons
+from kubedrill.judge.words import requirement_sentences as words
+from kubedrill.judge.words.requirement_sentences import requirement as requirement
+from kubedrill.judge.words.requirement_sentences import subject as subject
+from kubedrill.results import old_requirements
 from kubedrill.results.run import Requirement, Run
 
 # Kinds of requirements about the run itself.

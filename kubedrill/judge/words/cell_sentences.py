@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from kubedrill.results import failures
-from kubedrill.results.requirement_sentences import is_lasting, seconds
-from kubedrill.results.rulings import DOWNTIME as DOWNTIME
-from kubedrill.results.rulings import FAILURES as FAILURES
-from kubedrill.results.rulings import LATENCY as LATENCY
-from kubedrill.results.rulings import RECOVERY as RECOVERY
-from kubedrill.results.rulings import RECOVERY_TIME as RECOVERY_TIME
+from kubedrill.judge import failures
+from kubedrill.judge.limits import DOWNTIME as DOWNTIME
+from kubedrill.judge.limits import FAILURES as FAILURES
+from kubedrill.judge.limits import LATENCY as LATENCY
+from kubedrill.judge.limits import RECOVERY as RECOVERY
+from kubedrill.judge.limits import RECOVERY_TIME as RECOVERY_TIME
+from kubedrill.judge.words.requirement_sentences import is_lasting, seconds
 from kubedrill.results.run import Cell, Run
 
 # Beside those on requests, `Cell.limits` and `Cell.missed` have these kinds of limits.

@@ -10,8 +10,7 @@ from drill_limits import require
 from rehearsed import cell, requests, waiting
 from seeds import seeds
 
-from kubedrill.results.core_waits import CoreWaits
-from kubedrill.results.rulings import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
+from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import Lane, Sample
 from kubedrill.scenario.safeguards.stop_when import Limit
 
@@ -29,8 +28,8 @@ WORST_FIRST = ("not met", "undecided", "met")
 
 
 def rank(limit: RequestLimit, samples: list[Sample], busy: float = 0) -> int:
-    waits = CoreWaits(waits=waiting(busy).waits)
-    return WORST_FIRST.index(require(LANE, limit, samples, until=60, first_fault=10, waits=waits).state)
+    load = waiting(busy).read_load()
+    return WORST_FIRST.index(require(LANE, limit, samples, until=60, first_fault=10, load=load).state)
 
 
 def add_failures(samples: list[Sample], dice: random.Random, kinds: tuple[str, ...]) -> list[Sample]:

@@ -1,4 +1,4 @@
-"""Turn a ruling into the requirement that a report stores: its numbers, and their words. Pure."""
+"""Turn the result of a limit into the requirement that a report stores: its numbers, and their words. Pure."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.results.rulings import (
+from kubedrill.judge.limits import (
     DOWNTIME,
     FAILURES,
     LATENCY,
@@ -14,16 +14,16 @@ from kubedrill.results.rulings import (
     RECOVERY,
     RECOVERY_TIME,
     Doubt,
-    LimitVerdict,
+    LimitResult,
     RequestLimit,
 )
+from kubedrill.judge.measurement import to_stored
 from kubedrill.results.run import Requirement
 
 # The stored name of the kind DOWNTIME.
 GAP = "gap"
 
 _DOUBTS = {
-    Doubt.BUSY: "the time ran out while containers waited for a core: too busy for a verdict",
     Doubt.SLOW_NODES: "the nodes are slower than real hardware, too slow for a verdict",
     Doubt.FEW: "too few requests were sent",
     Doubt.CHANCE: "so few requests in a row may all have gone to dead pods by chance",
@@ -35,14 +35,14 @@ _DOUBTS = {
 }
 
 
-def as_requirement(ruling: LimitVerdict, probe: str, title: str, when: str, more: Mapping[str, Any]) -> Requirement:
-    """Return a ruling as a report lists it.
+def as_requirement(result: LimitResult, probe: str, title: str, when: str, more: Mapping[str, Any]) -> Requirement:
+    """Return the result of a limit as a report lists it.
 
     Args:
         when: describes the limit's window; '' names its start and end.
         more: further values of `Requirement.rule`.
     """
-    limit = ruling.limit
+    limit = result.limit
     if limit.window and not when:
         when = f"from {limit.window[0]:.0f} s to {limit.window[1]:.0f} s of the run"
     rule = {
@@ -53,21 +53,25 @@ def as_requirement(ruling: LimitVerdict, probe: str, title: str, when: str, more
         "when": when,
         **more,
     }
-    found = {
-        "measured": _finite(ruling.measured),
-        "at_least": _finite(ruling.bounds.least),
-        "at_most": _finite(ruling.bounds.most),
-        "sent": ruling.sent,
-        "failed": ruling.failed,
-        "doubt": ruling.doubt.value if ruling.doubt else "",
+    found: dict[str, Any] = {
+        "measured": to_stored(result.figure.value),
+        "at_least": to_stored(result.figure.at_least),
+        "at_most": to_stored(result.figure.at_most),
+        "sent": result.sent,
+        "failed": result.failed,
+        "doubt": result.doubt.value if result.doubt else "",
     }
+    if result.explanation:
+        found["explanation"] = result.explanation
+    if result.excuse and result.excuse.overload:
+        found["overload"] = result.excuse.overload
     return Requirement(
         f"{title}: {_describe_limit(limit)}{f' ({when})' if when else ''}",
-        _describe_figure(ruling),
-        ruling.state == "met",
+        _describe_figure(result),
+        result.state == "met",
         rule,
-        undecided=ruling.cause,
-        excuse=_describe_ruling_doubt(ruling),
+        undecided=result.cause,
+        excuse=_explain_doubt(result),
         found=found,
     )
 
@@ -80,10 +84,6 @@ def describe_doubt(doubt: Doubt) -> str:
 def milliseconds(seconds: float) -> str:
     """Format a latency: '3.2 ms', '412 ms'."""
     return f"{seconds * 1000:.1f} ms" if seconds < 0.0995 else f"{seconds * 1000:,.0f} ms"
-
-
-def _finite(value: float) -> float | None:
-    return value if math.isfinite(value) else None
 
 
 def _describe_limit(limit: RequestLimit) -> str:
@@ -100,44 +100,48 @@ def _describe_limit(limit: RequestLimit) -> str:
     return f"no outage longer than {limit.at_most:g} s" if limit.at_most else "never down"
 
 
-def _describe_figure(ruling: LimitVerdict) -> str:
-    kind, measured = ruling.limit.kind, ruling.measured
+def _describe_figure(result: LimitResult) -> str:
+    kind, measured = result.limit.kind, result.figure.value
     if kind == FAILURES:
-        return f"{ruling.failed} of {ruling.sent} ({measured:.1f} %)"
+        return f"{result.failed} of {result.sent} ({measured:.1f} %)"
     if kind == LATENCY and measured == math.inf:
-        return f"p99 unknown, since {ruling.failed} failed, of {ruling.sent} requests"
+        return f"p99 unknown, since {result.failed} failed, of {result.sent} requests"
     if kind == LATENCY:
-        return f"p99 {milliseconds(measured)} of {ruling.sent} requests"
-    if ruling.doubt is Doubt.FEW:
+        return f"p99 {milliseconds(measured)} of {result.sent} requests"
+    if result.doubt is Doubt.FEW:
         return "unknown"
     if kind == DOWNTIME:
-        return f"longest outage {measured:.2f} s{_describe_bound(ruling)}"
+        return f"longest outage {measured:.2f} s{_describe_bound(result)}"
     if kind == RECOVERY:
         return "requests went on failing" if measured else "requests succeeded again"
-    failed = f"{ruling.failed} of {ruling.sent} requests failed"
+    failed = f"{result.failed} of {result.sent} requests failed"
     if measured == math.inf:
-        return f"no recovery, still failing after {ruling.bounds.least:.2f} s; {failed}"
-    return f"recovery after {measured:.2f} s{_describe_bound(ruling)}; {failed}"
+        return f"no recovery, still failing after {result.figure.at_least:.2f} s; {failed}"
+    return f"recovery after {measured:.2f} s{_describe_bound(result)}; {failed}"
 
 
-def _describe_bound(ruling: LimitVerdict) -> str:
+def _describe_bound(result: LimitResult) -> str:
     """Return the bound that decides, if it differs from the figure."""
-    least, most = ruling.bounds
-    if ruling.limit.kind == DOWNTIME and not ruling.limit.at_most:
+    least, most = result.figure.at_least, result.figure.at_most
+    if result.limit.kind == DOWNTIME and not result.limit.at_most:
         return ""
-    if ruling.limit.at_most < least < ruling.measured:
+    if result.limit.at_most < least < result.figure.value:
         return f", at least {least:.2f} s"
-    return f", at most {most:.2f} s" if ruling.measured < most <= ruling.limit.at_most else ""
+    return f", at most {most:.2f} s" if result.figure.value < most <= result.limit.at_most else ""
 
 
-def _describe_ruling_doubt(ruling: LimitVerdict) -> str:
-    if ruling.doubt is Doubt.LATE:
-        return f"no request was sent for {ruling.unseen:.1f} s: an outage may have gone unseen"
-    if ruling.doubt is Doubt.EARLIER:
-        return f"an outage from before went on for {ruling.unseen:.2f} s"
-    if ruling.doubt is Doubt.CLOSE:
-        what = "outage" if ruling.limit.kind == DOWNTIME else "recovery"
-        least, most = ruling.bounds
-        late = f", since requests were {ruling.unseen:.2f} s late" if ruling.unseen else ""
+def _explain_doubt(result: LimitResult) -> str:
+    if result.excuse:
+        return result.excuse.reason
+    if result.doubt is Doubt.LATE:
+        return f"no request was sent for {result.unseen:.1f} s: an outage may have gone unseen"
+    if result.doubt is Doubt.EARLIER:
+        return f"an outage from before went on for {result.unseen:.2f} s"
+    if result.doubt is Doubt.CLOSE and result.limit.kind in (FAILURES, LATENCY):
+        return "the requests that were skipped could change that"
+    if result.doubt is Doubt.CLOSE:
+        what = "outage" if result.limit.kind == DOWNTIME else "recovery"
+        least, most = result.figure.at_least, result.figure.at_most
+        late = f", since requests were {result.unseen:.2f} s late" if result.unseen else ""
         return f"the {what} may have lasted from {least:.2f} to {most:.2f} s{late}"
-    return _DOUBTS[ruling.doubt] if ruling.doubt else ""
+    return _DOUBTS[result.doubt] if result.doubt else ""

@@ -1,32 +1,17 @@
-"""Derive the verdict of a run. All functions are pure, so a saved run can be judged again."""
+"""Derive the verdict of a run from how it ended, and from its requirements."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.results.run import Cause, Requirement, Verdict
-from kubedrill.scenario.judging.requirement_rules import ANSWERED, AWAKE, proven, undecided
+from kubedrill.judge.load import Excuse
+from kubedrill.judge.requirements import ANSWERED, AWAKE, proven, undecided
+from kubedrill.results.run import Cause, Overload, Requirement, Verdict
 
 
 class Unmet(Exception):
     """The cluster did not do what the drill expects, so the drill has failed."""
-
-
-@dataclass(frozen=True)
-class Excuse:
-    """Why something else than the cluster may have caused a delay or an error."""
-
-    reason: str
-    cause: Cause
-
-    def __str__(self) -> str:
-        return self.reason
-
-
-def busy(reason: str) -> Excuse | None:
-    """Return the excuse of this host's busy cores; None without a reason."""
-    return Excuse(reason, "busy") if reason else None
 
 
 class Inconclusive(Exception):
@@ -35,6 +20,7 @@ class Inconclusive(Exception):
     def __init__(self, reason: str, excuse: Excuse | None = None) -> None:
         super().__init__(f"{reason} ({excuse})" if excuse else reason)
         self.cause: Cause = excuse.cause if excuse else "other"
+        self.overload: Overload = excuse.overload if excuse else ""
 
 
 @dataclass(frozen=True)
@@ -52,11 +38,12 @@ class Ending:
     untrustworthy: bool = False
     late: bool = False
     cause: Cause = "other"
+    overload: Overload = ""
 
     @classmethod
     def of(cls, error: Inconclusive, *, late: bool = False) -> Ending:
         """Return the ending of a function that stopped with this error."""
-        return cls(str(error), untrustworthy=True, late=late, cause=error.cause)
+        return cls(str(error), untrustworthy=True, late=late, cause=error.cause, overload=error.overload)
 
 
 @dataclass(frozen=True)
@@ -74,6 +61,7 @@ class Judged:
     cause: Cause = ""
     probes: tuple[str, ...] = ()
     by_requirements: bool = False
+    overload: Overload = ""
 
 
 def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[str]) -> Judged:
@@ -87,42 +75,38 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
     """
     # What the run itself lacks comes first in each reason.
     lacks = undecided([requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)])
+
+    def join(*reasons: str) -> str:
+        return "; ".join([*lacks, *reasons])
+
+    missed = [requirement for requirement in requirements if requirement.state == "not met"]
+    certain = [requirement for requirement in missed if proven(requirement)]
+    in_doubt = [requirement for requirement in requirements if requirement.state == "undecided"]
     if ending.untrustworthy:
-        return Judged("inconclusive", "; ".join([*lacks, ending.error]), "other" if lacks else ending.cause)
+        return Judged("inconclusive", join(ending.error), "other" if lacks else ending.cause, overload=ending.overload)
     if doubts:
-        return Judged("inconclusive", "; ".join([*lacks, *doubts]), "other")
-    unmet = [requirement for requirement in requirements if requirement.state == "not met"]
-    if facts := [requirement for requirement in unmet if proven(requirement)]:
-        return Judged("failed", "; ".join([*lacks, _not_met(facts)]), probes=_probes_of(facts), by_requirements=True)
+        return Judged("inconclusive", join(*doubts), "other")
+    if certain:
+        return Judged("failed", join(_not_met(certain)), probes=_probes_of(certain), by_requirements=True)
     if any(requirement.kind == AWAKE for requirement in requirements):
-        return Judged("inconclusive", "; ".join(lacks), "other", by_requirements=True)
+        return Judged("inconclusive", join(), "other", by_requirements=True)
     if ending.error:
-        return Judged("failed", "; ".join([*lacks, ending.error]))
-    if unmet:
-        return Judged("failed", "; ".join([*lacks, _not_met(unmet)]), probes=_probes_of(unmet), by_requirements=True)
-    if open_ones := [requirement for requirement in requirements if requirement.state == "undecided"]:
-        cause: Cause = "busy" if all(requirement.undecided == "busy" for requirement in open_ones) else "other"
-        others = [requirement for requirement in undecided(open_ones) if requirement not in lacks]
-        return Judged("inconclusive", "; ".join([*lacks, *others]), cause, _probes_of(open_ones), by_requirements=True)
+        return Judged("failed", join(ending.error))
+    if missed:
+        return Judged("failed", join(_not_met(missed)), probes=_probes_of(missed), by_requirements=True)
+    if in_doubt:
+        cause: Cause = "busy" if all(requirement.undecided == "busy" for requirement in in_doubt) else "other"
+        reason = join(*(text for text in undecided(in_doubt) if text not in lacks))
+        return Judged("inconclusive", reason, cause, _probes_of(in_doubt), True, find_overload(in_doubt))
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{len(requirements)} requirement{'s' if len(requirements) > 1 else ''} met")
 
 
-def verdict(
-    ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[str], late: Sequence[str] = ()
-) -> tuple[Verdict, str]:
-    """Return the verdict of a run and its reason, as `judge` does.
-
-    Args:
-        doubts: reasons why the measurements cannot be trusted.
-        late: reasons why missed time limits say nothing about the cluster. They turn a failed run into an inconclusive
-            one, unless a requirement is proven not to be met.
-    """
-    judged = judge(ending, requirements, doubts)
-    if late and judged.verdict == "failed" and not any(map(proven, requirements)):
-        return "inconclusive", "; ".join(late)
-    return judged.verdict, judged.reason
+def find_overload(requirements: Sequence[Requirement]) -> Overload:
+    """Return who took the cores, as the first undecided requirement that knows it says."""
+    named = [item.found.get("overload") for item in requirements if item.undecided]
+    return next(filter(None, named), "")
 
 
 def _probes_of(requirements: Sequence[Requirement]) -> tuple[str, ...]:
@@ -132,7 +116,3 @@ def _probes_of(requirements: Sequence[Requirement]) -> tuple[str, ...]:
 
 def _not_met(requirements: Sequence[Requirement]) -> str:
     return "not met: " + "; ".join(f"{requirement.text}: {requirement.measured}" for requirement in requirements)
-
-
-# Released versions use this name.
-Untrustworthy = Inconclusive

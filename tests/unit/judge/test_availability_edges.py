@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kubedrill.judge.writes import Write
 from kubedrill.results import availability
-from kubedrill.results.availability import Restored, Write
-from kubedrill.results.run import Gap, Lane, Sample
+from kubedrill.results.run import Gap, Lane, Restored, Sample
 
 LANE = Lane("api-read", "API read", 0.5, "read", "new")
 

@@ -1,4 +1,4 @@
-"""Compute outages, latency and lost writes from samples. Pure.
+"""Compute outages and latency from samples.
 
 During an outage, no request gets a good answer. The outage begins with the first request that gets none, and ends with
 the first good answer to any request that was sent later. A good answer is a right one within the request's timeout.
@@ -11,12 +11,12 @@ measured time might be a little longer or shorter. So each outage (`Gap`) has bo
 - The longest possible outage began right after the last request before it was sent, which still got a good answer.
 - The shortest possible outage ended right after the last request was sent that had to wait for the end of the outage.
   This is the last but one of the requests that were sent before the first good answer: the last one may have been
-  answered at once. Time inside the outage in which a request was due and none was sent does not count either: the
-  service may have been back and gone again.
+  answered at once. A skipped request cuts it in two: the service may have been back and gone again.
 
 If two neighbouring requests got good answers, an outage between them would have gone unseen. It can have lasted from
 the first of the two requests to the first good answer to a later one. The same holds for the time from the first fault
-to the first request, and for the time after the last request. Only times of SHORTEST_LIMIT or more are kept.
+to the first request, and for the time after the last request. Only times with a skipped request, or of
+SHORTEST_LIMIT or more, are kept.
 
 So a late request widens the bounds of the outage that it touches, and of no other.
 """
@@ -25,14 +25,12 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate, groupby, pairwise
 
-from kubedrill.results.run import Gap, Lane, LaneFigures, Outcome, Sample
+from kubedrill.judge.measurement import Measurement, find_largest
+from kubedrill.results.run import Gap, Lane, LaneFigures, Outcome, Sample, Window
 
-Window = tuple[float, float]
-Verdict = tuple[bool, str]
 # The end of a sample's `detail` if the connection was refused (probes/http.py).
 REFUSED = "connection refused"
 # The same for a headless Service without a ready pod: DNS responds, but has no address (cmd/probe).
@@ -42,6 +40,8 @@ SHORTEST_LIMIT = 1.0
 # Seconds for which requests may be late if none may fail. Drills that allow an outage at all allow 2 s or more on
 # nearly every probe. So an outage that goes unseen here is no longer than what others allow.
 UNSEEN = 2.0
+# A request was skipped if two others are so many intervals apart. Less is only a late one.
+_SKIPPED = 1.9
 # Characters that are told of the first request without a good answer.
 _TOLD = 120
 
@@ -161,6 +161,9 @@ def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: floa
     bad = [sample.start for sample in failed]
     # Seconds up to each request. No pause between two requests counts for more than the interval.
     watched = [0.0, *accumulate(min(later - earlier, interval) for earlier, later in pairwise(asked))]
+    after_skip = [
+        number for number, (earlier, later) in enumerate(pairwise(asked), 1) if later - earlier > _SKIPPED * interval
+    ]
     began = min(began, asked[0])
 
     def silent(since: float, until: float) -> float:
@@ -178,15 +181,19 @@ def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: floa
         waited = max(waited, bisect_left(asked, last))
         place = bisect_left(asked, start)
         since = asked[place - 1] if place else began
-        shortest = watched[waited] - watched[place]
+        cuts = [number for number in after_skip if place < number <= waited]
+        parts = zip([place, *cuts], [*(cut - 1 for cut in cuts), waited], strict=True)
+        shortest = max(watched[to] - watched[since_number] for since_number, to in parts)
         found.append(Gap(since, start, failed[first].end, end, shortest, silent(since, end), after - first))
     unseen = []
+    before_skip = {began if asked[0] - began > interval else -math.inf, *(asked[number - 1] for number in after_skip)}
     for since in [
         *([began] if began < asked[0] else []),
         *(sample.start for sample in ordered if sample.outcome == "ok"),
     ]:
         end = min(answer_after(since), max(run_end, since))
-        if end - since >= SHORTEST_LIMIT and not any(gap.since <= since and end <= gap.end for gap in found):
+        is_kept = end - since >= SHORTEST_LIMIT or since in before_skip
+        if is_kept and not any(gap.since <= since and end <= gap.end for gap in found):
             unseen.append(Gap(since, end, end, end, 0.0, silent(since, end)))
     return tuple(sorted([*found, *unseen], key=lambda gap: gap.since))
 
@@ -198,167 +205,39 @@ def list_pauses(samples: Iterable[Sample], window: Window, longer: float) -> lis
     return [(earlier, later) for earlier, later in pairwise(moments) if later - earlier > longer]
 
 
-def is_unfinished(figures: LaneFigures, end: float) -> bool:
-    """Return whether an outage with this end still went on when sampling ended."""
-    return end == figures.until
-
-
-def error_share(figures: LaneFigures) -> float:
-    """Return the share of samples that failed or have an unknown outcome, 0 to 1; 0 without samples."""
-    return (figures.failed + figures.unknown) / figures.samples if figures.samples else 0.0
-
-
-def judgeable(figures: LaneFigures, lane: Lane, minimum_samples: int, max_stall: float, max_overhead: float) -> Verdict:
-    """Return whether a probe has enough samples, and whether its sampler used little enough processor time.
-
-    Nothing uses this function. Programs that were written for released versions may call it.
+def list_skipped(samples: Iterable[Sample], window: Window, interval: float, until: float) -> list[float]:
+    """Return the moments of a window at which a request was due, and none was sent.
 
     Args:
-        max_stall: has no effect.
-        max_overhead: share of one core (0 to 1).
+        until: when sampling ended. The last requests before that may still have been open.
     """
-    enough = figures.samples >= minimum_samples and figures.overhead <= max_overhead
-    return enough, f"{lane.name}: {figures.samples} samples, the sampler used {figures.overhead:.0%} of a core"
+    skipped: list[float] = []
+    for earlier, later in list_pauses(samples, window, _SKIPPED * interval):
+        if later < math.inf and (later < until or later - earlier > UNSEEN):
+            count = math.floor((later - earlier) / interval + 2 - _SKIPPED) - 1
+            skipped += [earlier + number * interval for number in range(1, count + 1)]
+    return skipped
 
 
-@dataclass(frozen=True)
-class Write:
-    """One numbered compare-and-set write.
-
-    Args:
-        number: never used twice in a run.
-        start: when the write began, in seconds of the run.
-        end: when the write was answered or given up.
-        outcome: ok: acknowledged; failed: certainly not done; unknown: may have been done.
-        revision: the store's revision that an acknowledged write made; None if unknown.
-    """
-
-    number: int
-    start: float
-    end: float
-    outcome: Outcome
-    revision: int | None = None
+def complete(samples: Sequence[Sample], skipped: Sequence[float], outcome: Outcome) -> list[Sample]:
+    """Return a history in which all skipped requests had one outcome."""
+    return [*samples, *(Sample(moment, moment, outcome, "", "refused") for moment in skipped)]
 
 
-@dataclass(frozen=True)
-class Restored:
-    """A restore of the store (etcd) from a snapshot, made on purpose during a run.
-
-    Args:
-        revision: the newest revision in the snapshot.
-        at: when the old store was replaced, in seconds of the run.
-    """
-
-    revision: int
-    at: float
+def select(samples: Iterable[Sample], window: Window) -> list[Sample]:
+    """Return the requests that were sent in a window, in order."""
+    sent = [sample for sample in samples if window[0] <= sample.start < window[1]]
+    return sorted(sent, key=lambda sample: sample.start)
 
 
-@dataclass(frozen=True)
-class WritesCheck:
-    """Result of comparing the writes of a run with the content of the store.
-
-    Args:
-        lost: numbers of acknowledged writes that are missing at the end.
-        reordered: (earlier, later): pairs of numbers that the store holds, or acknowledged, in the opposite order.
-        unknown: how many writes have an unknown outcome. Such a write may be in the store or not; neither is an error.
-        unknown_found: how many of these are in the store.
-        undead: numbers that are in the store although the write certainly failed, or although it is newer than the
-            snapshot that the store was restored from. The store or the probe is wrong.
-        unrecorded: numbers that are in the store, but in no ledger: the record of the run was cut off.
-        rolled_back: numbers of acknowledged writes that are missing because the store was restored from an older
-            snapshot.
-    """
-
-    acknowledged: int
-    lost: tuple[int, ...]
-    reordered: tuple[tuple[int, int], ...]
-    unknown: int
-    unknown_found: int
-    undead: tuple[int, ...] = ()
-    unrecorded: tuple[int, ...] = ()
-    rolled_back: tuple[int, ...] = ()
-
-    @property
-    def intact(self) -> bool:
-        """Whether no acknowledged write is lost or out of order, and the store has no write that cannot be there."""
-        return not (self.lost or self.reordered or self.undead)
+def is_within(time: float, windows: Iterable[Window]) -> bool:
+    """Return whether a moment is in one of some windows, each without its end."""
+    return any(start <= time < end for start, end in windows)
 
 
-def lost_writes(
-    writes: Iterable[Write], found: Mapping[str, Sequence[int]], restored: Restored | None = None
-) -> WritesCheck:
-    """Compare the ledger of writes with the content of the store at the end.
-
-    Args:
-        writes: the ledger: all writes of the run, whatever their outcome.
-        found: {object: numbers in it, in its order}, read after the drill. Each write appended its number to one
-            object, on the condition that nobody had changed the object.
-        restored: the restore during the run, if there was one. Writes that are newer than the snapshot, and were
-            acknowledged before the restore, cannot be in the store.
-    """
-    ledger = {write.number: write for write in writes}
-    there = {number for numbers in found.values() for number in numbers}
-    by_outcome: dict[Outcome, set[int]] = {"ok": set(), "failed": set(), "unknown": set()}
-    for write in ledger.values():
-        by_outcome[write.outcome].add(write.number)
-    swapped = {pair for numbers in found.values() for pair in _swapped(numbers, ledger)}
-    younger = {
-        write.number
-        for write in ledger.values()
-        if restored is not None
-        and write.outcome == "ok"
-        and write.revision is not None
-        and write.revision > restored.revision
-        and write.end <= restored.at
-    }
-    return WritesCheck(
-        acknowledged=len(by_outcome["ok"]),
-        lost=tuple(sorted(by_outcome["ok"] - there - younger)),
-        reordered=tuple(sorted(swapped | _back_in_time(ledger.values()))),
-        unknown=len(by_outcome["unknown"]),
-        unknown_found=len(by_outcome["unknown"] & there),
-        undead=tuple(sorted((by_outcome["failed"] | younger) & there)),
-        unrecorded=tuple(sorted(there - set(ledger))),
-        rolled_back=tuple(sorted(younger - there)),
-    )
-
-
-def _swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterable[tuple[int, int]]:
-    """Yield pairs of writes that an object holds in the wrong order, and numbers that it holds twice.
-
-    The order is wrong if the second write of a pair had ended before the first one began. This holds for writes of
-    unknown outcome, too: once a later write was done, the object has changed, and a write that was given up before can
-    no longer meet its condition.
-    """
-    latest: Write | None = None
-    for position, number in enumerate(numbers):
-        if number in numbers[:position]:
-            yield (number, number)
-        write = ledger.get(number)
-        if write is None:
-            continue
-        if latest is not None and write.number != latest.number and write.end <= latest.start:
-            yield (write.number, latest.number)
-        if latest is None or write.start > latest.start:
-            latest = write
-
-
-def _back_in_time(writes: Iterable[Write]) -> set[tuple[int, int]]:
-    """Return pairs of acknowledged writes whose second one began after the first one's end, at no later revision."""
-    known = [(write, write.revision) for write in writes if write.outcome == "ok" and write.revision is not None]
-    by_end = sorted(known, key=lambda item: item[0].end)
-    pairs: set[tuple[int, int]] = set()
-    done = 0
-    newest: tuple[int, Write] | None = None
-    for write, revision in sorted(known, key=lambda item: item[0].start):
-        while done < len(by_end) and by_end[done][0].end < write.start:
-            ended, at = by_end[done]
-            if newest is None or at > newest[0]:
-                newest = (at, ended)
-            done += 1
-        if newest is not None and revision <= newest[0]:
-            pairs.add((newest[1].number, write.number))
-    return pairs
+def measure_longest(found: Iterable[Gap], fault: int = 0) -> Measurement:
+    """Return the longest outage among some gaps, with its bounds."""
+    return find_largest((Measurement(gap.measured, gap.shortest, gap.longest) for gap in found), fault)
 
 
 def _latency(ordered: Sequence[Sample], faults: Sequence[Window]) -> dict[str, dict[str, float]]:
@@ -428,6 +307,6 @@ def in_part(found: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
         first, last = max(outage.since, start), min(outage.end, end)
         if outage.bad and outage.start < end and outage.begun >= start:
             ours.append(outage)
-        elif last - first >= SHORTEST_LIMIT:
+        elif last - first >= SHORTEST_LIMIT or (first < last and outage.silent > 0 and not outage.bad):
             ours.append(Gap(first, last, last, last, 0.0, min(outage.silent, last - first)))
     return tuple(ours)

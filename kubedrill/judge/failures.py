@@ -85,6 +85,12 @@ def is_timeout(probe: Lane, sample: Sample) -> bool:
     return kind == TIMEOUT or (is_of_control_plane(probe) and kind in (CUT_OFF, "504"))
 
 
+def is_misrouted(probe: Lane, sample: Sample) -> bool:
+    """Return whether kube-proxy may have sent a request to a pod or a server that had ended."""
+    passes_kube_proxy = probe.kind == "service" or probe.name.startswith("pod-")
+    return passes_kube_proxy and kind_of(sample) in (REFUSED, UNREACHABLE)
+
+
 def describe(counts: Mapping[str, int]) -> str:
     """Return how requests failed, the most frequent way first: '237 × 404, 3 cut off'."""
     words = []

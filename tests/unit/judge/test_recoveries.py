@@ -13,15 +13,17 @@ from drill_limits import require
 from rehearsed import requests, waiting
 
 from kubedrill import report
+from kubedrill.judge import outages, recoveries
+from kubedrill.judge import verdict as run_verdict
+from kubedrill.judge.limits import DOWNTIME, RECOVERY_TIME, RequestLimit
+from kubedrill.judge.recoveries import Period
+from kubedrill.judge.words import sentences
 from kubedrill.report import figures as key_figures
 from kubedrill.report import glance, junit
-from kubedrill.results import availability, history, recoveries, sentences
+from kubedrill.results import history
 from kubedrill.results import run as saved
-from kubedrill.results.core_waits import CoreWaits
-from kubedrill.results.recoveries import Period
-from kubedrill.results.rulings import DOWNTIME, RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import FaultSpan, Lane, Phase, Recovery, Requirement, Run, Sample, Step
-from kubedrill.scenario.judging import rejudge, run_verdict
+from kubedrill.scenario.judging import rejudge
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.paths import repository
 from kubedrill.terminal.console import Console
@@ -48,7 +50,7 @@ def run_of(samples: list[Sample], *required: Requirement, lane: Lane = WEB, summ
     run = replace(
         run,
         lanes=(lane,),
-        figures=(availability.figures(lane, samples, [(10, 56)], 60),),
+        figures=(outages.figures(lane, samples, [(10, 56)], 60),),
         faults=(FaultSpan("kill node", "worker-1", "", 10, 56),),
         phases=(Phase("fault", 10, 55), Phase("heal", 55, 56)),
         requirements=required,
@@ -83,13 +85,16 @@ def test_an_outage_that_ends_just_before_the_undo_has_a_figure_but_no_upper_boun
     ("later", "failure", "seconds"),
     [
         pytest.param([500], "timeout", 1, id="one timeout"),
-        pytest.param([300, *range(500, 510)], "timeout", 1, id="two stalls"),
-        pytest.param([200, 300, 500], "timeout", 10.1, id="three stalls"),
+        pytest.param([500, 501], "timeout", 40.2, id="two in a row"),
+        pytest.param([300, 500], "timeout", 40.1, id="they recur"),
+        pytest.param([299, 500], "timeout", 20, id="the one before is in the first half"),
+        pytest.param([130], "timeout", 1, id="after 20 good requests"),
+        pytest.param([129], "timeout", 3, id="after 19"),
         pytest.param(range(500, 530), "timeout", 43, id="another outage"),
         pytest.param([500], "refused", 40.1, id="a refusal is never stray"),
     ],
 )
-def test_stray_timeouts_are_no_part_of_a_recovery(later: Collection[int], failure: str, seconds: float) -> None:
+def test_only_a_lone_timeout_is_no_part_of_a_recovery(later: Collection[int], failure: str, seconds: float) -> None:
     assert measure([*range(100, 110), *later], failure).seconds == pytest.approx(seconds, abs=0.02)
 
 
@@ -116,10 +121,32 @@ def test_a_limit(samples: list[Sample], seconds: float, expected: tuple[str, str
     assert (found.state, found.found["doubt"]) == expected
 
 
+def test_a_short_total_outage_long_after_the_fault_counts() -> None:
+    samples = requests(range(250, 269), failure="timeout")
+    headline = sentences.headline(run_of(samples, limit(samples, 10, API), lane=API))
+    assert headline.startswith("FAILED: API reads kept failing for 16.9 s after the fault (allowed: 10 s)")
+
+
+def test_a_timeout_at_the_very_end_may_begin_an_outage() -> None:
+    assert limit(requests([549], failure="timeout"), 10).state == "not met"
+
+
+def test_a_lone_timeout_is_said_and_shown() -> None:
+    samples = requests([250], failure="timeout")
+    run = run_of(samples, limit(samples, 10))
+    assert "needed no recovery after the fault, apart from one lone timeout; 1 of 450" in sentences.headline(run)
+    assert key_figures.table(run)[0].cells[key_figures.COLUMNS.index("recovery")] == "0 s + 1 lone timeout"
+
+
+def test_a_blind_time_is_shown_beside_the_figure() -> None:
+    run = run_of(requests([100], unsent=range(300, 303)))
+    assert key_figures.table(run)[0].cells[key_figures.COLUMNS.index("recovery")] == "0.1 s or more"
+
+
 def test_many_timeouts_on_a_busy_host_are_no_failure_and_no_pass() -> None:
     samples = requests([100, *range(200, 500, 30)], failure="timeout")
     assert limit(samples, 5).state == "not met"
-    assert limit(samples, 5, waits=CoreWaits(waits=waiting(0.7).waits)).undecided == "busy"
+    assert limit(samples, 5, load=waiting(0.7).read_load()).undecided == "busy"
 
 
 def test_without_a_fault_each_series_of_failures_counts_from_its_first() -> None:

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations, zip_longest
 
-from kubedrill.results.availability import Window
-from kubedrill.results.rulings import RECOVERY_TIME
-from kubedrill.results.run import Failover, Holder, Requirement, Run
+from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.results.run import Failover, Holder, Requirement, Run, Window
 
 # The probes that use the endpoint, with the titles of their columns.
 PROBES = {"api-read": "new connections", "api-read-kept": "kept connections", "watch": "watches"}

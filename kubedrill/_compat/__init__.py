@@ -1,0 +1,1 @@
+"""Functions that only programs for older releases call. `_moved.py` leads here."""

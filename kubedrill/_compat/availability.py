@@ -1,0 +1,19 @@
+"""Released functions on the figures of a probe that kubedrill itself no longer calls."""
+
+from __future__ import annotations
+
+from kubedrill.results.run import Lane, LaneFigures
+
+Verdict = tuple[bool, str]
+
+
+def error_share(figures: LaneFigures) -> float:
+    """Return the share of samples that failed or have an unknown outcome, 0 to 1."""
+    return (figures.failed + figures.unknown) / figures.samples if figures.samples else 0.0
+
+
+def judgeable(figures: LaneFigures, lane: Lane, minimum_samples: int, max_stall: float, max_overhead: float) -> Verdict:
+    """Return whether a probe has enough samples, and its sampler used little enough of a core."""
+    is_enough = figures.samples >= minimum_samples and figures.overhead <= max_overhead
+    overhead = f"the sampler used {figures.overhead:.0%} of a core"
+    return is_enough, f"{lane.name}: {figures.samples} samples, {overhead}"

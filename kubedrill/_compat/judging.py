@@ -1,0 +1,98 @@
+"""Released functions around the judge that kubedrill itself no longer calls."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from kubedrill.judge import limits, requirements
+from kubedrill.judge.limits import DOWNTIME, Observed, RequestLimit
+from kubedrill.judge.limits import IN_A_ROW as IN_A_ROW
+from kubedrill.judge.load import Excuse
+from kubedrill.judge.outages import UNSEEN, counted
+from kubedrill.judge.verdict import Ending, Inconclusive, judge
+from kubedrill.judge.writes import WritesCheck
+from kubedrill.results import run
+from kubedrill.results.linearizability import Judgement
+from kubedrill.results.run import Lane, LaneFigures, Requirement, Restored, Window
+from kubedrill.scenario.judging import rejudge
+
+Untrustworthy = Inconclusive
+TIMED = (*requirements.ON_REQUESTS, "within")
+STRETCHED = 4
+
+
+def busy(reason: str) -> Excuse | None:
+    """Return the excuse of this host's busy cores; None without a reason."""
+    return Excuse(reason, "busy") if reason else None
+
+
+def gaps(figures: LaneFigures, between: Window | None, longer: float = 0) -> tuple[Window, ...]:
+    """Return the outages of more than `longer` seconds that count for a part of the run."""
+    found = counted(figures, between)
+    return tuple((item.start, item.end) for item in found if item.bad and item.measured > longer)
+
+
+def gap(
+    title: str,
+    figures: LaneFigures,
+    at_most: float,
+    between: Window | None,
+    when: str = "",
+    unseen: float = UNSEEN,
+    in_a_row: int = 0,
+) -> Requirement:
+    """Return the requirement that a probe had no longer outage, from its figures alone."""
+    probe = Lane(figures.lane, title, figures.interval or requirements.USUAL, "service", "new")
+    sampling = requirements.describe_sampling(probe, figures, unseen=unseen, in_a_row=in_a_row)
+    window = between or (0, sampling.until)
+    found = counted(figures, between) if window[0] < sampling.until else ()
+    late = [item for item in found if item.silent > unseen]
+    pauses = [(item.end - item.silent, item.end) for item in late]
+    has_died = any(not item.bad and item.end == sampling.until for item in late)
+    observed = Observed(window, (), figures.samples, found, (), pauses, has_died)
+    result = limits.judge_observed(RequestLimit(DOWNTIME, at_most, between), observed, sampling)
+    return requirements.of_result(result, figures, sampling, when)
+
+
+def no_failure(title: str, figures: LaneFigures, unseen: float = UNSEEN) -> Requirement:
+    """Return the requirement that every request of a probe succeeded, from its figures alone."""
+    return requirements.as_no_failure(gap(title, figures, 0, None, unseen=unseen), title, figures)
+
+
+def again(
+    one: Requirement,
+    titles: Mapping[str, str],
+    figures: Mapping[str, LaneFigures],
+    check: Callable[[Restored | None], WritesCheck],
+    judge: Callable[[Restored | None], Judgement],
+) -> Requirement:
+    """Judge a saved requirement again, as far as figures alone allow that."""
+    rule, probe = one.rule, one.rule.get("lane", "")
+    if one.kind not in ("gap", "no-failure") or probe not in figures:
+        return rejudge.judge_history_again(one, figures, check, judge)
+    title, unseen = titles.get(probe, ""), rule.get("unseen", UNSEEN)
+    limit = requirements.read_limit(one)
+    when, in_a_row = rule.get("when", ""), rule.get("in_a_row", 0)
+    new = gap(title, figures[probe], limit.at_most, limit.window, when, unseen, in_a_row)
+    if one.kind == "no-failure":
+        new = requirements.as_no_failure(new, title, figures[probe])
+    return rejudge.keep_excuse(one, new, figures[probe])
+
+
+def verdict(
+    ending: Ending,
+    requirements: Sequence[Requirement],
+    doubts: Sequence[str],
+    late: Sequence[str] = (),
+) -> tuple[run.Verdict, str]:
+    """Return the verdict of a run and its reason.
+
+    Args:
+        late: reasons why missed time limits say nothing about the cluster. They turn a failed run
+            into an inconclusive one, unless a requirement is proven not to be met.
+    """
+    judged = judge(ending, requirements, doubts)
+    is_proven = any(item.proven and not item.ok for item in requirements)
+    if late and judged.verdict == "failed" and not is_proven:
+        return "inconclusive", "; ".join(late)
+    return judged.verdict, judged.reason

@@ -1,0 +1,425 @@
+"""Hold the requests of a probe against a limit, for drills and rehearsals alike.
+
+A figure is measured twice. Its upper bound comes from all failures, and its lower bound from the
+requests as they might have been on free cores. So no excuse can lead to a pass.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from itertools import groupby
+
+from kubedrill.judge import failures, outages, recoveries
+from kubedrill.judge.load import Excuse, HostLoad
+from kubedrill.judge.measurement import Measurement, State, find_largest
+from kubedrill.judge.outages import UNSEEN, is_within
+from kubedrill.judge.quorum import Explanation
+from kubedrill.judge.recoveries import CALM, Period
+from kubedrill.results.run import Cause, Gap, Lane, Recovery, Sample, Window
+
+# The kinds of limits: the longest outage in seconds, the percentage of failed requests, the p99
+# of latency in seconds, and the seconds from a fault until requests stop failing.
+DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME = "downtime", "failures", "latency", "recovery-time"
+# The seconds in which a series of good requests must begin. Requests may fail again later.
+RECOVERY = "recovery"
+# A recovery that need not happen at all.
+NEVER = 1e9
+
+# So many requests must fail in a row to prove an outage where single ones fail by chance.
+IN_A_ROW = 50
+# Requests that an outage needs, and requests that a share or a percentile needs.
+FEWEST, FEWEST_FOR_SHARE = 5, 20
+# Seconds at the end of a crash in which requests must succeed, however late a recovery may be.
+_LAST = 1.0
+# Seconds after a stall of the API for which kube-proxy may still send requests to ended pods.
+_CATCHING_UP = 5.0
+_API_READS = Lane("api-read", "", 0, "read", "new")
+
+
+class Doubt(StrEnum):
+    """Why the evidence does not decide."""
+
+    BUSY = "busy"
+    SLOW_NODES = "slow-nodes"
+    LATE = "late"  # for a while, no request was sent
+    FEW = "few"
+    CHANCE = "chance"  # a few requests in a row may all have gone to dead pods
+    CLOSE = "close"  # the limit is between the bounds
+    EARLIER = "earlier"  # an outage from before went on
+    UNFINISHED = "unfinished"  # the fault ended before a recovery was seen
+    NOT_MEASURED = "not-measured"
+    NO_ROOM = "no-room"
+    UNWATCHED = "unwatched"
+    STOPPING = "stopping"  # a pod had not ended yet
+
+
+@dataclass(frozen=True)
+class RequestLimit:
+    """A limit on the requests of one probe.
+
+    Args:
+        window: the part of the run for which the limit holds; None for all of it.
+        fault_in_place: when the fault at the window's start had certainly begun. With None, a
+            recovery counts from the first failed request.
+        ignores_refusals: whether a p99 leaves out the requests that failed at once.
+    """
+
+    kind: str
+    at_most: float
+    window: Window | None = None
+    fault_in_place: float | None = None
+    ignores_refusals: bool = False
+
+
+@dataclass(frozen=True)
+class Sampling:
+    """The conditions under which a probe sent its requests.
+
+    Args:
+        until: when sampling ended.
+        first_fault: from then on requests were due, even if the first one came later.
+        unseen: a limit of 0 allows so many seconds without a request.
+        explained: the times in which the cluster's state made requests fail.
+        api_stalls: the times in which requests to the API timed out on an overloaded host.
+        by_chance: the times in which requests went to dead and living pods by chance.
+        others: the same requests over other connections. Their successes show a living pod.
+        patience: seconds for which the probe sends nothing while it waits for a result.
+        is_slow: whether each request takes seconds, so that there are only a few.
+        is_seldom: whether requests were sent less often than wanted, to spare the host.
+        is_secondary: whether `others` are the main requests, and count toward a recovery.
+        is_settled: as in `Period`.
+    """
+
+    probe: Lane
+    until: float
+    first_fault: float = math.inf
+    unseen: float = UNSEEN
+    load: HostLoad = field(default_factory=HostLoad)
+    explained: Sequence[Explanation] = ()
+    api_stalls: Sequence[Window] = ()
+    by_chance: Sequence[Window] = ()
+    in_a_row: int = IN_A_ROW
+    others: Sequence[Sample] = ()
+    patience: float = 0
+    is_slow: bool = False
+    is_seldom: bool = False
+    is_secondary: bool = False
+    is_settled: bool = False
+
+
+@dataclass(frozen=True)
+class LimitResult:
+    """The figure of a limit, and what is in doubt about it.
+
+    Args:
+        figure: in the limit's unit. If no outage is allowed, its bounds count failed requests.
+        sent: the requests that count. `failed` of them failed.
+        unseen: seconds that the doubt is about: those without a request, or of an earlier outage.
+        cause: as in `Run.cause`.
+        explanation: the state of the cluster that explains a missed limit.
+    """
+
+    limit: RequestLimit
+    figure: Measurement
+    sent: int
+    failed: int
+    doubt: Doubt | None = None
+    unseen: float = 0
+    cause: Cause = ""
+    excuse: Excuse | None = None
+    explanation: str = ""
+
+    @property
+    def state(self) -> State:
+        """Whether the limit is met."""
+        if self.limit.at_most == NEVER:
+            return "met"
+        return self.figure.judge(0 if self.limit.kind == RECOVERY else self.limit.at_most)
+
+
+@dataclass(frozen=True)
+class Observed:
+    """What a probe saw in the window of a limit.
+
+    Args:
+        in_all: the number of the probe's requests, also outside the window.
+        skipped: the moments at which a request was due, and none was sent.
+        pauses: the times of over `Sampling.unseen` seconds without a request.
+        has_died: whether requests stopped for good before sampling ended.
+    """
+
+    window: Window
+    sent: Sequence[Sample]
+    in_all: int
+    gaps: Sequence[Gap]
+    skipped: Sequence[float]
+    pauses: Sequence[Window]
+    has_died: bool
+
+
+def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> LimitResult:
+    """Return whether the requests of a probe kept a limit."""
+    observed = _observe(limit, samples, sampling)
+    result = judge_observed(limit, observed, sampling)
+    load = sampling.load
+    if result.state == "not met" and (excuse := load.excuse_slow_nodes()):
+        return excuse_result(result, 0, excuse)
+    if result.figure.at_least > 0 or result.state == "undecided":
+        quicker = _observe(limit, without_waits(samples, sampling), sampling)
+        on_free_cores = judge_observed(limit, quicker, sampling)
+        at_least = min(result.figure.at_least, on_free_cores.figure.at_least)
+        if on_free_cores.state not in (result.state, "not met"):
+            late = [sample for sample in observed.sent if is_excused(sample, sampling)]
+            windows = [(sample.start, sample.end) for sample in late or observed.sent]
+            return excuse_result(result, at_least, load.blame(windows))
+        result = replace(result, figure=replace(result.figure, at_least=at_least))
+    if result.state == "not met":
+        return replace(result, explanation=_explain(observed.sent, sampling))
+    return result
+
+
+def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> LimitResult:
+    """Return a result with the lower bound that an excuse leaves."""
+    doubt = Doubt.BUSY if excuse.cause == "busy" else Doubt.SLOW_NODES
+    figure = replace(result.figure, at_least=at_least)
+    return replace(result, figure=figure, doubt=doubt, cause=excuse.cause, excuse=excuse)
+
+
+def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    """Return the result of a limit without any excuse. Only an undecided one keeps its doubt."""
+    result = _MEASURES[limit.kind](limit, observed, sampling)
+    if result.state != "undecided":
+        return replace(result, doubt=None, unseen=0)
+    is_blurred = result.doubt in (Doubt.CHANCE, Doubt.CLOSE, Doubt.UNFINISHED)
+    is_busy = is_blurred and (sampling.is_seldom or result.unseen > 0 or bool(observed.skipped))
+    if observed.pauses and result.doubt is not Doubt.EARLIER:
+        longest = max(end - start for start, end in observed.pauses)
+        result = replace(result, doubt=Doubt.LATE, unseen=longest)
+        is_busy = not observed.has_died
+    return replace(result, cause="busy" if is_busy else "other")
+
+
+def is_excused(sample: Sample, sampling: Sampling) -> bool:
+    """Return whether an overloaded host may have made a request fail."""
+    if sample.outcome == "ok" or _find_explanation(sample, sampling):
+        return False
+    if failures.is_timeout(sampling.probe, sample):
+        start = sample.start
+        if failures.is_of_control_plane(sampling.probe):  # the timeout may be another program's
+            start = min(start, sample.end - UNSEEN)
+        return sampling.load.explains((start, sample.end))
+    # A server that exits too early refuses requests as well, so this takes evidence of a stall.
+    unaware = [(start, end + _CATCHING_UP) for start, end in sampling.api_stalls]
+    return failures.is_misrouted(sampling.probe, sample) and is_within(sample.start, unaware)
+
+
+def list_api_stalls(samples: Mapping[str, Sequence[Sample]], load: HostLoad) -> list[Window]:
+    """Return `Sampling.api_stalls` from the samples of a run, by probe."""
+    sampling = Sampling(_API_READS, math.inf, load=load)
+    stalled = [sample for sample in samples.get(_API_READS.name, ()) if is_excused(sample, sampling)]
+    return [(sample.start, sample.end) for sample in stalled]
+
+
+def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]:
+    """Return the requests as they might have been on free cores."""
+    quicker = []
+    for sample in samples:
+        if sample.outcome == "ok" or is_excused(sample, sampling):
+            waited = sampling.load.measure_wait((sample.start, sample.end))
+            sample = Sample(sample.start, sample.end - waited, "ok")
+        quicker.append(sample)
+    return quicker
+
+
+def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
+    """Return the gaps of a probe. While requests fail by chance, any success ends an outage."""
+    interval = sampling.probe.interval
+    successes = []
+    for other in sampling.others:
+        if other.outcome == "ok" and is_within(other.start, sampling.by_chance):
+            successes.append((other.start - interval / 2, other.start + interval / 2))
+    changed = []
+    for sample in samples:
+        is_covered = sample.outcome != "ok" and is_within(sample.start, successes)
+        changed.append(Sample(sample.start, sample.start, "ok") if is_covered else sample)
+    return outages.gaps(changed, interval, sampling.until, sampling.first_fault)
+
+
+def _find_explanation(sample: Sample, sampling: Sampling) -> Explanation | None:
+    during = (item for item in sampling.explained if item.start <= sample.start < item.end)
+    return next(during, None)
+
+
+def _explain(sent: Sequence[Sample], sampling: Sampling) -> str:
+    """Return the state of the cluster that made the most requests fail; '' if none did."""
+    found = [_find_explanation(sample, sampling) for sample in sent if sample.outcome != "ok"]
+    reasons = [explanation.reason for explanation in found if explanation]
+    return max(dict.fromkeys(reasons), key=reasons.count, default="")
+
+
+def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> Observed:
+    ordered = sorted(samples, key=lambda sample: sample.start)
+    start, end = limit.window or (-math.inf, math.inf)
+    due = min([sampling.first_fault, *(sample.start for sample in ordered[:1])])
+    window = (max(start, due), min(end, sampling.until))
+    gaps: Sequence[Gap] = ()
+    if limit.kind == DOWNTIME:
+        of_outages = sampling if limit.at_most else replace(sampling, others=())
+        gaps = outages.in_part(find_gaps(ordered, of_outages), limit.window)
+    if sampling.is_slow:
+        return Observed(window, ordered, len(ordered), gaps, (), (), has_died=False)
+    sent = outages.select(ordered, (start, end))
+    interval = sampling.probe.interval
+    pauses = outages.list_pauses(sent, window, (sampling.patience or interval) + sampling.unseen)
+    skipped = outages.list_skipped(sent, window, interval, sampling.until)
+    if sampling.patience or not limit.at_most:
+        skipped = [moment for moment in skipped if is_within(moment, pauses)]
+    # A busy machine delays requests, but only a probe that died stops them for good.
+    has_died = bool(pauses) and not any(sample.start > sum(pauses[-1]) / 2 for sample in ordered)
+    return Observed(window, sent, len(ordered), gaps, skipped, pauses, has_died)
+
+
+def _without_figure(limit: RequestLimit, sent: Sequence[Sample], value: float = 0) -> LimitResult:
+    failed = sum(sample.outcome != "ok" for sample in sent)
+    return LimitResult(limit, Measurement(value, 0, math.inf), len(sent), failed, Doubt.FEW)
+
+
+def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    gaps = observed.gaps
+    figure = outages.measure_longest(gaps)
+    failed = sum(gap.bad for gap in gaps)
+    result = LimitResult(limit, figure, len(observed.sent), failed)
+    if limit.at_most:
+        proven = [gap.shortest for gap in gaps if not _may_be_chance(gap, sampling)]
+        figure = replace(figure, at_least=max(proven, default=0))
+        result = _doubt_outage(result, gaps)
+    else:
+        figure = Measurement(figure.value, failed, math.inf if observed.pauses else failed)
+        # An outage that began before the window is no failure of it, as long as it ends soon.
+        earlier = max((gap.longest - gap.silent for gap in gaps), default=0.0)
+        if earlier > sampling.unseen and not failed:
+            figure = replace(figure, at_most=math.inf)
+            result = replace(result, doubt=Doubt.EARLIER, unseen=earlier)
+    fewest = 1 if sampling.patience else FEWEST
+    if observed.in_all < fewest or observed.window[0] >= sampling.until:
+        return replace(result, figure=replace(figure, at_most=math.inf), doubt=Doubt.FEW)
+    return replace(result, figure=figure)
+
+
+def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
+    is_inside = any(start <= gap.start and gap.end <= end for start, end in sampling.by_chance)
+    return is_inside and gap.bad < sampling.in_a_row
+
+
+def _doubt_outage(result: LimitResult, gaps: Sequence[Gap]) -> LimitResult:
+    """Add why an outage would be undecided, and the delay if punctual requests had decided it."""
+    limit = result.limit.at_most
+    if any(gap.shortest > limit for gap in gaps):
+        return replace(result, doubt=Doubt.CHANCE)
+    too_long = [gap for gap in gaps if gap.longest > limit]
+    if any(gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long):
+        return replace(result, doubt=Doubt.CLOSE)
+    delay = max((gap.silent for gap in too_long), default=0)
+    return replace(result, doubt=Doubt.CLOSE, unseen=delay)
+
+
+def _measure_share(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    result = _without_figure(limit, observed.sent)
+    failed, skipped = result.failed, len(observed.skipped)
+    share = 100 * failed / max(result.sent, 1)
+    if _are_too_few(observed.sent, sampling):
+        return _without_figure(limit, observed.sent, share)
+    due = result.sent + skipped
+    figure = Measurement(share, 100 * failed / due, 100 * (failed + skipped) / due)
+    return replace(result, figure=figure, doubt=Doubt.CLOSE)
+
+
+def _measure_latency(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    """A failed request is beyond any limit. Otherwise an outage would look fast."""
+    counted = []
+    for sample in observed.sent:
+        is_refused = sample.outcome == "failed" and failures.kind_of(sample) != failures.TIMEOUT
+        if not (is_refused and limit.ignores_refusals):
+            counted.append(sample)
+    latencies = [item.end - item.start if item.outcome == "ok" else math.inf for item in counted]
+    p99 = outages.percentile(latencies or [0], 99)
+    result = _without_figure(limit, counted, p99)
+    if _are_too_few(counted, sampling):
+        return result
+    skipped = len(observed.skipped)
+    at_least = outages.percentile(latencies + skipped * [0.0], 99)
+    at_most = outages.percentile(latencies + skipped * [math.inf], 99)
+    return replace(result, figure=Measurement(p99, at_least, at_most), doubt=Doubt.CLOSE)
+
+
+def _are_too_few(sent: Sequence[Sample], sampling: Sampling) -> bool:
+    return len(sent) < (1 if sampling.is_slow else FEWEST_FOR_SHARE)
+
+
+def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    sent, skipped = observed.sent, observed.skipped
+    if not sent:
+        return _without_figure(limit, sent)
+
+    def list_recoveries(samples: Sequence[Sample]) -> list[Recovery]:
+        periods = recoveries.list_episodes(samples, observed.window)
+        if limit.fault_in_place is not None:
+            periods = [Period(*observed.window, limit.fault_in_place)]
+        periods = [replace(period, is_settled=sampling.is_settled) for period in periods]
+        return [recoveries.measure(sampling.probe, samples, period) for period in periods]
+
+    found = list_recoveries(sent)
+    figure = find_largest(map(recoveries.as_measurement, found))
+    if skipped:
+        best, worst = (
+            find_largest(map(recoveries.as_measurement, list_recoveries(history)))
+            for history in (outages.complete(sent, skipped, end) for end in ("ok", "failed"))
+        )
+        figure = Measurement(figure.value, best.at_least, worst.at_most)
+    longest = recoveries.find_longest(found)
+    if longest and longest.after == "failure":  # the other episodes are no part of this figure
+        sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
+    doubt = Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
+    return replace(_without_figure(limit, sent), figure=figure, doubt=doubt)
+
+
+def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
+    """Return a figure of 1 if a series of good requests is missing, and of 0 if there is one."""
+    sent = observed.sent
+    result = _without_figure(limit, sent)
+    if not sent:
+        return result
+    start, end = observed.window
+    deadline = min(start + limit.at_most * sampling.load.log.slowdown, end - _LAST)
+    # Requests over kept connections alone are often too few for a series.
+    helping = sampling.others if sampling.is_secondary else ()
+    both = sorted([*sent, *helping], key=lambda sample: sample.start)
+    if _has_good_series(sent, deadline) or _has_good_series(both, deadline):
+        at_least = at_most = 0
+    elif any(sample.outcome != "ok" and sample.start >= deadline for sample in sent):
+        at_least = at_most = 1
+    else:
+        is_shown = any(sample.outcome == "ok" and sample.end >= deadline for sample in sent)
+        at_least, at_most = 0, int(not is_shown)
+    return replace(result, figure=Measurement(at_least, at_least, at_most + len(observed.pauses)))
+
+
+def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
+    """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
+    for succeeded, group in groupby(requests, key=lambda sample: sample.outcome == "ok"):
+        series = list(group)
+        if succeeded and series[0].start <= deadline and len(series) >= CALM:
+            return True
+    return False
+
+
+_MEASURES = {
+    DOWNTIME: _measure_outage,
+    FAILURES: _measure_share,
+    LATENCY: _measure_latency,
+    RECOVERY_TIME: _measure_recovery,
+    RECOVERY: _measure_series,
+}

@@ -1,0 +1,130 @@
+"""Tell whether an overloaded host may have caused a delay, and who took its cores.
+
+There is one excuse: the nodes waited for a core. It never turns a missed limit into a met one.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+from kubedrill.host import cpu
+from kubedrill.host.cpu import CpuTime
+from kubedrill.results.run import Cause, Overload, Window
+
+# A wait for a core explains a timeout if it took this share of the time. A response that takes
+# more than the rest on free cores is nearly too slow anyway.
+_EXPLAINS = 0.5
+# A limit or other programs get the blame if they took this share of a time.
+_BLAMED = 0.25
+_TAKERS: dict[Overload, str] = {
+    "limit": "a CPU limit held the nodes back",
+    "others": "other programs or the hypervisor took the cores",
+    "nodes": "the nodes themselves used all cores",
+}
+ADVICE: dict[Overload, str] = {
+    "limit": "raise the CPU limit of Docker or of the CI job, and run the same command again",
+    "others": "close other programs, and run the same command again",
+    "nodes": "stop your other clusters, or use a machine with more cores",
+    "": "run the same command again on an idle machine",
+}
+# Moments of a run, each with some seconds that were added up until then.
+Totals = Sequence[tuple[float, float]]
+
+
+@dataclass(frozen=True)
+class Excuse:
+    """Why something else than the cluster may have caused a delay or an error."""
+
+    reason: str
+    cause: Cause
+    overload: Overload = ""
+
+    def __str__(self) -> str:
+        return self.reason
+
+
+@dataclass(frozen=True)
+class LoadLog:
+    """What a run has recorded of its host.
+
+    Args:
+        cpu: the host's CPU time, each second.
+        waits: the seconds that the most starved node waited. Empty if the kernel does not tell.
+        throttled: the seconds for which a CPU limit stopped the nodes or kubedrill.
+        slowdown: how many times slower than real hardware the nodes were.
+    """
+
+    cpu: Sequence[tuple[float, CpuTime]] = ()
+    waits: Totals = ()
+    throttled: Totals = ()
+    slowdown: float = 1
+
+
+class HostLoad:
+    """The waits for a core during one run."""
+
+    def __init__(self, log: LoadLog | None = None) -> None:
+        self.log = log = log or LoadLog()
+        self._stolen = [(time, 0.0) for time, _ in log.cpu[:1]]
+        self._others, full = list(self._stolen), list(self._stolen)
+        for (start, before), (end, after) in pairwise(log.cpu):
+            busy, stolen = cpu.shares(before, after) or (0, 0)
+            others = (after.others - before.others) / max(after.total - before.total, 1)
+            shares = (stolen, stolen + others, busy >= cpu.SATURATED)
+            for totals, share in zip((self._stolen, self._others, full), shares, strict=True):
+                totals.append((end, totals[-1][1] + share * (end - start)))
+        # If the kernel does not tell, nodes may have waited whenever all cores were in use.
+        self._waits = log.waits or full
+
+    def measure_wait(self, window: Window) -> float:
+        """Return the seconds of a time in which a node waited. The kernel misses stolen time."""
+        waited = max(_add_up(self._waits, window), _add_up(self.log.throttled, window))
+        return min(waited + _add_up(self._stolen, window), window[1] - window[0])
+
+    def explains(self, window: Window) -> bool:
+        """Return whether the nodes waited for so long that something may have timed out."""
+        start, end = window
+        return end > start and self.measure_wait(window) >= _EXPLAINS * (end - start)
+
+    def excuse(self, window: Window, late_by: float | None = None) -> Excuse | None:
+        """Return why the host may have caused a delay; None if it cannot have.
+
+        Args:
+            late_by: the seconds by which a state came too late; None if it never came.
+        """
+        if excuse := self.excuse_slow_nodes():
+            return excuse
+        is_short = late_by is not None and self.measure_wait(window) >= late_by > 0
+        return self.blame([window]) if is_short or self.explains(window) else None
+
+    def excuse_slow_nodes(self) -> Excuse | None:
+        """Return the excuse of nodes that are slower than real hardware; None if they are not."""
+        if self.log.slowdown == 1:
+            return None
+        slower = f"nodes are {self.log.slowdown:g} times slower than real hardware"
+        return Excuse(f"{slower}, too slow for a verdict on this", "other")
+
+    def blame(self, windows: Sequence[Window]) -> Excuse:
+        """Return the excuse that names who took the cores in some times."""
+        overload: Overload = "nodes"
+        seconds = sum(end - start for start, end in windows)
+        if sum(_add_up(self.log.throttled, window) for window in windows) > _BLAMED * seconds:
+            overload = "limit"
+        elif sum(_add_up(self._others, window) for window in windows) > _BLAMED * seconds:
+            overload = "others"
+        return Excuse(f"{_TAKERS[overload]}: {cpu.TOO_BUSY}", "busy", overload)
+
+
+def _add_up(totals: Totals, window: Window) -> float:
+    return _interpolate(totals, window[1]) - _interpolate(totals, window[0]) if totals else 0.0
+
+
+def _interpolate(totals: Totals, time: float) -> float:
+    after = bisect_right(totals, time, key=lambda total: total[0])
+    if after in (0, len(totals)):
+        return totals[max(after - 1, 0)][1]
+    (start, first), (end, last) = totals[after - 1 : after + 1]
+    return first + (last - first) * (time - start) / (end - start)

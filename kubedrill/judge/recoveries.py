@@ -1,0 +1,209 @@
+"""Measure how long requests keep failing after a fault.
+
+When one of three servers dies, every third request fails, and the longest outage stays short.
+The recovery is the time from the fault to the first good response after the last failed request.
+
+- An injection takes a while. The fault begins with the first failed request in that time, or else
+  at its end.
+- Only CALM good requests in a row show that failures have stopped. Without them, a recovery has
+  no upper bound.
+- A fault's requests are those sent before its undo begins. The undo has a recovery of its own.
+- One lone timeout stays outside: the last failure, if CALM good requests precede it, a good one
+  follows, and nothing else has failed in the second half of the time since the fault.
+
+More failures never shorten a recovery. So its bounds are the recoveries of two histories: one in
+which all skipped requests succeeded, and one in which they all failed.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import groupby, pairwise
+from typing import Literal
+
+from kubedrill.judge import failures, outages
+from kubedrill.judge.measurement import Measurement, from_stored, to_stored
+from kubedrill.results.run import (
+    FaultSpan,
+    Lane,
+    LaneFigures,
+    Phase,
+    Recovery,
+    Run,
+    Sample,
+    Step,
+    Window,
+)
+
+# Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
+CALM = 20
+# Without a fault, failures that are more seconds apart have different causes.
+_APART = 10.0
+
+
+@dataclass(frozen=True)
+class Period:
+    """The time from a fault to its undo, or from an undo to whatever comes next.
+
+    Args:
+        in_place: by then, the fault had certainly begun.
+        fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
+        is_settled: whether the period lasted until everything was seen to work, so that one good
+            request at its end is enough.
+    """
+
+    start: float
+    end: float
+    in_place: float
+    after: Literal["fault", "undo", "failure"] = "fault"
+    fault: int = 0
+    is_settled: bool = False
+
+
+def list_periods(spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequence[Phase]) -> list[Period]:
+    """Return the periods of a run in order. Faults that are undone together have one period."""
+    blocks: dict[float | None, list[tuple[int, FaultSpan]]] = {}
+    for number, span in enumerate(sorted(spans, key=lambda span: span.injected), 1):
+        blocks.setdefault(span.healed, []).append((number, span))
+    injections = [step.time for step in steps if step.kind == "fault"]
+    undos = [phase.start for phase in phases if phase.name == "heal"]
+    periods = []
+    for healed, block in blocks.items():
+        number, first = block[0]
+        last = block[-1][1].injected
+        in_place = min((time for time in injections if time >= last), default=last)
+        undo = math.inf
+        if healed is not None:
+            undo = max((time for time in undos if last <= time <= healed), default=healed)
+        periods.append(Period(first.injected, undo, in_place, "fault", number))
+    changes = [time for period in periods for time in (period.start, period.end)]
+    for fault in list(periods):
+        end = min((time for time in changes if time > fault.end), default=math.inf)
+        if fault.end < math.inf:
+            periods.append(Period(fault.end, end, fault.end, "undo", fault.fault))
+    return sorted(periods, key=lambda period: period.start)
+
+
+def list_sampled(periods: Sequence[Period], until: float) -> list[Period]:
+    """Return the periods that began before sampling ended, cut off at that moment."""
+    begun = [period for period in periods if period.start < until]
+    return [replace(period, end=min(period.end, until)) for period in begun]
+
+
+def list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
+    """Return periods for a time without a known fault. Each begins with a failed request."""
+    sent = outages.select(samples, window)
+    failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
+    firsts = failed[:1]
+    for earlier, later in pairwise(failed):
+        if later - earlier > CALM and sent[later].start - sent[earlier].start > _APART:
+            firsts.append(later)
+    starts = [sent[index].start for index in firsts]
+    return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
+
+
+def measure(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()) -> Recovery:
+    """Return the recovery of a probe in a period, whose end must be finite.
+
+    Args:
+        skipped: the moments at which a request was due, and none was sent.
+    """
+    seen = _measure_history(probe, samples, period)
+    if not skipped:
+        return seen
+    best = _measure_history(probe, outages.complete(samples, skipped, "ok"), period)
+    worst = _measure_history(probe, outages.complete(samples, skipped, "failed"), period)
+    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
+
+
+def as_measurement(recovery: Recovery) -> Measurement:
+    """Return a stored recovery as a figure with bounds."""
+    seconds, at_most = from_stored(recovery.seconds), from_stored(recovery.at_most)
+    return Measurement(seconds, recovery.at_least, at_most, recovery.fault)
+
+
+def find_longest(recoveries: Sequence[Recovery]) -> Recovery | None:
+    """Return the longest recovery. One that never came is longer than any other."""
+    return max(recoveries, key=lambda item: (item.seconds is None, item.lasted), default=None)
+
+
+def add_to_figures(
+    figures: LaneFigures, probe: Lane, samples: Sequence[Sample], periods: Sequence[Period]
+) -> LaneFigures:
+    """Return the figures of a probe with its recovery in each period in which it was sampled."""
+    if not samples:
+        return figures
+    until = figures.until or max(sample.end for sample in samples)
+    due = min(sample.start for sample in samples)
+    due = min([due, *(period.start for period in periods)])
+    skipped = outages.list_skipped(samples, (due, until), probe.interval, until)
+    periods = list_sampled(periods, until) or list_episodes(samples, (0, until))
+    recoveries = tuple(measure(probe, samples, period, skipped) for period in periods)
+    return replace(figures, recoveries=recoveries)
+
+
+def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
+    """Return a run whose figures have their recoveries. Nothing else changes."""
+    periods = list_periods(run.faults, run.steps, run.phases)
+    probes = {probe.name: probe for probe in run.lanes}
+    all_figures = []
+    for figures in run.figures:
+        name = figures.lane
+        if name in probes and name in samples:
+            figures = add_to_figures(figures, probes[name], samples[name], periods)
+        all_figures.append(figures)
+    return replace(run, figures=tuple(all_figures))
+
+
+def _measure_history(probe: Lane, samples: Sequence[Sample], period: Period) -> Recovery:
+    """Return the recovery in a history that lacks no request. Its bounds are an interval apart."""
+    sent = outages.select(samples, (period.start, period.end))
+    failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
+    counted = failed[:-1] if _ends_with_lone_timeout(probe, sent, failed, period) else failed
+    recovery = Recovery(
+        after=period.after,
+        fault=period.fault,
+        start=period.start,
+        end=period.end,
+        samples=len(sent),
+        failed=len(failed),
+        stray=len(failed) - len(counted),
+        good_in_a_row=_count_good_in_a_row(sent),
+        first=0.0,
+        seconds=0.0,
+        at_least=0.0,
+        at_most=0.0 if sent else None,
+    )
+    if not counted:
+        return recovery
+    first, last = sent[counted[0]], sent[counted[-1]]
+    last_unharmed = sent[counted[0] - 1].start if counted[0] else period.start
+    earliest, began, latest = (min(period.in_place, time) for time in (last_unharmed, first.start, first.end))
+    later = sent[counted[-1] + 1 :]
+    response = min((sample.end for sample in later if sample.outcome == "ok"), default=math.inf)
+    needed = 1 if period.is_settled else CALM
+    # Fewer good requests prove nothing, but the figure stands if they are unlike those before.
+    plausible = min(needed, 2 * _count_good_in_a_row(sent[counted[0] : counted[-1]]) + 1)
+    return replace(
+        recovery,
+        first=first.start - began,
+        seconds=to_stored(response - began if len(later) >= plausible else math.inf),
+        at_least=max(0.0, last.start - latest),
+        at_most=to_stored(response - earliest if len(later) >= needed else math.inf),
+    )
+
+
+def _ends_with_lone_timeout(probe: Lane, sent: Sequence[Sample], failed: Sequence[int], period: Period) -> bool:
+    if not failed or failed[-1] == len(sent) - 1:
+        return False
+    last, previous = failed[-1], failed[-2] if failed[1:] else -1
+    halfway = (period.start + sent[last].start) / 2
+    recurs = previous >= 0 and sent[previous].start >= halfway
+    return last - previous > CALM and not recurs and failures.is_timeout(probe, sent[last])
+
+
+def _count_good_in_a_row(sent: Sequence[Sample]) -> int:
+    series = groupby(sent, key=lambda sample: sample.outcome == "ok")
+    return max((len(list(group)) for is_good, group in series if is_good), default=0)

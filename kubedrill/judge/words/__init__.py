@@ -1,0 +1,1 @@
+"""Put stored results into sentences, for the screen and the page."""

@@ -1,0 +1,44 @@
+"""Read what a check returns, or what a drill gives as a truth value."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterator
+
+from kubedrill.errors import KubedrillError
+
+
+class NoTruthValue(KubedrillError):
+    """A drill gave something that Python always takes for true."""
+
+
+def read(result: object) -> tuple[bool, str]:
+    """Return whether a check holds, and why. `(ok, why)` and a bare value mean the same.
+
+    Raises:
+        NoTruthValue: the result is a function that was not called, a generator, or a tuple of
+            another length that begins with a truth value.
+    """
+    why = ""
+    if isinstance(result, tuple) and len(result) == 2 and _is_pair(*result):
+        result, why = result[0], str(result[1])
+    if isinstance(result, tuple) and result and isinstance(result[0], bool):
+        raise NoTruthValue(f"a tuple of {len(result)} is always true; give ok, or (ok, why)")
+    if callable(result):
+        name = getattr(result, "__name__", type(result).__name__)
+        raise NoTruthValue(f"the function {name} stands in place of its result; call it")
+    if isinstance(result, Iterator) or inspect.isawaitable(result):
+        raise NoTruthValue(f"a {type(result).__name__} is always true; use all(...) or any(...)")
+    return bool(result), why
+
+
+def describe(result: object, measured: object) -> tuple[bool, str]:
+    """Do what `read` does, and add what the drill itself says that it has seen."""
+    holds, why = read(result)
+    seen = "; ".join(dict.fromkeys(filter(None, [str(measured), why])))
+    return holds, seen or ("yes" if holds else "no")
+
+
+def _is_pair(ok: object, why: object) -> bool:
+    """Any other tuple of two, such as two pods, is a bare value."""
+    return isinstance(ok, bool) or isinstance(why, str)

@@ -1,0 +1,121 @@
+"""A drill cannot pass by a slip, and a busy host neither fails it nor hides what it has done."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import lab_world
+import pytest
+import run_world
+from fake_node import Call
+from lab_world import NO, OK
+from run_world import KUBELET, World
+
+from kubedrill.api import KillNode, checks
+from kubedrill.judge.words import sentences
+from kubedrill.scenario.lab import Lab
+from kubedrill.system import check_results
+from kubedrill.system.shell import Result
+
+world, make = run_world.world, lab_world.make  # fixtures
+
+
+def begin_with(step: Callable[[Lab], object]) -> Callable[[Lab], None]:
+    def drill(lab: Lab) -> None:
+        lab.baseline(0)
+        with lab.fault(KUBELET):
+            step(lab)
+        lab.verify()
+        lab.require("it ends", True, "yes")
+
+    return drill
+
+
+@pytest.mark.parametrize(("ok", "verdict"), [(True, "passed"), (False, "failed")])
+@pytest.mark.parametrize("form", [lambda ok: ok, lambda ok: (ok, "why"), lambda ok: ([1] * ok, "why")])
+@pytest.mark.parametrize(
+    "step",
+    [
+        lambda lab, value: lab.require("it holds", value, "seen"),
+        lambda lab, value: lab.expect("it holds", list, lambda _: value, within=1),
+        lambda lab, value: lab.require_seen("it holds", list, lambda _: value, within=1),
+    ],
+)
+def test_a_pair_and_a_bare_value_mean_the_same(
+    world: World, step: Callable[..., object], form: Callable[[bool], object], ok: bool, verdict: str
+) -> None:
+    assert world.run(begin_with(lambda lab: step(lab, form(ok))))[0].verdict == verdict
+
+
+def test_too_few_pods_are_no_pass(world: World) -> None:
+    run, _ = world.run(begin_with(lambda lab: lab.require("five pods run", checks.pods_running((), 5))))
+    assert sentences.headline(run).startswith("FAILED: expected: five pods run; saw: 0 ")
+
+
+def test_an_assumption_may_be_a_pair(world: World) -> None:
+    run, _ = world.run(begin_with(lambda lab: lab.assume_true("it runs", (False, "no pod"), "seen")))
+    assert (run.verdict, run.reason) == ("inconclusive", "it runs: seen; no pod")
+
+
+def test_two_things_in_a_tuple_are_a_bare_value() -> None:
+    assert check_results.read((0, 1)) == (True, "")
+
+
+@pytest.mark.parametrize(
+    ("step", "mistake"),
+    [
+        (lambda lab: lab.require("it holds", checks.pods_running, ""), "the function pods_running"),
+        (lambda lab: lab.assume_true("it holds", (lab.workers, "why")), "the function workers"),
+        (lambda lab: lab.expect("it holds", list, lambda _: lab.now, within=1), "the function now"),
+        (lambda lab: lab.require("all hold", (item for item in [False])), "a generator"),
+        (lambda lab: lab.require("it holds", (False,)), "a tuple of 1"),
+    ],
+)
+def test_what_is_always_true_is_named_with_its_line(world: World, step: Callable[[Lab], object], mistake: str) -> None:
+    run, _ = world.run(begin_with(step))
+    assert run.verdict == "inconclusive"
+    assert run.reason.startswith(f"{__file__}, line {step.__code__.co_firstlineno}: {mistake}")
+
+
+def test_a_state_that_a_cpu_limit_delays_is_no_failure(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+    world.throttled = [(0, 0), (1000, 1000)]
+    run, _ = world.run(begin_with(lambda lab: lab.expect("reads succeed", list, bool, within=90)))
+    assert (run.verdict, run.cause, run.overload) == ("inconclusive", "busy", "limit")
+    output = capsys.readouterr().out
+    assert "a CPU limit held the nodes back" in output
+    assert "-> raise the CPU limit" in output
+
+
+def test_the_verdict_comes_before_the_clean_up(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+    printed = []
+
+    def look(call: Call) -> None:
+        if call.line.startswith("kubectl delete namespace"):
+            printed.append(capsys.readouterr().out)
+
+    world.broken = look
+    world.run(run_world.good)
+    assert "PASSED" in printed[-1]
+
+
+@pytest.mark.parametrize(("pidof", "state"), [(Result(1, "", ""), "not met"), (OK, "undecided"), (NO, "undecided")])
+def test_a_drill_sees_that_a_member_was_not_back(make: lab_world.Make, pidof: Result, state: str) -> None:
+    made = make(control_planes=3)
+    made.broken = lambda call: pidof if call.line == "pidof etcd" else None
+    made.monitor.gaps, made.monitor.waits.totals = ((3, 26),), [(0, 0), (60, 60)]
+    for number in (1, 2):
+        with made.lab.fault(KillNode(f"control-plane-{number}")):
+            made.clock.sleep(3)
+    made.lab.verify()
+    made.lab.require_downtime("api-read", 6)
+    (requirement,) = made.lab.requirements
+    assert requirement.state == state
+    haste = "control-plane-2 was shut down before control-plane-1 was back"
+    assert requirement.measured.endswith(haste) == (state == "not met")
+
+
+def test_sampling_goes_on_until_a_watched_service_serves(make: lab_world.Make) -> None:
+    made = make()
+    made.monitor.list_own_failing = lambda: ["own-cart"] if made.clock.time < 7 else []
+    made.lab.await_watched()
+    assert made.clock.time == pytest.approx(7)
