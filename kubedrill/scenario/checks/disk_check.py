@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-import statistics
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -108,7 +107,7 @@ class DiskCheck:
         self._lab.note(disk_steps.advise_alert(self.steps))
 
     def _observe(self, seconds: float) -> tuple[float, int]:
-        """Return the median seconds of a write, and how many API servers were not ready."""
+        """Return the seconds of the slowest write, and how many API servers were not ready."""
         lab = self._lab
         end = lab.now() + seconds
 
@@ -130,7 +129,7 @@ class DiskCheck:
                     lab.read(self._write, within=_PATIENCE)
                 writes.append(min(lab.now() - began, lab.cluster.limit(_PATIENCE)))
                 lab.hold(0.2)
-            return statistics.median(writes), sum(unready)
+            return max(writes), sum(unready)
 
     def _write(self) -> None:
         """Write over a new connection, so that the load balancer chooses a server."""

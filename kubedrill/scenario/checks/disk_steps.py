@@ -12,7 +12,7 @@ from kubedrill.results.run import DrillFigure
 SLOW_WRITE = 1.0
 TOLERANCE = 0.1
 _HARMS = (
-    f"writes took over {SLOW_WRITE:g} s",
+    f"a write took over {SLOW_WRITE:g} s",
     "etcd changed its leader",
     "API servers were not ready",
     "the controller manager lost its Lease",
@@ -25,7 +25,7 @@ class DiskStep:
 
     Args:
         where: the members in words: 'the leader'.
-        write: the median seconds until a write succeeded, with its further tries.
+        write: the seconds of the slowest write, with its further tries. A stall delays only one.
         unready: the number of API servers whose /readyz failed at least once.
     """
 
@@ -48,7 +48,7 @@ class DiskStep:
     def list_readings(self) -> list[DrillFigure]:
         """Return the step's row in the table of the result."""
         return [
-            DrillFigure(str(self), "a write takes", round(self.write, 2), "s"),
+            DrillFigure(str(self), "slowest write", round(self.write, 2), "s"),
             DrillFigure(str(self), "new leaders", self.leader_changes),
             DrillFigure(str(self), "unready API servers", self.unready),
             DrillFigure(str(self), "lost Leases", int(self.lost_lease)),

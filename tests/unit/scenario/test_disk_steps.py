@@ -54,7 +54,7 @@ def test_a_missing_metric_is_no_zero() -> None:
 
 def test_each_harm_has_its_shortest_delay() -> None:
     assert disk_steps.summarize(STEPS).split(", ") == [
-        "writes took over 1 s from 500 ms on all members",
+        "a write took over 1 s from 500 ms on all members",
         "etcd changed its leader from 3000 ms on the leader",
         "API servers were not ready from 500 ms on all members",
         "the controller manager lost its Lease from 3000 ms on the leader",

@@ -1,0 +1,73 @@
+"""A step of `slow-disk` reports a stall, and a controller manager that has exited."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from types import SimpleNamespace
+from unittest.mock import MagicMock
+
+import pytest
+
+from kubedrill.api import DiskCheck
+from kubedrill.errors import TimedOut
+from kubedrill.kube.etcd_metrics import EtcdMetrics
+from kubedrill.scenario.checks import disk_check
+
+NODE = "control-plane-1"
+
+
+class DiskLab(MagicMock):
+    """A lab with a clock, in which API servers stay ready."""
+
+    time = 0.0
+
+    def now(self) -> float:
+        return self.time
+
+    def hold(self, seconds: float) -> None:
+        self.time += seconds
+
+    def read(self, function: Callable[[], object], **_: object) -> object:
+        return function()
+
+
+@pytest.fixture
+def lab(monkeypatch: pytest.MonkeyPatch) -> DiskLab:
+    for module in ("Kube", "etcd_metrics", "targets", "baseline"):
+        monkeypatch.setattr(disk_check, module, MagicMock())
+    disk_check.etcd_metrics.read.return_value = EtcdMetrics(100, 1, 1000, 1, 1)
+    disk_check.targets.lease_holder.return_value.node = NODE
+    disk_check.baseline.list_servers.return_value = {NODE: None}
+    lab = DiskLab(readings=[], node=MagicMock())
+    lab.cluster.slow, lab.cluster.limit = 1, float
+    lab.control_planes = lambda: [SimpleNamespace(name=NODE)]
+    lab.expect_quietly.side_effect = TimedOut("it stays ready")
+    lab.node.return_value.run.return_value.stdout = "100"
+    return lab
+
+
+def begin(lab: DiskLab) -> DiskCheck:
+    check = DiskCheck(lab)
+    check.calibrate()
+    check.choose_leader()
+    return check
+
+
+def test_one_stalled_write_among_quick_ones_is_the_figure(lab: DiskLab) -> None:
+    check, seconds = begin(lab), [12]
+
+    def write(_: object) -> None:
+        lab.hold(seconds.pop() if seconds else 0.02)
+
+    disk_check.Kube.return_value.replace_config_map = write
+    check.play("the leader", [NODE], 3000)
+    assert check.steps[0].write == pytest.approx(12)
+    assert check.steps[0].harms == ["a write took over 1 s"]
+
+
+@pytest.mark.parametrize(("process", "is_lost"), [("100", False), ("200", True), ("", True)])
+def test_a_manager_that_exits_has_lost_its_lease(lab: DiskLab, process: str, is_lost: bool) -> None:
+    check = begin(lab)
+    lab.node.return_value.run.return_value.stdout = process
+    check.play("the leader", [NODE], 100)
+    assert check.steps[0].lost_lease is is_lost
