@@ -18,6 +18,8 @@ LASTING = 4.0
 _TOGETHER = 0.5
 # Seconds. Informers set a timeoutSeconds of five minutes or more.
 _SHORT_TIMEOUT = 120
+# Seconds within which a client renews a watch that has timed out: client-go's longest backoff.
+_RENEWAL = 60
 # A watch of one such object ends with the object.
 _MORTAL = ("pods", "jobs.batch")
 
@@ -89,12 +91,13 @@ def _list_watch_habits(
     for watches in groups.values():
         last = watches[-1]
         is_open = any(watch.is_open_at(moment) for watch in watches)
+        is_renewing = last.has_timed_out and moment - (last.end or 0) < _RENEWAL
         if not is_users(last.client):
             if is_open:
                 yield Habit(HabitKind.WATCHES, last)
         elif len(watches) == 1 and _is_wait(last, finished, moment):
             yield Habit(HabitKind.WAITS if is_open else HabitKind.UNKNOWN, last)
-        elif is_open or last.is_cut or last.has_timed_out or _goes_on(watches, moment):
+        elif is_open or last.is_cut or is_renewing or _goes_on(watches, moment):
             # A pair of watches may be in the middle of a renewal.
             moments = [moment - seconds for seconds in range(1, 6)]
             count = max(1, *(count_together(watches, then) for then in moments))

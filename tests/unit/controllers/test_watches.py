@@ -42,6 +42,7 @@ SHAPES = {
     "two alike, both back": ([OLD, OLD, NEW, watch(FIRST, 180)], 20),
     "a renewal is no second watch": ([watch(FIRST, 1, 99.1), watch(FIRST, 99), NEW], 10),
     "between two watches": ([watch(FIRST, 1, 61, timeout=60)], None),
+    "timed out long ago": ([OLD, watch(FIRST, 0, 10, resource="pods", timeout=10), NEW], 10),
     "between two that it ends itself": ([watch(FIRST, 70, 72), watch(FIRST, 90, 92)], None),
     "short by its own timer": ([watch(FIRST, 70, 72), watch(FIRST, 90, 92), watch(FIRST, 170, 171)], 10),
     "much shorter than usual": ([watch(FIRST, 70, 72), watch(FIRST, 90, 92), watch(FIRST, 170, 170.9)], None),
@@ -157,6 +158,7 @@ def test_a_standby_that_watches_already_has_taken_over_from_a_frozen_leader() ->
     [
         pytest.param([watch(FIRST, 170)], False, id="it goes on from the lost history"),
         pytest.param([watch(FIRST, 170), watch(FIRST, 180, 180, verb="list")], False, id="it lists only later"),
+        pytest.param([watch(FIRST, 99, 99, verb="list"), watch(FIRST, 170)], False, id="too old"),
         pytest.param([watch(FIRST, 169, 169, verb="list"), watch(FIRST, 170)], True, id="it lists first"),
         pytest.param([watch(FIRST, 170, revision=0)], True, id="its watch begins with all objects"),
         pytest.param([watch(FIRST, 170, revision=400)], True, id="it knows nothing after the snapshot"),
