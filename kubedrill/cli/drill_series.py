@@ -10,16 +10,16 @@ import secrets
 import statistics
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import groupby
 from pathlib import Path
 
 import pytest
 
 from kubedrill.cli import drill_summary
 from kubedrill.cli.drill_summary import Line, Summary
-from kubedrill.comparison import attempts, page, ranking, series, wording
-from kubedrill.comparison.attempts import Attempt
+from kubedrill.comparison import attempts, page, series, wording
 from kubedrill.comparison.series import RunSeries
+from kubedrill.judge import ranking
+from kubedrill.judge.ranking import Attempt
 from kubedrill.matrix import config as matrix
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario.lab import Lab
@@ -38,6 +38,9 @@ class SeriesSummary(Summary):
         self._seeds = [secrets.randbelow(10**6) for _ in self._turns]
         self._attempts: list[Attempt] = []
         self._directory: Path | None = None
+        # The variants of which a run has reached a fault, or its end.
+        self._working: set[str] = set()
+        self._why_stopped = ""
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
@@ -56,13 +59,13 @@ class SeriesSummary(Summary):
             items.append(item)
 
     def pytest_runtest_setup(self, item: DrillItem) -> None:
-        """Say how long the rest takes. Remove another variant's cluster, which would take CPU."""
+        """Say how long the rest takes. Remove the last run's cluster if each run gets its own."""
         done = len(self._attempts)
         variant = self._turns[done]
         title = f", {self._series.key}={variant.name}" if self._series.key else ""
         left = several(math.ceil(self._estimate_minutes(item.drill)), "minute")
         self._console.line(printable(f"run {done + 1} of {len(self._turns)}{title}; about {left} left"))
-        if done and self._turns[done - 1].settings != variant.settings:
+        if done and self._series.changes_clusters:
             item.pool.close()
 
     def _estimate_minutes(self, drill: Scenario) -> float:
@@ -71,7 +74,7 @@ class SeriesSummary(Summary):
             return statistics.mean(done) * (len(self._turns) - len(done))
         names = [own.name for own in discovery.drills(discovery.own())]
         minutes = matrix.load(drills=names).minutes
-        clusters = len(list(groupby(self._turns, key=lambda variant: variant.settings)))
+        clusters = len(self._turns) if self._series.changes_clusters else 1
         of_drills = minutes.drills.get(drill.name, minutes.drill) * len(self._turns)
         return of_drills * minutes.margin + clusters
 
@@ -85,7 +88,8 @@ class SeriesSummary(Summary):
         attempt = replace(attempt, seed=self._seeds[number], seconds=round(line.with_cluster, 1))
         if item.ended:
             run, directory = item.ended
-            attempt = replace(attempt, report=directory.name, figures=attempts.list_figures(run))
+            attempt = replace(attempt, report=directory.name, placement=run.placement)
+            attempt = replace(attempt, figures=attempts.list_figures(run))
             self._console.line(printable(f"{line.verdict.upper()}: {line.reason}") + "\n")
         self._attempts.append(attempt)
         if self._directory is None:
@@ -93,6 +97,20 @@ class SeriesSummary(Summary):
         page.write(item.drill.name, self._series, self._rank(), self._directory)
         if not item.ended or item.ended[0].cause == "other":
             item.pool.close()  # broken clusters must not pile up beside their successors
+        self._stop_at_mistake(item, line, attempt.variant)
+
+    def _stop_at_mistake(self, item: DrillItem, line: Line, variant: str) -> None:
+        """End the series if no run of a variant reaches a fault, and no busy host explains that."""
+        if item.ended:
+            run = item.ended[0]
+            if run.faults or not run.ended:
+                self._working.add(variant)
+            is_mistake = run.cause != "busy"
+        else:
+            is_mistake = line.verdict == "inconclusive" and line.cause != "busy"
+        if is_mistake and variant not in self._working:
+            self._why_stopped = f"run {len(self._attempts)} ended before any fault; fix that first"
+            item.session.shouldfail = self._why_stopped
 
     def _rank(self) -> ranking.Ranking:
         return ranking.rank([variant.name for variant in self._series.variants], self._attempts)
@@ -100,7 +118,8 @@ class SeriesSummary(Summary):
     def _show(self, lines: Sequence[Line]) -> None:
         console, ranked = self._console, self._rank()
         if len(self._attempts) < len(self._turns):
-            console.line(f"stopped after {len(self._attempts)} of {several(len(self._turns), 'run')}")
+            stopped = f"stopped after {len(self._attempts)} of {several(len(self._turns), 'run')}"
+            console.line(f"{stopped}: {self._why_stopped}" if self._why_stopped else stopped)
         if self._directory is None:
             return
         columns, rows = wording.tabulate(ranked)

@@ -116,6 +116,7 @@ def _flagged(
             (of_invoke if flag in core.flags and flag not in own.flags else done).extend(words)
             if isinstance(task, MayNameCluster) and flags.get(flag) is own.args["name"] and to_flag("name") in taken:
                 raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
+            _require_once(task, flags[flag] if flag in own.flags else None, given)
             given.append(flags.get(flag))
             missing = [argument for argument in missing if argument.kind is list or argument not in given]
         elif (
@@ -138,6 +139,15 @@ def _flagged(
         needed = " and ".join(help_texts.value(task, argument) for argument in lacking)
         raise refusal(f"{name} needs {needed}", f"for example: {help_texts.example(task)}")
     return done, of_invoke
+
+
+def _require_once(task: Task[Any], argument: Argument | None, given: Sequence[Argument]) -> None:
+    """Raise for a second value of a flag that takes one. Invoke would read it as a command."""
+    if not isinstance(task, CommandTask) or argument is None or argument not in given:
+        return
+    if argument.takes_value and argument.kind is not list:
+        flag, value = to_flag(argument.names[0]), help_texts.value(task, argument)
+        raise refusal(f"{flag} was given twice", f"give it once: {flag} {value}")
 
 
 def _is_no_name(word: str, tasks: Collection) -> bool:

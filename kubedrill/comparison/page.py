@@ -10,9 +10,8 @@ from typing import Any
 from markupsafe import Markup
 
 from kubedrill.comparison import wording
-from kubedrill.comparison.attempts import Quantity
-from kubedrill.comparison.ranking import Ranking
 from kubedrill.comparison.series import RunSeries
+from kubedrill.judge.ranking import Quantity, Ranking
 from kubedrill.report.page import asset, policy, template
 from kubedrill.system import paths
 
@@ -26,8 +25,8 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
     """Write both files into a directory beside those of the runs."""
 
     def place(quantity: Quantity, value: float) -> float:
-        values = [run.figures.get(quantity, 0) for run in ranking.attempts]
-        largest = max([1, *filter(math.isfinite, values)])
+        figures = [run.figures[quantity] for run in ranking.attempts if quantity in run.figures]
+        largest = max([1, *(figure.value for figure in figures if math.isfinite(figure.value))])
         return round(min(_ZERO + (_LARGEST - _ZERO) * value / largest, _NEVER), 1)
 
     html = template("comparison.html").render(
@@ -49,13 +48,16 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
 def _as_data(ranking: Ranking) -> dict[str, Any]:
     runs = []
     for attempt in ranking.attempts:
-        values = {quantity.name: _finite(value) for quantity, value in attempt.figures.items()}
-        runs.append({**vars(attempt), "figures": values})
+        values, bounds = {}, {}
+        for (name, _), figure in attempt.figures.items():
+            values[name] = _finite(figure.value)
+            bounds[name] = _select(figure, "at_least", "at_most")
+        runs.append({**vars(attempt), "figures": values, "bounds": bounds})
     figures = []
     for quantity, row in ranking.figures.items():
-        for variant, figure in row.items():
-            spread = {key: _finite(getattr(figure, key)) for key in ("median", "low", "high")}
-            figures.append({**quantity._asdict(), "variant": variant, **spread})
+        for variant, spread in row.items():
+            numbers = _select(spread, "median", "low", "high", "at_least", "at_most")
+            figures.append({**quantity._asdict(), "variant": variant, **numbers})
     winners = []
     for lead in ranking.leads if ranking.is_decided else ():
         winners.append({"figure": lead.quantity.name, "better": lead.better, "worse": lead.worse})
@@ -66,6 +68,10 @@ def _as_data(ranking: Ranking) -> dict[str, Any]:
         "winners": winners,
         "runs_that_decide": ranking.runs_that_decide,
     }
+
+
+def _select(figure: object, *keys: str) -> dict[str, float | None]:
+    return {key: _finite(getattr(figure, key)) for key in keys}
 
 
 def _finite(value: float) -> float | None:

@@ -37,14 +37,17 @@ class RunSeries:
 
     @property
     def changes_clusters(self) -> bool:
-        """Whether each variant needs a cluster of its own."""
+        """Whether each run needs a cluster of its own."""
         return len({variant.settings for variant in self.variants}) > 1
 
     def list_turns(self) -> list[Variant]:
-        """Return the variant of each run: A B B A A B.
+        """Return the variant of each run: A B A B, or A B B A if all runs share one cluster.
 
-        A host that gets slower then favours no variant, and two runs in a row share a cluster.
+        Runs on one cluster are more alike than others, so no two runs of a variant may have a
+        cluster to themselves. On a shared cluster, no variant may always follow the same other.
         """
+        if self.changes_clusters:
+            return list(self.variants) * self.repeat
         turns: list[Variant] = []
         for number in range(self.repeat):
             turns += reversed(self.variants) if number % 2 else self.variants

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from itertools import permutations
 
-from kubedrill.comparison.attempts import Quantity
-from kubedrill.comparison.ranking import Ranking
+from kubedrill.judge.outages import UNSEEN
+from kubedrill.judge.ranking import STEP, Lead, Quantity, Ranking
 from kubedrill.judge.words import readings
 from kubedrill.report.formatting import count
 
@@ -16,9 +17,12 @@ _LEGEND = (
 
 
 def list_shown(ranking: Ranking) -> list[Quantity]:
-    """Return the quantities that were not 0 in every run."""
-    rows = ranking.figures.items()
-    return [quantity for quantity, row in rows if any(figure.high for figure in row.values())]
+    """Return the quantities that were not 0 in every run, or may have been far more."""
+    shown = []
+    for quantity, row in ranking.figures.items():
+        if any(spread.high or spread.at_most > UNSEEN for spread in row.values()):
+            shown.append(quantity)
+    return shown
 
 
 def explain_table(ranking: Ranking) -> str:
@@ -49,17 +53,25 @@ def describe_value(value: float, unit: str) -> str:
     return readings.describe(value, unit) if math.isfinite(value) else "never"
 
 
+def describe_bound(value: float, at_most: float, unit: str) -> str:
+    """Return ', up to 60.0 s' or ', no upper bound'; '' if the bound is near the value."""
+    if at_most <= value + UNSEEN:
+        return ""
+    return ", no upper bound" if math.isinf(at_most) else f", up to {describe_value(at_most, unit)}"
+
+
 def describe_cell(ranking: Ranking, quantity: Quantity, variant: str) -> str:
-    """Return '4.7 s (3.9 to 5.2)', and how many runs have the figure if not all do."""
-    figure = ranking.figures[quantity].get(variant)
-    if figure is None:
+    """Return '4.7 s (3.9 to 5.2)', a far upper bound, and the number of runs if some lack it."""
+    spread, unit = ranking.figures[quantity].get(variant), quantity.unit
+    if spread is None:
         return "-"
-    text = describe_value(figure.median, figure.unit)
-    low, high = (describe_value(end, figure.unit).split()[0] for end in (figure.low, figure.high))
+    text = describe_value(spread.median, unit)
+    low, high = (describe_value(end, unit).split()[0] for end in (spread.low, spread.high))
     if low != high:
         text += f" ({low} to {high})"
-    runs = sum(run.variant == variant for run in ranking.attempts)
-    return text if len(figure.values) == runs else f"{text}, {len(figure.values)} of {runs} runs"
+    text += describe_bound(spread.high, spread.at_most, unit)
+    runs = ranking.count_runs(variant)
+    return text if spread.runs == runs else f"{text}, {spread.runs} of {runs} runs"
 
 
 def name_better(ranking: Ranking, quantity: Quantity) -> str:
@@ -70,20 +82,60 @@ def name_better(ranking: Ranking, quantity: Quantity) -> str:
 
 
 def conclude(ranking: Ranking) -> list[str]:
-    """Return which variant is better, or how many runs would tell. One variant has no conclusion."""
-    if len(ranking.variants) == 1:
-        return []
-    pairs = Counter((lead.better, lead.worse) for lead in ranking.leads)
+    """Return which variant is better, or why none is, and whether the runs began differently."""
+    lines = []
     if ranking.is_decided:
-        return [
-            f"{better} is better than {worse} in {count(figures, 'figure')}"
-            for (better, worse), figures in pairs.most_common()
-        ]
-    measured = Counter(run.variant for run in ranking.attempts if run.figures)
+        pairs = Counter((lead.better, lead.worse) for lead in ranking.leads)
+        for (better, worse), figures in pairs.most_common():
+            lines.append(f"{better} is better than {worse} in {count(figures, 'figure')}")
+    elif len(ranking.variants) > 1:
+        lines.append(f"no winner: {_explain_no_winner(ranking)}")
+    return [*lines, *_compare_placements(ranking)]
+
+
+def _explain_no_winner(ranking: Ranking) -> str:
     needed = ranking.runs_that_decide
-    if min(measured[variant] for variant in ranking.variants) < needed:
+    if min(map(ranking.count_runs, ranking.variants)) < needed:
         advice = f"{needed} runs of each variant can tell: --repeat {needed}"
-        return [f"no winner: with so few runs, chance can explain any difference; {advice}"]
-    if pairs:
-        return [f"no winner: some runs lack figures; {needed} complete runs of each can tell"]
-    return ["no winner: in each figure, the variants differ no more than their own runs do"]
+        return f"with so few runs, chance can explain any difference; {advice}"
+    if ranking.leads:
+        return f"some runs lack figures; {needed} complete runs of each can tell"
+    if all(len(row) == 1 for row in ranking.figures.values()):
+        return "the variants have no figure in common"
+    distances = {}
+    for quantity, row in ranking.figures.items():
+        for better, worse in permutations(row, 2):
+            if row[better].high < row[worse].low:
+                distances[Lead(quantity, better, worse)] = row[worse].low - row[better].high
+    if not distances:
+        return "in each figure that the variants share, their ranges overlap"
+    if max(distances.values()) < STEP:
+        return f"the ranges are less than {STEP:g} s apart, which is too close to tell"
+    quantity, better, worse = max(distances, key=distances.__getitem__)
+    spread = ranking.figures[quantity][better]
+    seen = f'{better} measured less than {worse} in "{quantity.name}"'
+    if spread.runs < ranking.count_runs(better):
+        return f"{seen}, but only {spread.runs} of its runs have that figure"
+    if math.isinf(spread.at_most):
+        return f"{seen}, but one of its runs ended early or has no upper bound"
+    return f"{seen}, but their bounds are not {STEP:g} s apart"
+
+
+def _compare_placements(ranking: Ranking) -> list[str]:
+    """Return a sentence for each Service whose pods were not spread alike before each run."""
+    first_runs: dict[str, dict[tuple[int, ...], int]] = {}
+    for number, attempt in enumerate(ranking.attempts, 1):
+        for service, nodes in attempt.placement.items():
+            # A drill aims at the pods, so the names of their nodes do not matter.
+            pods = tuple(sorted(nodes.values()))
+            first_runs.setdefault(service, {}).setdefault(pods, number)
+    lines = []
+    for service, runs in first_runs.items():
+        parts = []
+        for pods, number in runs.items():
+            split = f" ({'+'.join(map(str, pods))})" if len(pods) > 1 else ""
+            placed = f"{count(sum(pods), 'pod')} on {count(len(pods), 'node')}{split}"
+            parts.append(f"{placed} before run {number}")
+        if len(parts) > 1:
+            lines.append(f"the runs did not begin alike: {service} had {', and '.join(parts)}")
+    return lines

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import combinations, zip_longest
 
+from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
-from kubedrill.results.run import Failover, Holder, Requirement, Run, Window
+from kubedrill.judge.measurement import Measurement, find_largest, from_stored, to_stored
+from kubedrill.results.run import Failover, Holder, Lane, Requirement, Run, Sample, Window
 
 # The probes that use the endpoint, with the titles of their columns.
 PROBES = {"api-read": "new connections", "api-read-kept": "kept connections", "watch": "watches"}
@@ -24,6 +27,38 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
         figures = [open_end if took is None else f"{took:.1f} s" for took in failover.recoveries]
         rows.append((name, *figures, _describe_state(run, failover)))
     return [(("fault", *PROBES.values(), "verdict"), rows)] if rows else []
+
+
+def measure_return(probe: Lane, samples: Sequence[Sample], window: Window) -> Measurement:
+    """Return the longest recovery in the time after an undo. Each counts from a failed request."""
+
+    def measure(history: Sequence[Sample]) -> Measurement:
+        episodes = recoveries.list_episodes(history, window)
+        found = [recoveries.measure(probe, history, episode) for episode in episodes]
+        return find_largest(map(recoveries.as_measurement, found))
+
+    skipped = outages.list_skipped(samples, window, probe.interval, window[1])
+    best = measure(outages.complete(samples, skipped, "ok"))
+    worst = measure(outages.complete(samples, skipped, "failed"))
+    return Measurement(measure(samples).value, best.at_least, worst.at_most)
+
+
+def with_recoveries(failover: Failover, figures: Sequence[Measurement]) -> Failover:
+    """Return a failover with the recovery of each of PROBES, and its bounds."""
+    return replace(
+        failover,
+        recoveries=tuple(to_stored(figure.value) for figure in figures),
+        at_least=tuple(figure.at_least for figure in figures),
+        at_most=tuple(to_stored(figure.at_most) for figure in figures),
+    )
+
+
+def read_recoveries(failover: Failover) -> dict[str, Measurement]:
+    """Return a failover's recoveries by the titles of PROBES. Older reports have no bounds."""
+    values = [from_stored(seconds) for seconds in failover.recoveries]
+    at_most = [from_stored(seconds) for seconds in failover.at_most]
+    figures = map(Measurement, values, failover.at_least or values, at_most or values)
+    return dict(zip(PROBES.values(), figures, strict=True))
 
 
 def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirement]:

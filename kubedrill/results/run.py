@@ -32,6 +32,7 @@ OWN = "own-"
 # Keys that only the report of a rehearsal has.
 _TABLES = ("cells", "with_fixes")
 _OF_ENDPOINTS = ("endpoint", "holders", "failovers")
+_LISTS_OF_FAILOVERS = ("recoveries", "causes", "at_least", "at_most")
 # Keys that are left out of a report if they are empty.
 _OPTIONAL = (
     *_TABLES,
@@ -42,6 +43,7 @@ _OPTIONAL = (
     "readings",
     "later_controllers",
     "overload",
+    "placement",
     *_OF_ENDPOINTS,
 )
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
@@ -390,6 +392,7 @@ class Failover:
         when: as in the rules of its requirements.
         recoveries: the seconds of each of `failovers.PROBES`; None if it did not recover.
         causes: the settings that explain a missed limit.
+        at_least: with `at_most`, the bounds of `recoveries`. Empty in reports of older versions.
     """
 
     title: str
@@ -397,6 +400,8 @@ class Failover:
     recoveries: tuple[float | None, ...]
     causes: tuple[str, ...] = ()
     is_return: bool = False
+    at_least: tuple[float, ...] = ()
+    at_most: tuple[float | None, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -430,6 +435,7 @@ class Run:
         endpoint: the set-up of `--endpoint`; '' for the cluster's own load balancer.
         later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
         overload: who took the cores, if `cause` is 'busy' and that is known.
+        placement: by watched Service and node, the number of ready pods before the first fault.
     """
 
     drill: str
@@ -469,6 +475,7 @@ class Run:
     readings: tuple[DrillFigure, ...] = ()
     later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
     overload: Overload = ""
+    placement: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
 
 
 def save(run: Run, folder: Path) -> Path:
@@ -506,7 +513,7 @@ def load(folder: Path) -> Run:
     content["readings"] = tuple(DrillFigure(**item) for item in content.get("readings", ()))
     content["holders"] = tuple(Holder(**item) for item in content.get("holders", ()))
     content["failovers"] = tuple(
-        Failover(**item | {key: tuple(item[key]) for key in ("recoveries", "causes")})
+        Failover(**item | {key: tuple(item.get(key, ())) for key in _LISTS_OF_FAILOVERS})
         for item in content.get("failovers", ())
     )
     content["notes"] = tuple(content.get("notes", ()))

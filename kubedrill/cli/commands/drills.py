@@ -170,6 +170,8 @@ def scenario(
     directories = discovery.folders()
     there = found_in(directories)
     known = [drill.name for drill in there]
+    if compare:
+        series_flags.require_commas(compare, names, known)
     unknown = [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]
     if unknown or (not names and not everything):
         what, evidence = (

@@ -11,6 +11,16 @@ from kubedrill.scenario import Scenario
 from kubedrill.scenario import settings as cluster_settings
 
 
+def require_commas(compare: str, names: Sequence[str], known: Sequence[str]) -> None:
+    """Raise InvalidSpec if a space has cut values off `--compare`. They look like drills."""
+    strays = [name for name in names if name not in known]
+    if strays and len(strays) < len(names):
+        raise InvalidSpec(
+            f"'{strays[0]}' is no drill, and --compare ends at the space after '{compare}'",
+            todo=["write the values with commas, and without spaces: --compare KEY=A,B"],
+        )
+
+
 def check(
     series: RunSeries, drills: Sequence[Scenario], known: Sequence[Scenario], flags: Mapping[str, object]
 ) -> None:

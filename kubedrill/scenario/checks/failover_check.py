@@ -195,7 +195,8 @@ class FailoverCheck:
             failing = max(item.lasted for item in found)
             seen = Observed(played.harm, node, failing, played.was_holder, min(moves, default=None))
             explained = causes.explain(self._endpoint.layout, seen)
-        return Failover(played.title, when, tuple(item.seconds for item in found), tuple(explained))
+        failover = Failover(played.title, when, (), tuple(explained))
+        return failovers.with_recoveries(failover, list(map(recoveries.as_measurement, found)))
 
     def _judge_return(self, number: int, played: _Played, fault: Failover) -> Failover:
         """A node takes its time to come back, so this recovery counts from a failed request."""
@@ -208,11 +209,10 @@ class FailoverCheck:
             if None not in fault.recoveries:
                 lab.probe_limits.require(probe, RequestLimit(RECOVERY_TIME, limit, window), when)
             description, samples = lab.monitor.lane(probe), lab.monitor.samples()[probe]
-            episodes = recoveries.list_episodes(samples, window)
-            worst = recoveries.find_longest([recoveries.measure(description, samples, part) for part in episodes])
-            found.append(worst.seconds if worst else 0.0)
+            found.append(failovers.measure_return(description, samples, window))
         explained = (causes.UNKNOWN,) if self._was_slow(when) else ()
-        return Failover("it comes back", when, tuple(found), explained, is_return=True)
+        failover = Failover("it comes back", when, (), explained, is_return=True)
+        return failovers.with_recoveries(failover, found)
 
     def _was_slow(self, when: str) -> bool:
         """Return whether a recovery has missed its limit, or may have, and no busy host explains it."""

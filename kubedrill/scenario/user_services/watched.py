@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import math
+from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
@@ -55,6 +56,7 @@ class Watched:
 
     Attributes:
         aimed: whether the drill has tried to choose the node of its fault by their pods.
+        placement: as in `Run.placement`. A Service is missing if its pods are unknown.
     """
 
     def __init__(self) -> None:
@@ -62,6 +64,7 @@ class Watched:
         # (start, end) of each time in which a node was down, in seconds of the run.
         self._down: dict[str, list[tuple[float, float]]] = {}
         self.aimed = False
+        self.placement: dict[str, dict[str, int]] = {}
 
     def add(self, service: OwnService, found: Object | None) -> None:
         """Add a Service with its object; None if the user may not read it."""
@@ -75,6 +78,9 @@ class Watched:
         """Note the ready pods before anything is broken."""
         for seen in self._seen.values():
             seen.pods = seen.read(api)
+            if seen.pods is not None:
+                nodes = Counter(pod["spec"]["nodeName"] for pod in seen.pods)
+                self.placement.setdefault(seen.name, dict(nodes))
 
     def aim(self, api: Kube, nodes: Sequence[str]) -> Target | None:
         """Return the node that runs pods of the most Services; of several, the one that leaves the fewest pods."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -13,10 +14,12 @@ import pytest
 from drill_session import Fakes, drills, write
 from endpoint_setups import variant
 
+from kubedrill.cli import main
 from kubedrill.cli.commands import drills as command
+from kubedrill.comparison import series as planning
 from kubedrill.endpoints import directory, layout
-from kubedrill.errors import InvalidSpec
-from kubedrill.results.run import DrillFigure, Run
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.results.run import DrillFigure, FaultSpan, Run
 from kubedrill.scenario import Scenario, runner, settings
 from kubedrill.scenario.moments import Moments
 from kubedrill.terminal.console import Console
@@ -24,6 +27,9 @@ from kubedrill.terminal.console import Console
 pytestmark = pytest.mark.signals
 pytest_plugins = ["pytester"]
 fakes = drill_session.fakes  # a fixture
+PASSED = Run("one", "", "passed", "why", "", 1, {}, "", "")
+EARLY = replace(PASSED, verdict="inconclusive", ended="there is no Service a/b", cause="other")
+LATE = replace(EARLY, faults=(FaultSpan("kill node", "worker-1", "", 1, 2),))
 Play = Callable[..., tuple[pytest.RunResult, dict[str, Any]]]
 
 
@@ -34,6 +40,8 @@ def play(pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatc
     def series(endings: list[Any], *flags: str) -> tuple[pytest.RunResult, dict[str, Any]]:
         def run(_drill: Scenario, workers: int, *_: object, **__: object) -> tuple[Run, Path]:
             ending = endings.pop(0)
+            if isinstance(ending, Run):
+                return ending, Path("run")
             if not isinstance(ending, str):
                 raise ending
             readings = (DrillFigure("fault", "workers", workers),)
@@ -51,8 +59,8 @@ def play(pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatc
 
 def test_variants_take_turns_and_one_cluster_runs_at_a_time(play: Play, fakes: Fakes) -> None:
     result, saved = play(["passed"] * 8, "--drill-compare=workers=2,3", "--drill-repeat=4")
-    assert [run["figures"]["fault: workers"] for run in saved["runs"]] == [2, 3, 3, 2, 2, 3, 3, 2]
-    assert fakes.closed == 5
+    assert [run["figures"]["fault: workers"] for run in saved["runs"]] == [2, 3] * 4
+    assert fakes.closed == 8
     result.stdout.fnmatch_lines(["run 1 of 8, workers=2; about * minutes left", "2 is better than 3 in 1 figure"])
 
 
@@ -69,6 +77,58 @@ def test_every_run_counts(play: Play, ending: object, verdict: str, status: int)
     result, saved = play([ending, "passed"], "--drill-repeat=2")
     assert [run["verdict"] for run in saved["runs"]] == [verdict, "passed"]
     assert result.ret == status
+
+
+def test_on_a_shared_cluster_no_variant_always_follows_the_other() -> None:
+    turns = planning.plan("3", "endpoint=a,b", [], "").list_turns()
+    assert "".join(turn.name for turn in turns) == "abbaab"
+
+
+@pytest.mark.parametrize(
+    ("endings", "runs"),
+    [
+        pytest.param([EARLY], 1, id="a misspelt Service"),
+        pytest.param([replace(EARLY, verdict="failed", cause="")], 1, id="a Service without pods"),
+        pytest.param([PASSED, EARLY], 2, id="one variant cannot work"),
+        pytest.param([PASSED, KubedrillError("etcd does not start")], 2, id="it gets no cluster"),
+        pytest.param([replace(EARLY, cause="busy")], 4, id="a busy host"),
+        pytest.param([LATE, PASSED, EARLY, EARLY], 4, id="each variant has got further before"),
+    ],
+)
+def test_a_series_stops_at_a_mistake(play: Play, endings: list[object], runs: int) -> None:
+    endings = [*endings, *[PASSED] * 3]
+    result, saved = play(endings, "--drill-compare=workers=2,3", "--drill-repeat=2")
+    assert len(saved["runs"]) == runs
+    assert (f"of 4 runs: run {runs} ended before any fault" in str(result.stdout)) == (runs < 4)
+    assert result.ret == (1 if saved["runs"][0]["verdict"] == "failed" else 3)
+
+
+@pytest.mark.parametrize(("later", "is_alike"), [({"w2": 1, "w3": 1}, True), ({"w2": 2}, False)])
+def test_the_result_says_if_runs_began_differently(play: Play, later: dict, is_alike: bool) -> None:
+    placements = [{"shop/web": nodes} for nodes in ({"w1": 1, "w2": 1}, later)]
+    runs = [replace(PASSED, placement=pods) for pods in placements]
+    result, saved = play(runs, "--drill-repeat=2")
+    assert [run["placement"] for run in saved["runs"]] == placements
+    assert ("did not begin alike" not in str(result.stdout)) == is_alike
+    said = "shop/web had 2 pods on 2 nodes (1+1) before run 1, and 2 pods on 1 node before run 2"
+    assert is_alike or said in str(result.stdout)
+
+
+@pytest.mark.parametrize(
+    ("typed", "said"),
+    [
+        ("--compare workers=2,3 --compare kubernetes=1.34,1.35", "--compare was given twice"),
+        ("--compare workers=2 3", "'3' is no drill, and --compare ends at the space"),
+        ("--compare workers=2,3, 4", "write the values with commas"),
+    ],
+)
+def test_a_slip_in_compare_is_named(
+    typed: str, said: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(command.shell, "interactive", lambda _: 0)
+    with pytest.raises(SystemExit):
+        main.program().run(["kubedrill", "scenario", "ha-failover", "--fresh", *typed.split()])
+    assert said in capsys.readouterr().err
 
 
 def test_a_cluster_that_cannot_be_used_is_refused_once(pytester: pytest.Pytester, fakes: Fakes) -> None:

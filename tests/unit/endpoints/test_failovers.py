@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
@@ -23,7 +24,7 @@ from kubedrill.judge.words import sentences
 from kubedrill.report.timeline import timeline
 from kubedrill.results import history
 from kubedrill.results import run as saved
-from kubedrill.results.run import Holder, Run
+from kubedrill.results.run import Holder, Lane, Run, Sample
 
 make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
 KUBEADM = layout.arrange(directory.read("kubeadm"))
@@ -88,6 +89,25 @@ def test_a_quick_failover_passes(lab: Lab, tmp_path: Path) -> None:
     assert saved.load(saved.save(run, tmp_path).parent) == run
     assert f"Address held by {SECOND}" in str(timeline(run, {}).figure)
     assert history.of_run(run).cluster.endswith("endpoint=kubeadm"), "trends keep set-ups apart"
+
+
+def test_bounds_are_stored_and_a_report_without_them_opens(lab: Lab, tmp_path: Path) -> None:
+    file = saved.save(play(lab, [(6, 10)]), tmp_path)
+    figure = failovers.read_recoveries(saved.load(tmp_path).failovers[0])["watches"]
+    assert 3 < figure.at_least < figure.value <= figure.at_most < 5
+    content = json.loads(file.read_text())
+    for failover in content["failovers"]:
+        del failover["at_least"], failover["at_most"]
+    file.write_text(json.dumps(content))
+    old = failovers.read_recoveries(saved.load(tmp_path).failovers[0])["watches"]
+    assert old.value == figure.value
+
+
+def test_a_blind_time_after_an_undo_widens_the_bounds() -> None:
+    moments = [tenth / 10 for tenth in range(400) if not 100 <= tenth < 300]
+    samples = [Sample(moment, moment + 0.01, "ok") for moment in moments]
+    figure = failovers.measure_return(Lane("api-read", "", 0.1, "read", "new"), samples, (0, 40))
+    assert (figure.value, figure.at_least, round(figure.at_most)) == (0, 0, 20)
 
 
 def test_a_slow_one_fails_with_its_cause(lab: Lab) -> None:
@@ -182,3 +202,15 @@ def test_a_keepalived_of_the_users_is_left_alone(world: faulty_world.World) -> N
 def test_the_guard_outlives_the_programs() -> None:
     undo = node_files.undo_script(KUBEADM, KUBEADM.hosts[0])
     assert undo.rindex("systemctl stop") < undo.index(guard.TABLE)
+
+
+def test_the_guard_drops_whatever_no_rule_accepts() -> None:
+    rules = guard.rules(["172.28.0.3"], "172.28.0.0/24", "10.244.0.0/16")
+    assert "hook output priority filter; policy drop;" in rules
+
+
+def test_the_load_balancer_responds_to_arp_again_after_the_undo() -> None:
+    balancer = layout.Host(layout.BALANCER, {}, None)
+    assert any("arp off" in str(file) for file in node_files.list_files(KUBEADM, balancer, ""))
+    undo = node_files.undo_script(KUBEADM, balancer)
+    assert undo.index("ip link set eth0 arp on") < undo.index("nping --arp")

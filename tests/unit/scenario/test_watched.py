@@ -44,6 +44,15 @@ def test_the_aim_is_the_node_whose_loss_is_felt_most(world: World) -> None:
     assert world.lab.aim(["lab-worker-3"]) is None
 
 
+def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
+    api = ShopApi([pod(ONE), pod(ONE), pod(TWO)])
+    watching(world, api)
+    world.lab.baseline(1)
+    api.objects["pods"] = [pod(TWO)]
+    world.lab.aim([ONE, TWO])
+    assert world.lab.services.watched.placement == {"shop/cart": {ONE: 2, TWO: 1}}
+
+
 @pytest.mark.parametrize(("killed", "hit"), [("worker-1", True), (TWO, False)])
 def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool) -> None:
     watching(world, ShopApi([pod(ONE)]))
