@@ -36,6 +36,15 @@ def test_the_cause(tmp_path: Path, name: str, harm: Harm, failing: float, moved:
     assert cause in found
 
 
+def test_a_weight_equal_to_the_gap_is_too_small(tmp_path: Path) -> None:
+    files = variant("small-weight", tmp_path)
+    first = Path(files, "first/keepalived.conf")
+    first.write_text(first.read_text().replace("priority 150", "priority 102"))
+    seen = Observed(Harm.PROXY_DIES, "control-plane-1", 60, was_holder=True)
+    (found,) = causes.explain(layout.arrange(directory.read(files)), seen)
+    assert "a weight of -2 cannot close a gap of 2" in found
+
+
 @pytest.mark.parametrize(("name", "cause"), [("deaf-peers", "differ in virtual_router_id"), ("kubeadm", UNKNOWN)])
 def test_why_two_nodes_hold_the_address(tmp_path: Path, name: str, cause: str) -> None:
     assert cause in causes.explain_holders(layout.arrange(directory.read(variant(name, tmp_path))))
