@@ -258,6 +258,7 @@ def _sample_and_judge(
         holders=tuple(lab.endpoint.holders),
         failovers=tuple(lab.endpoint.failovers),
         readings=tuple(lab.readings),
+        placement=lab.services.watched.placement,
     )
 
     keep = partial(_keep, caretaker, lab, directory, taken)
