@@ -8,7 +8,7 @@ from itertools import combinations, zip_longest
 
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
-from kubedrill.judge.measurement import Measurement, find_largest, from_stored, to_stored
+from kubedrill.judge.measurement import Measurement, from_stored, to_stored
 from kubedrill.results.run import Failover, Holder, Lane, Requirement, Run, Sample, Window
 
 # The probes that use the endpoint, with the titles of their columns.
@@ -31,16 +31,9 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
 
 def measure_return(probe: Lane, samples: Sequence[Sample], window: Window) -> Measurement:
     """Return the longest recovery in the time after an undo. Each counts from a failed request."""
-
-    def measure(history: Sequence[Sample]) -> Measurement:
-        episodes = recoveries.list_episodes(history, window)
-        found = [recoveries.measure(probe, history, episode) for episode in episodes]
-        return find_largest(map(recoveries.as_measurement, found))
-
-    skipped = outages.list_skipped(samples, window, probe.interval, window[1])
-    best = measure(outages.complete(samples, skipped, "ok"))
-    worst = measure(outages.complete(samples, skipped, "failed"))
-    return Measurement(measure(samples).value, best.at_least, worst.at_most)
+    start, end = window
+    skipped = outages.list_skipped(samples, window, probe.interval, end)
+    return recoveries.measure_longest(probe, samples, recoveries.Period(start, end, start, "failure"), skipped)
 
 
 def with_recoveries(failover: Failover, figures: Sequence[Measurement]) -> Failover:

@@ -14,11 +14,11 @@ from itertools import groupby
 
 from kubedrill.judge import failures, outages, recoveries
 from kubedrill.judge.load import Excuse, HostLoad
-from kubedrill.judge.measurement import Measurement, State, find_largest
+from kubedrill.judge.measurement import Measurement, State
 from kubedrill.judge.outages import UNSEEN, is_within
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import CALM, Period
-from kubedrill.results.run import Cause, Gap, Lane, Recovery, Sample, Window
+from kubedrill.results.run import Cause, Gap, Lane, Sample, Window
 
 # The kinds of limits: the longest outage in seconds, the percentage of failed requests, the p99
 # of latency in seconds, and the seconds from a fault until requests stop failing.
@@ -360,26 +360,14 @@ def _are_too_few(sent: Sequence[Sample], sampling: Sampling) -> bool:
 
 
 def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    sent, skipped = observed.sent, observed.skipped
+    sent, (start, end) = observed.sent, observed.window
     if not sent:
         return _without_figure(limit, sent)
-
-    def list_recoveries(samples: Sequence[Sample]) -> list[Recovery]:
-        periods = recoveries.list_episodes(samples, observed.window)
-        if limit.fault_in_place is not None:
-            periods = [Period(*observed.window, limit.fault_in_place)]
-        periods = [replace(period, is_settled=sampling.is_settled) for period in periods]
-        return [recoveries.measure(sampling.probe, samples, period) for period in periods]
-
-    found = list_recoveries(sent)
-    figure = find_largest(map(recoveries.as_measurement, found))
-    if skipped:
-        best, worst = (
-            find_largest(map(recoveries.as_measurement, list_recoveries(history)))
-            for history in (outages.complete(sent, skipped, end) for end in ("ok", "failed"))
-        )
-        figure = Measurement(figure.value, best.at_least, worst.at_most)
-    longest = recoveries.find_longest(found)
+    period = Period(start, end, start, "failure", is_settled=sampling.is_settled)
+    if limit.fault_in_place is not None:
+        period = replace(period, in_place=limit.fault_in_place, after="fault")
+    figure = recoveries.measure_longest(sampling.probe, sent, period, observed.skipped)
+    longest = recoveries.find_longest(recoveries.list_recoveries(sampling.probe, sent, period))
     if longest and longest.after == "failure":  # the other episodes are no part of this figure
         sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
     doubt = Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE

@@ -24,7 +24,7 @@ from itertools import groupby, pairwise
 from typing import Literal
 
 from kubedrill.judge import failures, outages
-from kubedrill.judge.measurement import Measurement, from_stored, to_stored
+from kubedrill.judge.measurement import Measurement, find_largest, from_stored, to_stored
 from kubedrill.results.run import (
     FaultSpan,
     Lane,
@@ -115,6 +115,30 @@ def measure(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Seq
         return seen
     best = _measure_history(probe, outages.complete(samples, skipped, "ok"), period)
     worst = _measure_history(probe, outages.complete(samples, skipped, "failed"), period)
+    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
+
+
+def list_recoveries(probe: Lane, samples: Sequence[Sample], period: Period) -> list[Recovery]:
+    """Return the recovery from a period's fault; if it has none, that of each episode in it."""
+    periods = [period]
+    if period.after == "failure":
+        episodes = list_episodes(samples, (period.start, period.end))
+        periods = [replace(episode, is_settled=period.is_settled) for episode in episodes]
+    return [_measure_history(probe, samples, part) for part in periods]
+
+
+def measure_longest(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Sequence[float]) -> Measurement:
+    """Return the longest of `list_recoveries`. Skipped requests may hide or join episodes."""
+
+    def in_history(history: Sequence[Sample]) -> Measurement:
+        found = list_recoveries(probe, history, period)
+        return find_largest(map(as_measurement, found), period.fault)
+
+    seen = in_history(samples)
+    if not skipped:
+        return seen
+    best = in_history(outages.complete(samples, skipped, "ok"))
+    worst = in_history(outages.complete(samples, skipped, "failed"))
     return replace(seen, at_least=best.at_least, at_most=worst.at_most)
 
 

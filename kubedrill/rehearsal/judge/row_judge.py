@@ -130,12 +130,7 @@ class RowJudge:
         found = []
         for series in self._measured.series:
             for period in periods:
-                episodes = [period]
-                if period.after == "failure":
-                    episodes = recoveries.list_episodes(series.samples, (period.start, period.end))
-                for episode in episodes:
-                    episode = replace(episode, is_settled=period.is_settled)
-                    found.append(recoveries.measure(series.probe, series.samples, episode))
+                found += recoveries.list_recoveries(series.probe, series.samples, period)
         return found
 
     def is_excused(self, sample: Sample) -> bool:
