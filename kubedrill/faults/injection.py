@@ -27,8 +27,9 @@ from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import needs, older_entries
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
-from kubedrill.faults.model import Action, Check, ClusterUndo, Fault, Plan, plans_of
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Check, ClusterUndo, Fault, Plan, plans_of
 from kubedrill.faults.perform import await_before, holds, mend, perform, verify
+from kubedrill.kube import client
 from kubedrill.kube.static_manifest import FRESH, SettingsClash
 from kubedrill.providers.base import Computers
 from kubedrill.system import endings
@@ -61,7 +62,7 @@ def inject(
     """
     _only_mine(journal)
     mark = secrets.token_hex(4)
-    plan = _choose(fault, cluster, mark)
+    plan = _choose(fault, cluster, mark, is_nested=not journal.is_empty())
     if plan.evicts:
         from kubedrill.faults import user_data
 
@@ -192,12 +193,16 @@ def _list_plans(fault: Fault, cluster: Computers, mark: str) -> tuple[Plan, ...]
         raise FaultRefused(clash.what, evidence=clash.evidence, todo=clash.todo) from clash
 
 
-def _require_healable(fault: Fault, cluster: Computers, plan: Plan) -> None:
-    """Raise FaultRefused if a check that must hold after the undo does not hold now."""
+def _require_healable(fault: Fault, cluster: Computers, plan: Plan, *, is_nested: bool) -> None:
+    """Raise FaultRefused if a check that must hold after the undo does not hold now.
+
+    Args:
+        is_nested: whether another fault of this run is in place, which may have stopped the API.
+    """
 
     def require(check: Check) -> None:
         is_met, seen = await_before(cluster, check)
-        if not is_met:
+        if not is_met and not (is_nested and _lacks_api(check, seen)):
             raise FaultRefused(
                 f"this fault could not be undone, so it was not injected: {fault!s}",
                 evidence=[f"a check of its undo fails already: {seen}"],
@@ -207,7 +212,13 @@ def _require_healable(fault: Fault, cluster: Computers, plan: Plan) -> None:
     _each(require, [check for check in plan.healed if check not in plan.before], at_once=plan.at_once)
 
 
-def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
+def _lacks_api(check: Check, seen: str) -> bool:
+    """Return whether a check failed only because the API did not respond."""
+    uses_api = check.node == ANY_CONTROL_PLANE
+    return uses_api and (client.unanswered(seen) or "was refused" in seen)
+
+
+def _choose(fault: Fault, cluster: Computers, mark: str, *, is_nested: bool) -> Plan:
     """Return the first plan of a fault that is possible here.
 
     Raises:
@@ -233,7 +244,7 @@ def _choose(fault: Fault, cluster: Computers, mark: str) -> Plan:
             )
         missing = needs.lacks_of_plan(cluster.node, plan.needs)
         if not missing:
-            _require_healable(fault, cluster, plan)
+            _require_healable(fault, cluster, plan, is_nested=is_nested)
             return plan
         lacks += missing
     missed = {lack.need for lack in lacks if lack.is_certain}
