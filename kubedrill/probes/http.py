@@ -71,6 +71,7 @@ class Endpoint:
         proxy: URL of an HTTP proxy; '' for none.
         prefix: path in front of all requests, without a slash at its end.
         authority: value of the header Host; '' for the address and port.
+        is_service: whether kube-proxy may stand on the way, so that source ports must not repeat.
     """
 
     host: str
@@ -81,6 +82,7 @@ class Endpoint:
     proxy: str = ""
     prefix: str = ""
     authority: str = ""
+    is_service: bool = False
 
     @classmethod
     def of(cls, url: str, tls: ssl.SSLContext | None = None) -> Endpoint:
@@ -114,7 +116,9 @@ class Link:
         self._presented: Mapping[str, str] = {}
         self.usable = True
         try:
-            plain = tunnel.connect(endpoint.host, endpoint.port, endpoint.proxy, deadline)
+            plain = tunnel.connect(
+                endpoint.host, endpoint.port, endpoint.proxy, deadline, fresh_port=endpoint.is_service
+            )
         except OSError as error:
             raise Unanswered(f"connecting: {_reason(error)}", sent=False) from error
         self._socket = plain

@@ -291,6 +291,7 @@ def _endpoint(service: OwnService) -> tuple[Endpoint, str]:
         server_name=service.host,
         authority=service.host or parts.netloc,
         proxy=proxy.of_url(service.url),
+        is_service=True,
     )
     return endpoint, f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
 

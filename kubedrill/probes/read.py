@@ -101,7 +101,8 @@ class HttpService(Probe):
 
     def __init__(self, lane: Lane, urls: Sequence[str], proxy: str = "") -> None:
         self.lane = lane
-        self._targets = itertools.cycle([(replace(Endpoint.of(url), proxy=proxy), _path(url)) for url in urls])
+        endpoints = [replace(Endpoint.of(url), proxy=proxy, is_service=True) for url in urls]
+        self._targets = itertools.cycle(list(zip(endpoints, map(_path, urls), strict=True)))
         self._several = len(urls) > 1
         self._turn = threading.Lock()
 

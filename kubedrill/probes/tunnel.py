@@ -5,6 +5,8 @@ from __future__ import annotations
 import errno
 import http.client
 import ipaddress
+import itertools
+import random
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -19,6 +21,9 @@ _KEPT = 5.0
 _REASON = 1000
 _resolver = ThreadPoolExecutor(4, thread_name_prefix="resolver")
 _known: dict[str, tuple[float, list[str]]] = {}
+# Linux's ephemeral ports, and the number of the next one that `_connect_from_fresh_port` tries.
+_PORTS = range(32768, 61000)
+_port_numbers = itertools.count(random.randrange(len(_PORTS)))
 
 
 def left(deadline: float) -> float:
@@ -27,18 +32,19 @@ def left(deadline: float) -> float:
     return max(deadline - time.monotonic(), 1e-3)
 
 
-def connect(host: str, port: int, proxy: str, deadline: float) -> socket.socket:
+def connect(host: str, port: int, proxy: str, deadline: float, *, fresh_port: bool = False) -> socket.socket:
     """Return an open connection.
 
     Args:
         proxy: URL of an HTTP proxy; '' for none.
         deadline: the time.monotonic() by which the connection must be open.
+        fresh_port: whether to avoid the source ports of recent connections. A proxy chooses its own.
 
     Raises:
         OSError: the connection could not be opened.
     """
     if not proxy:
-        return _connect(host, port, deadline)
+        return _connect(host, port, deadline, fresh_port=fresh_port)
     way = urlsplit(proxy)
     if way.scheme != "http" or not way.hostname:
         raise OSError(f"the proxy {way.scheme}://{way.hostname} is no http:// proxy")
@@ -69,17 +75,34 @@ def connect(host: str, port: int, proxy: str, deadline: float) -> socket.socket:
     return opened
 
 
-def _connect(host: str, port: int, deadline: float) -> socket.socket:
+def _connect(host: str, port: int, deadline: float, *, fresh_port: bool = False) -> socket.socket:
+    open_connection = _connect_from_fresh_port if fresh_port else socket.create_connection
     addresses = _addresses(host, deadline)
     for number, address in enumerate(addresses, 1):
         try:
             # Leave time for the other addresses of the name.
             share = left(deadline) / (len(addresses) - number + 1)
-            return socket.create_connection((address, port), timeout=share)
+            return open_connection((address, port), timeout=share)
         except OSError:
             if number == len(addresses):
                 raise
     raise OSError(f"{host} has no address")
+
+
+def _connect_from_fresh_port(address: tuple[str, int], timeout: float) -> socket.socket:
+    """Connect from the next source port in turn.
+
+    Conntrack remembers an unanswered connection to a Service for two minutes, and sends a new one
+    from the same port to the same dead pod. The kernel's own choice may repeat a port that soon.
+    """
+    for _ in _PORTS:
+        source = ("", _PORTS[next(_port_numbers) % len(_PORTS)])
+        try:
+            return socket.create_connection(address, timeout, source)
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+    raise OSError(errno.EADDRINUSE, "no source port is free")
 
 
 def _addresses(host: str, deadline: float) -> list[str]:

@@ -7,7 +7,9 @@ import ssl
 import threading
 import time
 from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -166,6 +168,24 @@ def test_services_are_asked_in_turn_and_tell_their_pod() -> None:
     for (_, detail), why in zip(answers[1:5], ("refused", "wrong response", "wrong response", "500"), strict=True):
         assert why in detail
         assert detail.startswith("127.0.0.1: ")
+
+
+def test_a_service_is_called_from_ports_in_turn_and_one_in_use_is_skipped() -> None:
+    """Conntrack would send a connection from a repeated port to the dead pod of the earlier one."""
+    with socket.create_server(("127.0.0.1", 0), backlog=50) as server, ExitStack() as sockets:
+        probe = HttpService(lane("service"), [f"http://127.0.0.1:{server.getsockname()[1]}"])
+        server.settimeout(PLENTY)
+        ports: list[int] = []
+        for _ in range(10):
+            probe.ask(0.05)
+            connection, (_, port) = server.accept()
+            sockets.enter_context(connection)
+            ports.append(port)
+            with suppress(OSError):
+                sockets.enter_context(socket.create_server(("127.0.0.1", port + 1)))
+    steps = [later - earlier for earlier, later in pairwise(ports)]
+    assert len(set(ports)) == len(ports)
+    assert steps.count(2) >= 6, ports  # other programs may hold some ports
 
 
 def test_a_host_that_takes_no_connection_is_failed_after_the_timeout() -> None:

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// How a request to a service of the user's fails, besides by an HTTP status. kubedrill/results/failures.py has the same.
+// How a request to a service of the user's fails, besides by an HTTP status. kubedrill/judge/failures.py has the same.
 const (
 	refused     = "refused"
 	unreachable = "unreachable"

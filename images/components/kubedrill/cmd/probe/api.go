@@ -36,7 +36,7 @@ func inCluster() (api, error) {
 func (a api) transport(lifetime context.Context) *http.Transport {
 	dial := func(_ context.Context, network, address string) (net.Conn, error) {
 		// By default, Go sends TCP keepalives after 15 s.
-		connection, err := (&net.Dialer{KeepAlive: -1}).DialContext(lifetime, network, address)
+		connection, err := dialFromFreshPort(lifetime, net.Dialer{KeepAlive: -1}, network, address)
 		if err == nil {
 			context.AfterFunc(lifetime, func() { connection.Close() })
 		}

@@ -144,8 +144,7 @@ func newResolver() *net.Resolver {
 
 func askHTTP(url string) asker {
 	return func(ctx context.Context) (string, string) {
-		dialer := &net.Dialer{Resolver: newResolver()}
-		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dialer.DialContext}}
+		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dialByName}}
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
 			return "failed", err.Error()

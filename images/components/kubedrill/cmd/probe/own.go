@@ -82,8 +82,7 @@ func askOwn(text string) (ask func(context.Context) answer, mode string, err err
 }
 
 func dial(ctx context.Context, address string) answer {
-	dialer := &net.Dialer{Resolver: newResolver()}
-	connection, err := dialer.DialContext(ctx, "tcp", address)
+	connection, err := dialByName(ctx, "tcp", address)
 	if err != nil {
 		return failed(err)
 	}
@@ -96,7 +95,7 @@ func (o *own) transport() *http.Transport {
 		DisableKeepAlives:  o.Mode != kept,
 		DisableCompression: o.Kubelet,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			connection, err := (&net.Dialer{Resolver: newResolver()}).DialContext(ctx, network, address)
+			connection, err := dialByName(ctx, network, address)
 			if err != nil {
 				return nil, err
 			}
