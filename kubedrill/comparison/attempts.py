@@ -17,8 +17,7 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
     """Return the figures of the table that the drill itself prints."""
     found = {}
     for reading in run.readings:
-        quantity = Quantity(f"{reading.fault}: {reading.name}", reading.unit)
-        found[quantity] = Measurement.exact(reading.value)
+        found[Quantity(f"{reading.fault}: {reading.name}", reading.unit)] = Measurement.exact(reading.value)
     title = ""
     for failover in run.failovers:
         title = f"{title}, undone" if failover.is_return else failover.title
@@ -41,13 +40,11 @@ def _measure_probe(figures: LaneFigures) -> Iterator[tuple[str, Measurement]]:
     faults = [recovery for recovery in figures.recoveries if recovery.after == "fault"]
     if not faults:
         yield "longest outage", _measure_outage(figures, None, 0)
-    for recovery in faults:
+    for recovery, end in zip(faults, [*(later.start for later in faults[1:]), math.inf], strict=False):
         if recovery.samples:
-            number, start = recovery.fault, recovery.start
-            end = min((later.start for later in faults if later.start > start), default=math.inf)
-            outage = _measure_outage(figures, (start, end), number)
-            yield f"recovery from fault {number}", recoveries.as_measurement(recovery)
-            yield f"longest outage after fault {number}", outage
+            outage = _measure_outage(figures, (recovery.start, end), recovery.fault)
+            yield f"recovery from fault {recovery.fault}", recoveries.as_measurement(recovery)
+            yield f"longest outage after fault {recovery.fault}", outage
 
 
 def _measure_outage(figures: LaneFigures, window: Window | None, fault: int) -> Measurement:

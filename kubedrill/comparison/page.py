@@ -29,50 +29,32 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
         largest = max([1, *(figure.value for figure in figures if math.isfinite(figure.value))])
         return round(min(_ZERO + (_LARGEST - _ZERO) * value / largest, _NEVER), 1)
 
-    html = template("comparison.html").render(
-        drill=drill,
-        series=series,
-        ranking=ranking,
-        wording=wording,
-        place=place,
-        json=JSON,
-        style=Markup(asset("style.css")),
-        policy=policy([]),
-    )
+    values = {"drill": drill, "series": series, "ranking": ranking, "wording": wording, "place": place, "json": JSON}
+    html = template("comparison.html").render(values, style=Markup(asset("style.css")), policy=policy([]))
     paths.write_whole(directory / PAGE, html.encode("ascii", "xmlcharrefreplace").decode())
-    content = {"schema": SCHEMA, "drill": drill, "key": series.key, "repeat": series.repeat}
-    text = json.dumps(content | _as_data(ranking), indent=1, allow_nan=False)
-    paths.write_whole(directory / JSON, text + "\n")
+    content = {"schema": SCHEMA, "drill": drill, "key": series.key, "repeat": series.repeat, **_as_data(ranking)}
+    paths.write_whole(directory / JSON, json.dumps(content, indent=1, allow_nan=False) + "\n")
 
 
 def _as_data(ranking: Ranking) -> dict[str, Any]:
-    runs = []
+    runs, figures, winners = [], [], []
     for attempt in ranking.attempts:
-        values, bounds = {}, {}
-        for (name, _), figure in attempt.figures.items():
-            values[name] = _finite(figure.value)
-            bounds[name] = _select(figure, "at_least", "at_most")
+        values = {name: _round(figure.value) for (name, _), figure in attempt.figures.items()}
+        bounds = {name: _select(figure, "at_least", "at_most") for (name, _), figure in attempt.figures.items()}
         runs.append({**vars(attempt), "figures": values, "bounds": bounds})
-    figures = []
     for quantity, row in ranking.figures.items():
         for variant, spread in row.items():
             numbers = _select(spread, "median", "low", "high", "at_least", "at_most")
             figures.append({**quantity._asdict(), "variant": variant, **numbers})
-    winners = []
     for lead in ranking.leads if ranking.is_decided else ():
         winners.append({"figure": lead.quantity.name, "better": lead.better, "worse": lead.worse})
-    return {
-        "variants": ranking.variants,
-        "runs": runs,
-        "figures": figures,
-        "winners": winners,
-        "runs_that_decide": ranking.runs_that_decide,
-    }
+    result = {"figures": figures, "winners": winners, "runs_that_decide": ranking.runs_that_decide}
+    return {"variants": ranking.variants, "runs": runs, **result}
 
 
 def _select(figure: object, *keys: str) -> dict[str, float | None]:
-    return {key: _finite(getattr(figure, key)) for key in keys}
+    return {key: _round(getattr(figure, key)) for key in keys}
 
 
-def _finite(value: float) -> float | None:
+def _round(value: float) -> float | None:
     return round(value, 3) if math.isfinite(value) else None

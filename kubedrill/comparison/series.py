@@ -24,12 +24,7 @@ class Variant:
 
 @dataclass(frozen=True)
 class RunSeries:
-    """All runs of one command.
-
-    Args:
-        key: what the variants differ in; '' for `--repeat` alone.
-        repeat: the number of runs of each variant.
-    """
+    """All runs of one command: `repeat` of each variant. They differ in `key`, which is '' for `--repeat` alone."""
 
     key: str
     variants: tuple[Variant, ...]
@@ -46,11 +41,9 @@ class RunSeries:
         Runs on one cluster are more alike than others, so no two runs of a variant may have a
         cluster to themselves. On a shared cluster, no variant may always follow the same other.
         """
-        if self.changes_clusters:
-            return list(self.variants) * self.repeat
         turns: list[Variant] = []
         for number in range(self.repeat):
-            turns += reversed(self.variants) if number % 2 else self.variants
+            turns += reversed(self.variants) if number % 2 and not self.changes_clusters else self.variants
         return turns
 
     def widen(self, drill: Scenario) -> Scenario:
@@ -71,10 +64,8 @@ def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpo
     key, _, listed = (part.strip() for part in compare.partition("="))
     values = [value.strip() for value in listed.split(",")]
     if not all(values) or not 2 <= len(values) <= MOST_VARIANTS:
-        raise InvalidSpec(
-            f"--compare takes a key and 2 to {MOST_VARIANTS} values, not '{compare}'",
-            todo=["for example: --compare endpoint=kubeadm,keepalived"],
-        )
+        example = "for example: --compare endpoint=kubeadm,keepalived"
+        raise InvalidSpec(f"--compare takes a key and 2 to {MOST_VARIANTS} values, not '{compare}'", todo=[example])
     fixed = [cluster_settings.path_of(pair) for pair in settings]
     if (key == ENDPOINT and endpoint) or cluster_settings.path_of(key) in fixed:
         raise InvalidSpec(f"{key} is both set and compared", todo=["name it only in --compare"])

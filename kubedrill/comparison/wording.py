@@ -18,11 +18,8 @@ _LEGEND = (
 
 def list_shown(ranking: Ranking) -> list[Quantity]:
     """Return the quantities that were not 0 in every run, or may have been far more."""
-    shown = []
-    for quantity, row in ranking.figures.items():
-        if any(spread.high or spread.at_most > UNSEEN for spread in row.values()):
-            shown.append(quantity)
-    return shown
+    rows = ranking.figures.items()
+    return [quantity for quantity, row in rows if any(item.high or item.at_most > UNSEEN for item in row.values())]
 
 
 def explain_table(ranking: Ranking) -> str:

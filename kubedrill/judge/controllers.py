@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import ClassVar, NamedTuple
+from typing import ClassVar, NamedTuple, get_args
 
 from pydantic import TypeAdapter
 
-from kubedrill.judge.words.controller_advice import RELIST, Symptom, find_remedy
+from kubedrill.judge.words.controller_advice import MAY_HANG, RELIST, Symptom, find_remedy
 from kubedrill.results.run import CellState, Requirement, Run
 
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")
@@ -48,13 +48,7 @@ _REASONS = {
 
 @dataclass(frozen=True)
 class DeafPod:
-    """A pod, or a kubelet, that did not open some of its watches again.
-
-    Args:
-        kinds: what it no longer watches, in the plural.
-        agent: the user agent of these watches.
-        is_stale: whether it went on from a revision that a restore has taken back.
-    """
+    """A pod or kubelet that no longer watches some kinds. `is_stale` if a restore took back its revision."""
 
     name: str
     kinds: tuple[str, ...]
@@ -91,25 +85,18 @@ class ControllerRow:
         """Whether all watches were open again in time."""
         return self.after is not None and self.after <= max(self.limit, self.known)
 
-    def describe_wanted(self) -> str:
-        """Return what must be true."""
-        return f"{self.name} watches again within {self.limit:g} s"
-
     def describe(self) -> str:
         """Return what was so, with the remedy for a failure."""
         if self.after is not None:
             did = "listed" if self.polls else "watched"
             text = f"{self.name} {did} again after {self.after:.0f} s {_describe_limit(self)}"
-            if self.is_ok:
-                return text
-            if self.slow_agent is None:
-                return f"{text}; fix: shorten its pauses between tries"
-            return f"{text}; fix: {find_remedy(Symptom.SILENT, self.slow_agent)}"
+            agent = self.slow_agent
+            fix = "shorten its pauses between tries" if agent is None else find_remedy(Symptom.SILENT, agent)
+            return text if self.is_ok else f"{text}; fix: {fix}"
         first = self.deaf[0]
         others = f", like {len(self.deaf) - 1} more of {self.name}" if self.deaf[1:] else ""
         if first.is_stale:
-            what = f"kept its cache of {_list(first.kinds)} from before the restore{others}"
-            return f"{first.name} {what}; fix: {RELIST}"
+            return f"{first.name} kept its cache of {_list(first.kinds)} from before the restore{others}; fix: {RELIST}"
         does = "lists" if first.symptom is Symptom.NO_POLL else "watches"
         kinds = " with ".join(filter(None, [_list(first.kinds), first.selectors]))
         what = f"no longer {does} {kinds}{others} (waited: {max(self.limit, self.known):g} s)"
@@ -119,8 +106,7 @@ class ControllerRow:
         """Return the row of the table."""
         deaf = [kind for pod in self.deaf for kind in pod.kinds]
         first, *more = dict.fromkeys([*deaf, *self.kinds])
-        kinds = f"{first} and {len(more)} more" if more else first
-        kinds += " (polls)" if self.polls else ""
+        kinds = (f"{first} and {len(more)} more" if more else first) + (" (polls)" if self.polls else "")
         return self.name, kinds, _describe_time(self.after), str(self.restarts or "")
 
 
@@ -138,21 +124,13 @@ class Unmeasured:
         """Whether the run can pass without it."""
         return not self.is_doubt
 
-    def describe_wanted(self) -> str:
-        """Return what must be true."""
-        return f"{self.name} is measured" + ("" if self.is_doubt else ", or another workload is")
-
     def describe(self) -> str:
         """Return why it was not measured, and for a doubt what helps."""
         text = f"{self.name} was {_UNMEASURED}: {_REASONS[self.reason]}"
         if self.reason is NoEvidence.LOST:
-            return (
-                f"{text} of the API server, and may still be deaf; restart it, and test it with "
-                "`invoke rehearse --event api-outage`"
-            )
-        if self.is_doubt:
-            return f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml"
-        return text
+            advice = "restart it, and test it with `invoke rehearse --event api-outage`"
+            return f"{text} of the API server, and may still be deaf; {advice}"
+        return f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml" if self.is_doubt else text
 
     def list_cells(self) -> tuple[str, ...]:
         """Return the row of the table."""
@@ -173,20 +151,12 @@ class RestartCount:
         """Whether the limit was kept."""
         return self.count <= self.limit
 
-    def describe_wanted(self) -> str:
-        """Return what must be true."""
-        return f"{self.name} restarts at most {self.limit} times"
-
     def describe(self) -> str:
         """Return what was so, with the usual remedy for a failure."""
         times = "once" if self.count == 1 else f"{self.count} times"
         text = f"{self.name} restarted {times} (allowed: {self.limit})"
-        if self.is_ok:
-            return text
-        return (
-            f"{text}; if its log says 'leader election lost', fix: a lease duration of 137 s, a "
-            "renew deadline of 107 s, and a retry period of 26 s"
-        )
+        fix = "a lease duration of 137 s, a renew deadline of 107 s, and a retry period of 26 s"
+        return text if self.is_ok else f"{text}; if its log says 'leader election lost', fix: {fix}"
 
 
 @dataclass(frozen=True)
@@ -195,8 +165,7 @@ class ReactionTime:
 
     Args:
         before: on the healthy cluster; None if that cannot be tried.
-        after: once the fault has struck; None if the effect did not come.
-        problem: what the last look showed, if the effect did not come.
+        after: once the fault has struck; None if the effect did not come, for the reason in `problem`.
     """
 
     KIND: ClassVar = "reaction"
@@ -212,10 +181,6 @@ class ReactionTime:
     def is_ok(self) -> bool:
         """Whether the effect came in time."""
         return self.after is not None and self.after <= max(self.limit, self.known)
-
-    def describe_wanted(self) -> str:
-        """Return what must be true."""
-        return f'"{self.name}" within {self.limit:g} s'
 
     def describe(self) -> str:
         """Return what was so."""
@@ -233,27 +198,29 @@ class ReactionTime:
 
 
 Observation = ControllerRow | Unmeasured | RestartCount | ReactionTime
-_TYPES: dict[str, type[Observation]] = {
-    kind.KIND: kind for kind in (ControllerRow, Unmeasured, RestartCount, ReactionTime)
+_TYPES: dict[str, type[Observation]] = {kind.KIND: kind for kind in get_args(Observation)}
+# What must be true, by the kind of observation.
+_WANTED = {
+    "controller": "{name} watches again within {limit:g} s",
+    "unmeasured": "{name} is measured",
+    "restarts": "{name} restarts at most {limit} times",
+    "reaction": '"{name}" within {limit:g} s',
 }
 
 
 def as_requirement(observation: Observation) -> Requirement:
     """Return an observation as a report stores it."""
-    adapter = TypeAdapter(type(observation))
-    rule = {"kind": observation.KIND, **adapter.dump_python(observation, mode="json")}
-    requirement = Requirement(observation.describe_wanted(), observation.describe(), observation.is_ok, rule)
+    rule = {"kind": observation.KIND, **TypeAdapter(type(observation)).dump_python(observation, mode="json")}
+    requirement = Requirement(_WANTED[observation.KIND].format(**rule), observation.describe(), observation.is_ok, rule)
+    if isinstance(observation, Unmeasured) and observation.is_ok:
+        return replace(requirement, text=f"{requirement.text}, or another workload is")
     lacks_evidence = isinstance(observation, Unmeasured) or not rule.get("is_measured", True)
     return replace(requirement, undecided="other") if lacks_evidence and not requirement.ok else requirement
 
 
 def read(requirements: Iterable[Requirement]) -> list[Observation]:
     """Return the observations among the requirements of a run."""
-    observations: list[Observation] = []
-    for requirement in requirements:
-        if requirement.kind in _TYPES:
-            observations.append(TypeAdapter(_TYPES[requirement.kind]).validate_python(requirement.rule))
-    return observations
+    return [TypeAdapter(_TYPES[item.kind]).validate_python(item.rule) for item in requirements if item.kind in _TYPES]
 
 
 class ControllerVerdict(NamedTuple):
@@ -334,16 +301,9 @@ def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[Reactio
     if not rows or not all(row.is_ok for row in rows):
         return ""
     if not reactions:
-        return (
-            f"no reaction of {_list([row.name for row in rows])} was tested, and a controller can watch and "
-            "still hang; add one to `reactions` in rehearse.yaml"
-        )
-    if any(reaction.after is None for reaction in reactions):
-        return (
-            "your watches are open again, so your controller may hang in another request, on a connection "
-            "from before the fault; fix: give every request a timeout"
-        )
-    return ""
+        untested = f"no reaction of {_list([row.name for row in rows])} was tested"
+        return f"{untested}, and a controller can watch and still hang; add one to `reactions` in rehearse.yaml"
+    return MAY_HANG if any(reaction.after is None for reaction in reactions) else ""
 
 
 def _describe_limit(timed: ControllerRow | ReactionTime) -> str:

@@ -62,10 +62,7 @@ def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirem
 
 def find(run: Run, requirement: Requirement) -> Failover | None:
     """Return the failover that a requirement limits, if any."""
-    for failover in run.failovers:
-        if list_limits([requirement], failover.when):
-            return failover
-    return None
+    return next((item for item in run.failovers if list_limits([requirement], item.when)), None)
 
 
 def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list[str]:
@@ -73,9 +70,7 @@ def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list
     conflicts = []
     for first, second in combinations(holders, 2):
         start, end = max(first.start, second.start), min(first.end, second.end)
-        seconds = end - start
-        for since, until in excused:
-            seconds -= max(0, min(end, until) - max(start, since))
+        seconds = end - start - sum(outages.together([(start, end)], [window]) for window in excused)
         if seconds > _HANDOVER:
             conflicts.append(f"{first.node} and {second.node} both held it for {seconds:.0f} s")
     return conflicts
@@ -83,7 +78,5 @@ def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list
 
 def _describe_state(run: Run, failover: Failover) -> str:
     states = {requirement.state for requirement in list_limits(run.requirements, failover.when)}
-    for state, word in (("not met", "FAIL"), ("undecided", "undecided"), ("met", "PASS")):
-        if state in states:
-            return word
-    return "no limit"
+    words = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
+    return next((words[state] for state in words if state in states), "no limit")

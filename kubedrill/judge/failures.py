@@ -8,37 +8,25 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from kubedrill.results import stored_words
+from kubedrill.results.run import Lane, Sample
 
-if TYPE_CHECKING:
-    from kubedrill.results.run import Lane, Sample
-
-REFUSED = "refused"
-UNREACHABLE = "unreachable"
-TIMEOUT = "timeout"
-CUT_OFF = "cut-off"
-NOT_SERVING = "not-serving"
-WRONG = "wrong"
+REFUSED, UNREACHABLE, TIMEOUT, CUT_OFF = "refused", "unreachable", "timeout", "cut-off"
+NOT_SERVING, WRONG = "not-serving", "wrong"
 # An operation of the user's own client.
 OPERATION = "operation"
 # These three are failures of a workload, and of no request.
-NO_POD = "no-pod"
-KILLED = "killed"
-CRASHED = "crashed"
+NO_POD, KILLED, CRASHED = "no-pod", "killed", "crashed"
 
 _WORDS = {
-    REFUSED: "refused",
-    UNREACHABLE: "unreachable",
+    **{kind: kind for kind in (REFUSED, UNREACHABLE, KILLED, CRASHED)},
     TIMEOUT: "timed out",
     CUT_OFF: "cut off",
     NOT_SERVING: "× NOT_SERVING",
     WRONG: "× a wrong response",
     OPERATION: "× 'fail' from your client",
     NO_POD: "× no ready pod",
-    KILLED: "killed",
-    CRASHED: "crashed",
 }
 # Words of the probes' errors. The first that fits counts.
 _FAILURES = {
@@ -72,13 +60,11 @@ def is_of_control_plane(probe: Lane) -> bool:
 
 
 def is_timeout(probe: Lane, sample: Sample) -> bool:
-    """Return whether a request failed because something took too long.
+    """Return whether a failed request failed because something took too long.
 
     The control plane has timeouts of its own: a load balancer closes the connections to a server
     whose check is late, and a watch reports nothing while writes are slow.
     """
-    if sample.outcome == "ok":
-        return False
     kind = kind_of(sample)
     if probe.kind == "watch":
         return kind != REFUSED

@@ -15,7 +15,7 @@ from itertools import groupby
 from kubedrill.judge import failures, outages, recoveries
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.judge.measurement import Measurement, State
-from kubedrill.judge.outages import UNSEEN, is_within
+from kubedrill.judge.outages import UNSEEN, count_failed, is_within
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import CALM, Period
 from kubedrill.results.run import Cause, Gap, Lane, Sample, Window
@@ -79,7 +79,6 @@ class Sampling:
     """The conditions under which a probe sent its requests.
 
     Args:
-        until: when sampling ended.
         first_fault: from then on requests were due, even if the first one came later.
         unseen: a limit of 0 allows so many seconds without a request.
         explained: the times in which the cluster's state made requests fail.
@@ -90,7 +89,6 @@ class Sampling:
         is_slow: whether each request takes seconds, so that there are only a few.
         is_seldom: whether requests were sent less often than wanted, to spare the host.
         is_secondary: whether `others` are the main requests, and count toward a recovery.
-        is_settled: as in `Period`.
     """
 
     probe: Lane
@@ -118,7 +116,6 @@ class LimitResult:
         figure: in the limit's unit. If no outage is allowed, its bounds count failed requests.
         sent: the requests that count. `failed` of them failed.
         unseen: seconds that the doubt is about: those without a request, or of an earlier outage.
-        cause: as in `Run.cause`.
         explanation: the state of the cluster that explains a missed limit.
     """
 
@@ -164,8 +161,7 @@ def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampli
     """Return whether the requests of a probe kept a limit."""
     observed = _observe(limit, samples, sampling)
     result = judge_observed(limit, observed, sampling)
-    load = sampling.load
-    if result.state == "not met" and (excuse := load.excuse_slow_nodes()):
+    if result.state == "not met" and (excuse := sampling.load.excuse_slow_nodes()):
         return excuse_result(result, 0, excuse)
     if result.figure.at_least > 0 or result.state == "undecided":
         quicker = _observe(limit, without_waits(samples, sampling), sampling)
@@ -174,11 +170,9 @@ def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampli
         if on_free_cores.state not in (result.state, "not met"):
             late = [sample for sample in observed.sent if is_excused(sample, sampling)]
             windows = [(sample.start, sample.end) for sample in late or observed.sent]
-            return excuse_result(result, at_least, load.blame(windows))
+            return excuse_result(result, at_least, sampling.load.blame(windows))
         result = replace(result, figure=replace(result.figure, at_least=at_least))
-    if result.state == "not met":
-        return replace(result, explanation=_explain(observed.sent, sampling))
-    return result
+    return replace(result, explanation=_explain(observed.sent, sampling)) if result.state == "not met" else result
 
 
 def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> LimitResult:
@@ -204,7 +198,7 @@ def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) 
 
 def is_excused(sample: Sample, sampling: Sampling) -> bool:
     """Return whether an overloaded host may have made a request fail."""
-    if sample.outcome == "ok" or _find_explanation(sample, sampling):
+    if sample.outcome == "ok" or _list_reasons(sample, sampling):
         return False
     if failures.is_timeout(sampling.probe, sample):
         start = sample.start
@@ -236,43 +230,36 @@ def without_waits(samples: Sequence[Sample], sampling: Sampling) -> list[Sample]
 
 def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
     """Return the gaps of a probe. While requests fail by chance, any success ends an outage."""
-    interval = sampling.probe.interval
-    successes = []
-    for other in sampling.others:
-        if other.outcome == "ok" and is_within(other.start, sampling.by_chance):
-            successes.append((other.start - interval / 2, other.start + interval / 2))
+    half = sampling.probe.interval / 2
+    good = [other.start for other in sampling.others if other.outcome == "ok"]
+    successes = [(time - half, time + half) for time in good if is_within(time, sampling.by_chance)]
     changed = []
     for sample in samples:
         is_covered = sample.outcome != "ok" and is_within(sample.start, successes)
         changed.append(Sample(sample.start, sample.start, "ok") if is_covered else sample)
-    return outages.gaps(changed, interval, sampling.until, sampling.first_fault)
+    return outages.gaps(changed, sampling.probe.interval, sampling.until, sampling.first_fault)
 
 
-def _find_explanation(sample: Sample, sampling: Sampling) -> Explanation | None:
-    during = (item for item in sampling.explained if item.start <= sample.start < item.end)
-    return next(during, None)
+def _list_reasons(sample: Sample, sampling: Sampling) -> list[str]:
+    return [item.reason for item in sampling.explained if item.start <= sample.start < item.end]
 
 
 def _explain(sent: Sequence[Sample], sampling: Sampling) -> str:
     """Return the state of the cluster that made the most requests fail; '' if none did."""
-    found = [_find_explanation(sample, sampling) for sample in sent if sample.outcome != "ok"]
-    reasons = [explanation.reason for explanation in found if explanation]
+    reasons = [reason for sample in outages.select_failed(sent) for reason in _list_reasons(sample, sampling)[:1]]
     return max(dict.fromkeys(reasons), key=reasons.count, default="")
 
 
 def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling) -> Observed:
-    ordered = sorted(samples, key=lambda sample: sample.start)
+    ordered = outages.in_order(samples)
     start, end = limit.window or (-math.inf, math.inf)
     due = min([sampling.first_fault, *(sample.start for sample in ordered[:1])])
     window = (max(start, due), min(end, sampling.until))
-    gaps: Sequence[Gap] = ()
-    if limit.kind == DOWNTIME:
-        of_outages = sampling if limit.at_most else replace(sampling, others=())
-        gaps = outages.in_part(find_gaps(ordered, of_outages), limit.window)
+    of_outages = sampling if limit.at_most else replace(sampling, others=())
+    gaps = outages.in_part(find_gaps(ordered, of_outages), limit.window) if limit.kind == DOWNTIME else ()
     if sampling.is_slow:
         return Observed(window, ordered, len(ordered), gaps, (), (), has_died=False)
-    sent = outages.select(ordered, (start, end))
-    interval = sampling.probe.interval
+    sent, interval = outages.select(ordered, (start, end)), sampling.probe.interval
     pauses = outages.list_pauses(sent, window, (sampling.patience or interval) + sampling.unseen)
     skipped = outages.list_skipped(sent, window, interval, sampling.until)
     if sampling.patience or not limit.at_most:
@@ -282,31 +269,27 @@ def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling)
     return Observed(window, sent, len(ordered), gaps, skipped, pauses, has_died)
 
 
-def _without_figure(limit: RequestLimit, sent: Sequence[Sample], value: float = 0) -> LimitResult:
-    failed = sum(sample.outcome != "ok" for sample in sent)
-    return LimitResult(limit, Measurement(value, 0, math.inf), len(sent), failed, Doubt.FEW)
+def _conclude(limit: RequestLimit, sent: Sequence[Sample], figure: Measurement, doubt: Doubt) -> LimitResult:
+    """With too few requests, nothing bounds a figure."""
+    figure = Measurement(figure.value, 0, math.inf) if doubt is Doubt.FEW else figure
+    return LimitResult(limit, figure, len(sent), count_failed(sent), doubt)
 
 
 def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     gaps = observed.gaps
-    figure = outages.measure_longest(gaps)
-    failed = sum(gap.bad for gap in gaps)
-    result = LimitResult(limit, figure, len(observed.sent), failed)
+    figure, failed = outages.measure_longest(gaps), sum(gap.bad for gap in gaps)
     if limit.at_most:
         proven = [gap.shortest for gap in gaps if not _may_be_chance(gap, sampling)]
         figure = replace(figure, at_least=max(proven, default=0))
-        result = _doubt_outage(result, gaps)
+        doubt, unseen = _doubt_outage(limit.at_most, gaps)
     else:
-        figure = Measurement(figure.value, failed, math.inf if observed.pauses else failed)
         # An outage that began before the window is no failure of it, as long as it ends soon.
-        earlier = max((gap.longest - gap.silent for gap in gaps), default=0.0)
-        if earlier > sampling.unseen and not failed:
-            figure = replace(figure, at_most=math.inf)
-            result = replace(result, doubt=Doubt.EARLIER, unseen=earlier)
-    fewest = 1 if sampling.patience else FEWEST
-    if observed.in_all < fewest or observed.window[0] >= sampling.until:
-        return replace(result, figure=replace(figure, at_most=math.inf), doubt=Doubt.FEW)
-    return replace(result, figure=figure)
+        unseen = max((gap.longest - gap.silent for gap in gaps), default=0.0)
+        doubt = Doubt.EARLIER if unseen > sampling.unseen and not failed else Doubt.LATE
+        figure = Measurement(figure.value, failed, math.inf if observed.pauses or doubt is Doubt.EARLIER else failed)
+    if observed.in_all < (1 if sampling.patience else FEWEST) or observed.window[0] >= sampling.until:
+        figure, doubt = replace(figure, at_most=math.inf), Doubt.FEW
+    return LimitResult(limit, figure, len(observed.sent), failed, doubt, unseen)
 
 
 def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
@@ -314,55 +297,41 @@ def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
     return is_inside and gap.bad < sampling.in_a_row
 
 
-def _doubt_outage(result: LimitResult, gaps: Sequence[Gap]) -> LimitResult:
-    """Add why an outage would be undecided, and the delay if punctual requests had decided it."""
-    limit = result.limit.at_most
+def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
+    """Return why an outage would be undecided, and the delay if punctual requests had decided it."""
     if any(gap.shortest > limit for gap in gaps):
-        return replace(result, doubt=Doubt.CHANCE)
+        return Doubt.CHANCE, 0
     too_long = [gap for gap in gaps if gap.longest > limit]
-    if any(gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long):
-        return replace(result, doubt=Doubt.CLOSE)
-    delay = max((gap.silent for gap in too_long), default=0)
-    return replace(result, doubt=Doubt.CLOSE, unseen=delay)
+    is_close = any(gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long)
+    return Doubt.CLOSE, 0 if is_close else max((gap.silent for gap in too_long), default=0)
 
 
 def _measure_share(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
-    result = _without_figure(limit, observed.sent)
-    failed, skipped = result.failed, len(observed.skipped)
-    share = 100 * failed / max(result.sent, 1)
-    if _are_too_few(observed.sent, sampling):
-        return _without_figure(limit, observed.sent, share)
-    due = result.sent + skipped
-    figure = Measurement(share, 100 * failed / due, 100 * (failed + skipped) / due)
-    return replace(result, figure=figure, doubt=Doubt.CLOSE)
+    sent, failed, skipped = observed.sent, count_failed(observed.sent), len(observed.skipped)
+    due = max(len(sent) + skipped, 1)
+    figure = Measurement(100 * failed / max(len(sent), 1), 100 * failed / due, 100 * (failed + skipped) / due)
+    return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
 
 
 def _measure_latency(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     """A failed request is beyond any limit. Otherwise an outage would look fast."""
-    counted = []
-    for sample in observed.sent:
-        is_refused = sample.outcome == "failed" and failures.kind_of(sample) != failures.TIMEOUT
-        if not (is_refused and limit.ignores_refusals):
-            counted.append(sample)
-    latencies = [item.end - item.start if item.outcome == "ok" else math.inf for item in counted]
-    p99 = outages.percentile(latencies or [0], 99)
-    result = _without_figure(limit, counted, p99)
-    if _are_too_few(counted, sampling):
-        return result
-    skipped = len(observed.skipped)
-    at_least = outages.percentile(latencies + skipped * [0.0], 99)
-    at_most = outages.percentile(latencies + skipped * [math.inf], 99)
-    return replace(result, figure=Measurement(p99, at_least, at_most), doubt=Doubt.CLOSE)
+    sent = observed.sent
+    if limit.ignores_refusals:
+        sent = [item for item in sent if item.outcome != "failed" or failures.kind_of(item) == failures.TIMEOUT]
+    seen = outages.list_latencies(sent) + count_failed(sent) * [math.inf] or [0.0]
+    best, worst = (outages.percentile(seen + len(observed.skipped) * [took], 99) for took in (0.0, math.inf))
+    figure = Measurement(outages.percentile(seen, 99), best, worst)
+    return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
 
 
-def _are_too_few(sent: Sequence[Sample], sampling: Sampling) -> bool:
-    return len(sent) < (1 if sampling.is_slow else FEWEST_FOR_SHARE)
+def _doubt_share(sent: Sequence[Sample], sampling: Sampling) -> Doubt:
+    return Doubt.FEW if len(sent) < (1 if sampling.is_slow else FEWEST_FOR_SHARE) else Doubt.CLOSE
 
 
 def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     sent, (start, end) = observed.sent, observed.window
     if not sent:
-        return _without_figure(limit, sent)
+        return _conclude(limit, sent, Measurement.exact(0), Doubt.FEW)
     period = Period(start, end, start, "failure", is_settled=sampling.is_settled)
     if limit.fault_in_place is not None:
         period = replace(period, in_place=limit.fault_in_place, after="fault")
@@ -370,38 +339,26 @@ def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Samplin
     longest = recoveries.find_longest(recoveries.list_recoveries(sampling.probe, sent, period))
     if longest and longest.after == "failure":  # the other episodes are no part of this figure
         sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
-    doubt = Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
-    return replace(_without_figure(limit, sent), figure=figure, doubt=doubt)
+    return _conclude(limit, sent, figure, Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE)
 
 
 def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     """Return a figure of 1 if a series of good requests is missing, and of 0 if there is one."""
-    sent = observed.sent
-    result = _without_figure(limit, sent)
-    if not sent:
-        return result
-    start, end = observed.window
+    sent, (start, end) = observed.sent, observed.window
     deadline = min(start + limit.at_most * sampling.load.log.slowdown, end - _LAST)
     # Requests over kept connections alone are often too few for a series.
-    helping = sampling.others if sampling.is_secondary else ()
-    both = sorted([*sent, *helping], key=lambda sample: sample.start)
-    if _has_good_series(sent, deadline) or _has_good_series(both, deadline):
-        at_least = at_most = 0
-    elif any(sample.outcome != "ok" and sample.start >= deadline for sample in sent):
-        at_least = at_most = 1
-    else:
-        is_shown = any(sample.outcome == "ok" and sample.end >= deadline for sample in sent)
-        at_least, at_most = 0, int(not is_shown)
-    return replace(result, figure=Measurement(at_least, at_least, at_most + len(observed.pauses)))
+    both = outages.in_order([*sent, *sampling.others]) if sampling.is_secondary else sent
+    has_series = bool(sent) and (_has_good_series(sent, deadline) or _has_good_series(both, deadline))
+    fails_on = not has_series and any(sample.start >= deadline for sample in outages.select_failed(sent))
+    is_shown = has_series or any(sample.outcome == "ok" and sample.end >= deadline for sample in sent)
+    figure = Measurement(int(fails_on), int(fails_on), int(fails_on or not is_shown) + len(observed.pauses))
+    return LimitResult(limit, figure, len(sent), count_failed(sent), Doubt.FEW)
 
 
 def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
     """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
-    for succeeded, group in groupby(requests, key=lambda sample: sample.outcome == "ok"):
-        series = list(group)
-        if succeeded and series[0].start <= deadline and len(series) >= CALM:
-            return True
-    return False
+    series = [list(group) for is_good, group in groupby(requests, lambda sample: sample.outcome == "ok") if is_good]
+    return any(group[0].start <= deadline and len(group) >= CALM for group in series)
 
 
 _MEASURES = {

@@ -42,26 +42,16 @@ def explain_api_outages(stops: Sequence[MemberStop], members: int, outages: Sequ
         start, end = stop.down
         together = [other for other in stops if other.down[0] <= start < other.down[1]]
         stopped = list(dict.fromkeys(other.member for other in together))
-        if _lacks_quorum(members, len(stopped)):
+        hit = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
+        if 2 * len(stopped) >= members:
             reason = f"etcd had no quorum while {_name(stopped)} down"
-            until = min(other.down[1] for other in together)
-            explanations.append(Explanation(start, until, reason))
-        elif _lacks_quorum(members, len({*stopped, *stop.not_back})):
-            hit = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
-            if hit:
-                explanations.append(_explain_haste(stop, max(start, hit[0][0]), hit[-1][1]))
+            explanations.append(Explanation(start, min(other.down[1] for other in together), reason))
+        elif hit and 2 * len({*stopped, *stop.not_back}) >= members:
+            # etcd is back a little sooner than the API servers, which are all that probes see.
+            lasted = f"for up to {hit[-1][1] - max(start, hit[0][0]):.0f} s"
+            haste = f"{stop.member} was shut down before {_name(stop.not_back)} back"
+            explanations.append(Explanation(start, hit[-1][1], f"etcd had no quorum {lasted}: {haste}"))
     return explanations
-
-
-def _lacks_quorum(members: int, missing: int) -> bool:
-    return 2 * missing >= members
-
-
-def _explain_haste(stop: MemberStop, start: float, end: float) -> Explanation:
-    """etcd is back a little sooner than the API servers, which are all that probes see."""
-    haste = f"{stop.member} was shut down before {_name(stop.not_back)} back"
-    reason = f"etcd had no quorum for up to {end - start:.0f} s: {haste}"
-    return Explanation(stop.down[0], end, reason)
 
 
 def _name(members: Sequence[str]) -> str:

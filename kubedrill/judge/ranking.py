@@ -34,13 +34,7 @@ class Quantity(NamedTuple):
 
 @dataclass(frozen=True)
 class Attempt:
-    """A run of a variant, whatever its verdict.
-
-    Args:
-        report: the name of the run's directory; '' if the run left no report.
-        seconds: with the creation of a cluster, and the clean-up.
-        placement: as in `Run.placement`.
-    """
+    """A run of a variant. `report` names its directory, if any, and `seconds` include creating a cluster."""
 
     variant: str
     verdict: str
@@ -122,10 +116,8 @@ def rank(variants: Sequence[str], attempts: Sequence[Attempt]) -> Ranking:
 
 def _summarize(figures: Sequence[Measurement]) -> Spread:
     values = [figure.value for figure in figures]
-    at_least = min(figure.at_least for figure in figures)
-    at_most = max(figure.at_most for figure in figures)
-    median = statistics.median(values)
-    return Spread(len(values), median, min(values), max(values), at_least, at_most)
+    bounds = min(figure.at_least for figure in figures), max(figure.at_most for figure in figures)
+    return Spread(len(values), statistics.median(values), min(values), max(values), *bounds)
 
 
 def _cut(

@@ -18,24 +18,14 @@ which all skipped requests succeeded, and one in which they all failed.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby, pairwise
 from typing import Literal
 
 from kubedrill.judge import failures, outages
 from kubedrill.judge.measurement import Measurement, find_largest, from_stored, to_stored
-from kubedrill.results.run import (
-    FaultSpan,
-    Lane,
-    LaneFigures,
-    Phase,
-    Recovery,
-    Run,
-    Sample,
-    Step,
-    Window,
-)
+from kubedrill.results.run import FaultSpan, Lane, LaneFigures, Phase, Recovery, Run, Sample, Step, Window
 
 # Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
 CALM = 20
@@ -49,9 +39,7 @@ class Period:
 
     Args:
         in_place: by then, the fault had certainly begun.
-        fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
-        is_settled: whether the period lasted until everything was seen to work, so that one good
-            request at its end is enough.
+        is_settled: whether everything was seen to work at its end, so that one good request is enough.
     """
 
     start: float
@@ -71,28 +59,24 @@ def list_periods(spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequ
     undos = [phase.start for phase in phases if phase.name == "heal"]
     periods = []
     for healed, block in blocks.items():
-        number, first = block[0]
-        last = block[-1][1].injected
+        (number, first), last = block[0], block[-1][1].injected
         in_place = min((time for time in injections if time >= last), default=last)
-        undo = math.inf
-        if healed is not None:
-            undo = max((time for time in undos if last <= time <= healed), default=healed)
+        healed = from_stored(healed)
+        undo = max((time for time in undos if last <= time <= healed < math.inf), default=healed)
         periods.append(Period(first.injected, undo, in_place, "fault", number))
     changes = [time for period in periods for time in (period.start, period.end)]
-    for fault in list(periods):
+    for fault in [period for period in periods if period.end < math.inf]:
         end = min((time for time in changes if time > fault.end), default=math.inf)
-        if fault.end < math.inf:
-            periods.append(Period(fault.end, end, fault.end, "undo", fault.fault))
+        periods.append(Period(fault.end, end, fault.end, "undo", fault.fault))
     return sorted(periods, key=lambda period: period.start)
 
 
 def list_sampled(periods: Sequence[Period], until: float) -> list[Period]:
     """Return the periods that began before sampling ended, cut off at that moment."""
-    begun = [period for period in periods if period.start < until]
-    return [replace(period, end=min(period.end, until)) for period in begun]
+    return [replace(period, end=min(period.end, until)) for period in periods if period.start < until]
 
 
-def list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
+def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     """Return periods for a time without a known fault. Each begins with a failed request."""
     sent = outages.select(samples, window)
     failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
@@ -104,51 +88,39 @@ def list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
 
 
-def measure(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()) -> Recovery:
-    """Return the recovery of a probe in a period, whose end must be finite.
+def _list_histories(samples: Sequence[Sample], skipped: Sequence[float]) -> Iterator[Sequence[Sample]]:
+    """Yield the requests. If some were skipped, also yield them with those as good, and as failed."""
+    yield samples
+    if skipped:
+        yield [*samples, *(Sample(moment, moment, "ok") for moment in skipped)]
+        yield [*samples, *(Sample(moment, moment, "failed", failure=failures.REFUSED) for moment in skipped)]
 
-    Args:
-        skipped: the moments at which a request was due, and none was sent.
-    """
-    seen = _measure_history(probe, samples, period)
-    if not skipped:
-        return seen
-    best = _measure_history(probe, outages.complete(samples, skipped, "ok"), period)
-    worst = _measure_history(probe, outages.complete(samples, skipped, "failed"), period)
-    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
+
+def measure(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()) -> Recovery:
+    """Return the recovery of a probe in a finite period, given the moments of its skipped requests."""
+    seen, *bounds = (_measure_history(probe, history, period) for history in _list_histories(samples, skipped))
+    return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
 
 
 def list_recoveries(probe: Lane, samples: Sequence[Sample], period: Period) -> list[Recovery]:
     """Return the recovery from a period's fault; if it has none, that of each episode in it."""
-    periods = [period]
-    if period.after == "failure":
-        episodes = list_episodes(samples, (period.start, period.end))
-        periods = [replace(episode, is_settled=period.is_settled) for episode in episodes]
-    return [_measure_history(probe, samples, part) for part in periods]
+    parts = _list_episodes(samples, (period.start, period.end)) if period.after == "failure" else [period]
+    return [_measure_history(probe, samples, replace(part, is_settled=period.is_settled)) for part in parts]
 
 
 def measure_longest(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Sequence[float]) -> Measurement:
     """Return the longest of `list_recoveries`. Skipped requests may hide or join episodes."""
-
-    def in_history(history: Sequence[Sample]) -> Measurement:
-        found = list_recoveries(probe, history, period)
-        return find_largest(map(as_measurement, found), period.fault)
-
-    seen = in_history(samples)
-    if not skipped:
-        return seen
-    best = in_history(outages.complete(samples, skipped, "ok"))
-    worst = in_history(outages.complete(samples, skipped, "failed"))
-    return replace(seen, at_least=best.at_least, at_most=worst.at_most)
+    histories = [list_recoveries(probe, history, period) for history in _list_histories(samples, skipped)]
+    seen, *bounds = (find_largest(map(as_measurement, found), period.fault) for found in histories)
+    return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
 
 
 def as_measurement(recovery: Recovery) -> Measurement:
     """Return a stored recovery as a figure with bounds."""
-    seconds, at_most = from_stored(recovery.seconds), from_stored(recovery.at_most)
-    return Measurement(seconds, recovery.at_least, at_most, recovery.fault)
+    return Measurement(from_stored(recovery.seconds), recovery.at_least, from_stored(recovery.at_most), recovery.fault)
 
 
-def find_longest(recoveries: Sequence[Recovery]) -> Recovery | None:
+def find_longest(recoveries: Iterable[Recovery]) -> Recovery | None:
     """Return the longest recovery. One that never came is longer than any other."""
     return max(recoveries, key=lambda item: (item.seconds is None, item.lasted), default=None)
 
@@ -160,25 +132,20 @@ def add_to_figures(
     if not samples:
         return figures
     until = figures.until or max(sample.end for sample in samples)
-    due = min(sample.start for sample in samples)
-    due = min([due, *(period.start for period in periods)])
+    due = min(min(sample.start for sample in samples), *(period.start for period in periods), until)
     skipped = outages.list_skipped(samples, (due, until), probe.interval, until)
-    periods = list_sampled(periods, until) or list_episodes(samples, (0, until))
-    recoveries = tuple(measure(probe, samples, period, skipped) for period in periods)
-    return replace(figures, recoveries=recoveries)
+    periods = list_sampled(periods, until) or _list_episodes(samples, (0, until))
+    return replace(figures, recoveries=tuple(measure(probe, samples, period, skipped) for period in periods))
 
 
 def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
     """Return a run whose figures have their recoveries. Nothing else changes."""
     periods = list_periods(run.faults, run.steps, run.phases)
-    probes = {probe.name: probe for probe in run.lanes}
-    all_figures = []
-    for figures in run.figures:
-        name = figures.lane
-        if name in probes and name in samples:
-            figures = add_to_figures(figures, probes[name], samples[name], periods)
-        all_figures.append(figures)
-    return replace(run, figures=tuple(all_figures))
+    figures = {item.lane: item for item in run.figures}
+    for probe in run.lanes:
+        if probe.name in figures:
+            figures[probe.name] = add_to_figures(figures[probe.name], probe, samples.get(probe.name, ()), periods)
+    return replace(run, figures=tuple(figures.values()))
 
 
 def _measure_history(probe: Lane, samples: Sequence[Sample], period: Period) -> Recovery:
@@ -186,20 +153,9 @@ def _measure_history(probe: Lane, samples: Sequence[Sample], period: Period) -> 
     sent = outages.select(samples, (period.start, period.end))
     failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
     counted = failed[:-1] if _ends_with_lone_timeout(probe, sent, failed, period) else failed
-    recovery = Recovery(
-        after=period.after,
-        fault=period.fault,
-        start=period.start,
-        end=period.end,
-        samples=len(sent),
-        failed=len(failed),
-        stray=len(failed) - len(counted),
-        good_in_a_row=_count_good_in_a_row(sent),
-        first=0.0,
-        seconds=0.0,
-        at_least=0.0,
-        at_most=0.0 if sent else None,
-    )
+    counts = (len(sent), len(failed), len(failed) - len(counted))
+    recovery = Recovery(period.after, period.fault, period.start, period.end, *counts, 0.0, 0.0, 0.0, None)
+    recovery = replace(recovery, at_most=0.0 if sent else None, good_in_a_row=_count_good_in_a_row(sent))
     if not counted:
         return recovery
     first, last = sent[counted[0]], sent[counted[-1]]

@@ -9,18 +9,9 @@ from itertools import combinations
 from typing import Any
 
 from kubedrill.judge import limits, outages
-from kubedrill.judge.limits import (
-    DOWNTIME,
-    FAILURES,
-    FEWEST,
-    LATENCY,
-    RECOVERY_TIME,
-    LimitResult,
-    RequestLimit,
-    Sampling,
-)
+from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, LimitResult, RequestLimit, Sampling
 from kubedrill.judge.load import Excuse
-from kubedrill.judge.measurement import Measurement
+from kubedrill.judge.measurement import Measurement, from_stored
 from kubedrill.judge.words import limit_words
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
@@ -39,23 +30,14 @@ NOT_HIT = "the drill hit none of its pods"
 
 def describe_sampling(probe: Lane, figures: LaneFigures, **conditions: Any) -> Sampling:
     """Return the conditions of a drill's probe. `conditions` are further fields of `Sampling`."""
-    return Sampling(
-        probe,
-        until=math.inf if figures.until is None else figures.until,
-        by_chance=[(-math.inf, math.inf)],
-        is_seldom=figures.interval > USUAL,
-        **{"in_a_row": 0, **conditions},
-    )
+    until, conditions = from_stored(figures.until), {"in_a_row": 0, **conditions}
+    return Sampling(probe, until, by_chance=[(-math.inf, math.inf)], is_seldom=figures.interval > USUAL, **conditions)
 
 
 def of_requests(
     limit: RequestLimit, figures: LaneFigures, samples: Sequence[Sample], sampling: Sampling, when: str = ""
 ) -> Requirement:
-    """Return the requirement that the requests of a probe kept a limit.
-
-    Args:
-        when: describes the limit's window, for the report; '' names its start and end.
-    """
+    """Return the requirement that the requests of a probe kept a limit. `when` names its window."""
     return of_result(limits.judge_limit(limit, samples, sampling), figures, sampling, when)
 
 
@@ -71,7 +53,7 @@ def of_result(result: LimitResult, figures: LaneFigures, sampling: Sampling, whe
         more["ignores_refusals"] = limit.ignores_refusals
     if limit.kind == RECOVERY_TIME:
         more |= {"fault_in_place": limit.fault_in_place, "probe": sampling.probe.kind}
-    requirement = limit_words.as_requirement(result, figures.lane, sampling.probe.title, when, more)
+    requirement = limit_words.as_requirement(result, sampling.probe, when, more)
     beside = _describe_failures(figures, limit.window) if limit.kind == DOWNTIME else ""
     explanation = f"; {result.explanation}" if result.explanation else ""
     return replace(requirement, measured=f"{requirement.measured}{beside}{explanation}")
@@ -79,19 +61,15 @@ def of_result(result: LimitResult, figures: LaneFigures, sampling: Sampling, whe
 
 def read_limit(requirement: Requirement) -> RequestLimit:
     """Return the limit of a saved requirement on requests."""
-    rule = requirement.rule
-    return RequestLimit(
-        DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind,
-        rule.get("at_most", 0),
-        tuple(rule["between"]) if rule.get("between") else None,
-        rule.get("fault_in_place"),
-        rule.get("ignores_refusals", True),
-    )
+    rule, kind = requirement.rule, DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind
+    window = tuple(rule["between"]) if rule.get("between") else None
+    limit = RequestLimit(kind, rule.get("at_most", 0), window, rule.get("fault_in_place"))
+    return replace(limit, ignores_refusals=rule.get("ignores_refusals", True))
 
 
 def _describe_failures(figures: LaneFigures, between: Window | None) -> str:
     """Return what the length of a gap does not tell: failed requests, and a longer gap in another part of the run."""
-    failed, gaps = figures.failed + figures.unknown, outages.counted(figures, between)
+    failed, gaps = figures.bad, outages.counted(figures, between)
     # Reports of older versions do not say in which gap a request failed.
     then = sum(gap.bad for gap in gaps) if figures.gaps else failed
     text = f"; {failed} of {figures.samples} requests failed" if failed else ""
@@ -104,8 +82,7 @@ def _describe_failures(figures: LaneFigures, between: Window | None) -> str:
 
 def as_no_failure(requirement: Requirement, title: str, figures: LaneFigures) -> Requirement:
     """Return the requirement that a probe was never down, worded as a number of failed requests."""
-    failed = figures.failed + figures.unknown
-    measured = f"{failed} of {figures.samples} ({failed / max(figures.samples, 1):.2%})"
+    measured = f"{figures.bad} of {figures.samples} ({figures.bad / max(figures.samples, 1):.2%})"
     measured += f", the first at {figures.first_bad}" if figures.first_bad else ""
     kept = {key: value for key, value in requirement.rule.items() if key in ("lane", "unseen", "explained")}
     rule = {"kind": "no-failure", **kept}
@@ -126,58 +103,33 @@ def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
 
 
 def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requirement:
-    """Return the requirement that something took no longer than a limit.
-
-    Args:
-        text: what was to happen, without the limit: 'the API is back'.
-        took: seconds until it was seen.
-        at_most: the limit in seconds.
-        every: seconds between two reads of the state. The event may have happened earlier by up to this time. 0 if
-            `took` is exact.
-    """
+    """Return the requirement that something took no longer than a limit. It was read `every` so many seconds."""
     found = {"what": text, "measured": took, "limit": at_most}
     state = Measurement(took, took - every, took).judge(at_most)
-    requirement = Requirement(
-        f"{text} within {at_most:g} s", f"{took:.1f} s", state == "met", {"kind": "within"}, found=found
-    )
+    wanted = f"{text} within {at_most:g} s"
+    requirement = Requirement(wanted, f"{took:.1f} s", state == "met", {"kind": "within"}, found=found)
     if state != "undecided":
         return requirement
     return excused(replace(requirement, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s")
 
 
 def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
-    """Return the requirement that no two probes were refused a connection at the same moment.
-
-    Args:
-        what: the targets of these probes, for the report: 'the API servers of the control planes'.
-    """
-    (length, pair) = max(
-        (
-            (length, (probe.lane, other.lane))
-            for probe, other in combinations(lanes, 2)
-            if (length := outages.together(probe.refused, other.refused))
-        ),
-        default=(0.0, ("", "")),
-    )
+    """Return the requirement that no two probes were refused a connection at once. `what` names their targets."""
+    length, pair = 0.0, ("", "")
+    for probe, other in combinations(lanes, 2):
+        if overlap := outages.together(probe.refused, other.refused):
+            length, pair = max((length, pair), (overlap, (probe.lane, other.lane)))
     silent = [probe.lane for probe in lanes if not probe.samples]
     measured = f"{pair[0]} and {pair[1]} for {length:.2f} s" if length else "never two"
     measured += f"; no requests on {', '.join(silent)}" if silent else ""
     rule = {"kind": "together", "what": what, "lanes": [probe.lane for probe in lanes]}
-    ok = not length and not silent
-    found = {"lanes": list(pair), "measured": length}
+    ok, found = not length and not silent, {"lanes": list(pair), "measured": length}
     requirement = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
-    if len(lanes) > 1:
-        return requirement
-    return excused(replace(requirement, measured=f"only {len(lanes)} to compare"), "")
+    return requirement if lanes[1:] else excused(replace(requirement, measured=f"only {len(lanes)} to compare"), "")
 
 
 def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
-    """Return the requirement that every acknowledged write is stored, in order.
-
-    Args:
-        restored: the snapshot that etcd was restored from, if any. Writes after the snapshot may be missing; the text
-            counts them.
-    """
+    """Return the requirement that every acknowledged write is stored, in order, unless a restore took it back."""
     measured = (
         f"{check.acknowledged} acknowledged, {len(check.lost)} lost, {len(check.reordered)} out of order, "
         f"{check.unknown} of unknown outcome ({check.unknown_found} of them found)"
@@ -192,20 +144,13 @@ def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
 
 
 def linearizable(judged: Judgement, restored: Restored | None = None) -> Requirement:
-    """Return the requirement that one order explains all reads and writes.
-
-    It is undecided if the checker ran out of time.
-    """
+    """Return the requirement that one order explains all reads and writes."""
     which = ", including the restore of the snapshot" if restored else ""
+    text = f"one order explains all reads and writes of each object{which}"
     ok = judged.result == "linearizable" and judged.reads > 0 and judged.writes > 0
-    return Requirement(
-        f"one order explains all reads and writes of each object{which}",
-        judged.measured,
-        ok,
-        _rule("linearizable", restored),
-        undecided="other" if judged.result == "unknown" else "",
-        proven=judged.result == "not linearizable",
-    )
+    rule, is_proven = _rule("linearizable", restored), judged.result == "not linearizable"
+    requirement = Requirement(text, judged.measured, ok, rule, proven=is_proven)
+    return excused(requirement, "") if judged.result == "unknown" else requirement
 
 
 def _rule(kind: str, restored: Restored | None) -> dict[str, Any]:
@@ -213,13 +158,7 @@ def _rule(kind: str, restored: Restored | None) -> dict[str, Any]:
 
 
 def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
-    """Return the undecided requirement of a run during which this host slept; None if it did not.
-
-    After a sleep, leases have ended and nodes count as lost. That says nothing about the drill.
-
-    Args:
-        sleeps: (end in seconds of the run, seconds asleep) of each sleep.
-    """
+    """Return an undecided requirement if this host slept, which ends leases. Each sleep is (end, seconds)."""
     if not sleeps:
         return None
     each = [f"slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps]
@@ -228,27 +167,17 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
 
 
 def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
-    """Return the undecided requirement of a run with probes that never had a good answer; None if there are none.
-
-    Such a probe did not work before the drill changed anything, and shows nothing.
-
-    Args:
-        lanes: {title of a probe: its figures}.
-    """
-    dead = [title for title, probe in lanes.items() if FEWEST <= probe.samples == probe.failed + probe.unknown]
-    if not dead:
-        return None
-    told = f"never, from beginning to end: {', '.join(dead)}"
-    return Requirement("every probe gets a response", told, False, {"kind": ANSWERED}, "other", found={"titles": dead})
+    """Return an undecided requirement if a probe never got a good response. The keys are titles of probes."""
+    dead = [title for title, probe in lanes.items() if limits.FEWEST <= probe.samples == probe.bad]
+    told, rule = f"never, from beginning to end: {', '.join(dead)}", {"kind": ANSWERED}
+    requirement = Requirement("every probe gets a response", told, False, rule, "other", found={"titles": dead})
+    return requirement if dead else None
 
 
 def undecided(requirements: Iterable[Requirement]) -> list[str]:
     """Describe the undecided requirements. They are the reason why a run has no verdict."""
-    return [
-        f"{requirement.text}: {requirement.measured}{f' ({requirement.excuse})' if requirement.excuse else ''}"
-        for requirement in requirements
-        if requirement.state == "undecided"
-    ]
+    items = [requirement for requirement in requirements if requirement.state == "undecided"]
+    return [f"{item.text}: {item.measured}{f' ({item.excuse})' if item.excuse else ''}" for item in items]
 
 
 def proven(one: Requirement) -> bool:

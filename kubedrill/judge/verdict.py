@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.requirements import ANSWERED, AWAKE, proven, undecided
 from kubedrill.results.run import Cause, Overload, Requirement, Verdict
+from kubedrill.terminal.console import several
 
 
 class Unmet(Exception):
@@ -28,10 +29,8 @@ class Ending:
     """How the drill's function ended.
 
     Args:
-        error: why the function stopped early; '' if it ran to its end.
-        untrustworthy: whether `error` says nothing about the cluster.
+        untrustworthy: whether `error` says nothing about the cluster. `cause` is then as in `Run`.
         late: whether `error` is an undo that only exceeded its time limit.
-        cause: the kind of reason for an untrustworthy error, as in `Run.cause`.
     """
 
     error: str = ""
@@ -48,13 +47,7 @@ class Ending:
 
 @dataclass(frozen=True)
 class Judged:
-    """A verdict and its reason.
-
-    Args:
-        cause: the kind of reason, as in `Run.cause`.
-        probes: those whose requirements the reason names, as in `Run.lanes_in_reason`.
-        by_requirements: whether the reason names nothing but requirements.
-    """
+    """A verdict with the values that `Run` stores beside it. `probes` is `Run.lanes_in_reason`."""
 
     verdict: Verdict
     reason: str
@@ -67,11 +60,8 @@ class Judged:
 def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[str]) -> Judged:
     """Return the verdict of a run.
 
-    Whatever makes the measurements worthless comes first: a failure that a broken probe measured is no failure. After
-    that, one requirement that is not met fails the run, even if others are undecided.
-
-    Args:
-        doubts: reasons why the measurements cannot be trusted.
+    Doubts about the measurements come first: a failure that a broken probe measured is no failure.
+    After that, one requirement that is not met fails the run, even if others are undecided.
     """
     # What the run itself lacks comes first in each reason.
     lacks = undecided([requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)])
@@ -79,40 +69,37 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
     def join(*reasons: str) -> str:
         return "; ".join([*lacks, *reasons])
 
+    def fail(missed: Sequence[Requirement]) -> Judged:
+        reason = "; ".join(f"{requirement.text}: {requirement.measured}" for requirement in missed)
+        return Judged("failed", join(f"not met: {reason}"), probes=_list_probes(missed), by_requirements=True)
+
     missed = [requirement for requirement in requirements if requirement.state == "not met"]
-    certain = [requirement for requirement in missed if proven(requirement)]
     in_doubt = [requirement for requirement in requirements if requirement.state == "undecided"]
     if ending.untrustworthy:
         return Judged("inconclusive", join(ending.error), "other" if lacks else ending.cause, overload=ending.overload)
     if doubts:
         return Judged("inconclusive", join(*doubts), "other")
-    if certain:
-        return Judged("failed", join(_not_met(certain)), probes=_probes_of(certain), by_requirements=True)
+    if certain := list(filter(proven, missed)):
+        return fail(certain)
     if any(requirement.kind == AWAKE for requirement in requirements):
         return Judged("inconclusive", join(), "other", by_requirements=True)
     if ending.error:
         return Judged("failed", join(ending.error))
     if missed:
-        return Judged("failed", join(_not_met(missed)), probes=_probes_of(missed), by_requirements=True)
+        return fail(missed)
     if in_doubt:
         cause: Cause = "busy" if all(requirement.undecided == "busy" for requirement in in_doubt) else "other"
         reason = join(*(text for text in undecided(in_doubt) if text not in lacks))
-        return Judged("inconclusive", reason, cause, _probes_of(in_doubt), True, find_overload(in_doubt))
+        return Judged("inconclusive", reason, cause, _list_probes(in_doubt), True, find_overload(in_doubt))
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
-    return Judged("passed", f"{len(requirements)} requirement{'s' if len(requirements) > 1 else ''} met")
+    return Judged("passed", f"{several(len(requirements), 'requirement')} met")
 
 
 def find_overload(requirements: Sequence[Requirement]) -> Overload:
     """Return who took the cores, as the first undecided requirement that knows it says."""
-    named = [item.found.get("overload") for item in requirements if item.undecided]
-    return next(filter(None, named), "")
+    return next(filter(None, (item.found.get("overload") for item in requirements if item.undecided)), "")
 
 
-def _probes_of(requirements: Sequence[Requirement]) -> tuple[str, ...]:
-    rules = [requirement.rule for requirement in requirements]
-    return tuple(rule["lane"] for rule in rules if "lane" in rule)
-
-
-def _not_met(requirements: Sequence[Requirement]) -> str:
-    return "not met: " + "; ".join(f"{requirement.text}: {requirement.measured}" for requirement in requirements)
+def _list_probes(requirements: Sequence[Requirement]) -> tuple[str, ...]:
+    return tuple(item.rule["lane"] for item in requirements if "lane" in item.rule)

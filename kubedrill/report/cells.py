@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kubedrill.judge import controllers, failures
+from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.judge.words import cell_sentences, notes, sentences
 from kubedrill.report.formatting import milliseconds
 from kubedrill.results.run import Cell, Run
@@ -71,18 +72,18 @@ def is_shallow_pass(cell: Cell) -> bool:
 
 def shows_share(cell: Cell) -> bool:
     """Return whether the figure of a cell is the share of requests that a crash took."""
-    is_timed = cell_sentences.main_limit(cell) == cell_sentences.RECOVERY_TIME
+    is_timed = cell_sentences.main_limit(cell) == RECOVERY_TIME
     return cell.state == "ok" and bool(cell.failed and cell.crash_share) and not is_timed
 
 
 def _deciding_figure(cell: Cell) -> str:
-    if cell_sentences.FAILURES in cell.missed and cell.kind != "slow":
+    if FAILURES in cell.missed and cell.kind != "slow":
         return f"{100 * cell.failed / cell.requests:.1f}% lost"
-    if cell.missed == (cell_sentences.LATENCY,):
+    if cell.missed == (LATENCY,):
         return f"p99 {milliseconds(cell.p99)}"
-    if cell.missed == (cell_sentences.RECOVERY,):
+    if cell.missed == (RECOVERY,):
         return "no recovery"
-    if cell.failed and cell_sentences.main_limit(cell) == cell_sentences.RECOVERY_TIME:
+    if cell.failed and cell_sentences.main_limit(cell) == RECOVERY_TIME:
         return f"back in {cell.recovery:.1f} s" if cell.has_recovered else "no recovery"
     if cell.missed == (cell_sentences.CONTAINERS,):
         return failures.KILLED if failures.KILLED in cell.failures else failures.CRASHED

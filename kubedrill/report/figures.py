@@ -90,7 +90,7 @@ def _row(name: str, probe: Lane | None, figures: LaneFigures | None) -> Row:
         return Row(name, title, note, (NOTHING,) * len(COLUMNS), (), False)
     cells = (
         f"{figures.samples:,}",
-        f"{figures.failed + figures.unknown:,}",
+        f"{figures.bad:,}",
         f"{figures.unknown:,}",
         seconds(figures.downtime),
         _longest(figures),

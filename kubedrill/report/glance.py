@@ -141,7 +141,7 @@ def _limit(run: Run, probe: LaneFigures, limit: Requirement) -> KeyFigure:
     title = subject(run, probe.lane)
     tone = _TONES[limit.state]
     if limit.kind == "no-failure":
-        value = f"{probe.failed + probe.unknown:,} of {probe.samples:,}"
+        value = f"{probe.bad:,} of {probe.samples:,}"
         return KeyFigure(value, "requests failed", title, "allowed: none", tone)
     note = f"allowed: {allowed(limit)}{when(limit)}"
     if limit.kind == "gap":
@@ -183,7 +183,7 @@ def _own_failures(run: Run) -> list[KeyFigure]:
     found = []
     for probe in run.figures:
         kinds = {limit.kind for limit in _limits_of(run, probe)}
-        failed = probe.failed + probe.unknown
+        failed = probe.bad
         if probe.lane.startswith(OWN) and failed and not kinds & {"no-failure", "failures"}:
             value = f"{failed:,} of {probe.samples:,}"
             title = subject(run, probe.lane)

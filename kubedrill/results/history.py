@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, BinaryIO, NamedTuple
+from typing import Annotated, Any, NamedTuple
+
+from pydantic import Field, TypeAdapter
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Taken
@@ -25,59 +26,40 @@ BRING_UP, HOLLOW = "bring-up", "hollow nodes"
 # Properties of nodes that no spec tells: VMs without KVM, and nodes from official packages instead of Go modules.
 EMULATED, PACKAGES = "emulated", "packages"
 # Settings that the first words of a cluster's kind tell already, or that change no figure.
-_TOLD = {
-    "name",
-    "kubernetes",
-    "control_planes",
-    "workers",
-    "provider",
-    "proxy_mode",
-    "etcd",
-    "pod_subnet",
-    "service_subnet",
-    "pod_subnet_v6",
-    "service_subnet_v6",
-}
+_SUBNETS = ("pod_subnet", "service_subnet", "pod_subnet_v6", "service_subnet_v6")
+_TOLD = {"name", "kubernetes", "control_planes", "workers", "provider", "proxy_mode", "etcd", *_SUBNETS}
 # The random part of a pod's name, and the number of a node. Which node leads or is chosen differs from run to run.
 _POD = re.compile(r"-[0-9a-f]{8,10}-[a-z0-9]{5}\b")
 _NODE = re.compile(r"\b(control-plane|worker)-\d+\b")
-_VERSION = re.compile(r"v?[0-9]+\.[0-9]+(\..*)?")
+# JSON may have true, NaN and Infinity, which have no median.
+_Number = Annotated[float, Field(strict=True, allow_inf_nan=False)]
 
 
 @dataclass(frozen=True)
 class Record:
-    """Measurements of one run.
+    """Measurements of one run. Only bring-ups that passed are recorded.
 
     Args:
-        at: when the run began, ISO 8601.
-        name: 'bring-up', 'hollow nodes' (added to a new cluster), or the name of a drill.
-        kubernetes: the exact version.
-        cluster: kind of cluster: '3+2 docker iptables'.
-        machine: kind of host: '2 cores, 24 GiB, cgroup v1'.
-        verdict: verdict of a drill. Only bring-ups that passed are recorded.
-        figures: {what was measured: seconds}.
-        busy: share (0 to 1) of the cores' time in which they were not idle; None if unknown.
-        stolen: share (0 to 1) that the host of this host took; None if unknown.
+        at: when the run began. Other forms of ISO 8601 than 2026-11-30T02:17:00 would not sort as text.
+        name: BRING_UP, HOLLOW, or the name of a drill.
+        cluster: from `kind_of_cluster`, as `machine` is from `kind_of_machine`.
+        figures: seconds, by what was measured.
+        busy: the share (0 to 1) of the cores' time in which they were not idle. The hypervisor took `stolen`.
     """
 
-    at: str
+    at: Annotated[str, Field(pattern=r"^[0-9]{4}-[0-9]{2}-[0-9]{2}")]
     name: str
-    kubernetes: str
+    kubernetes: Annotated[str, Field(pattern=r"^v?[0-9]+\.[0-9]+(\..*)?$")]
     cluster: str
     machine: str
     verdict: str
-    figures: Mapping[str, float]
-    busy: float | None = None
-    stolen: float | None = None
+    figures: Mapping[str, _Number]
+    busy: _Number | None = None
+    stolen: _Number | None = None
 
 
 class Kept(NamedTuple):
-    """All records of the history, and the number of lines that are no records.
-
-    Args:
-        records: oldest first, without duplicates.
-        passed_over: number of lines that were cut off, have another schema, or a field of the wrong type.
-    """
+    """The records, oldest first and without duplicates, and the number of lines that are no records."""
 
     records: tuple[Record, ...]
     passed_over: int
@@ -92,9 +74,9 @@ def append(record: Record, target: Path | None = None) -> None:
     """Append a record to the history."""
     line = json.dumps({"schema": SCHEMA, **asdict(record)}) + "\n"
     with (target or file()).open("a+b", buffering=0) as sink:
-        # A process that was killed while it wrote left half a line. Without a line break, this record would be lost
-        # with it.
-        before = "\n" if _is_cut_off(sink) else ""
+        # A process that was killed while it wrote left half a line, which would spoil this one.
+        sink.seek(max(sink.tell() - 1, 0))
+        before = "" if sink.read(1) in (b"", b"\n") else "\n"
         # The whole line is one write, so lines that other processes append at the same time come before or after it.
         sink.write((before + line).encode())
 
@@ -110,19 +92,29 @@ def kept(source: Path | None = None) -> Kept:
     if not source.exists():
         return Kept((), 0)
     lines = [line for line in source.read_text(errors="replace").splitlines() if line.strip()]
-    parsed = [(line, _parsed(line)) for line in lines]
-    found = {line: record for line, record in parsed if record}
-    passed_over = sum(record is None for _, record in parsed)
-    return Kept(tuple(sorted(found.values(), key=lambda record: record.at)), passed_over)
+    adapter = TypeAdapter(Record)
+    parsed = {line: _parse(line, adapter) for line in lines}
+    records = sorted(filter(None, parsed.values()), key=lambda record: record.at)
+    return Kept(tuple(records), sum(parsed[line] is None for line in lines))
+
+
+def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
+    """Return the record of a line; None if the line is no record. Fields that a later version may add are ignored."""
+    try:
+        content = json.loads(line)
+        record = adapter.validate_python(content)
+        # A time without an equivalent in UTC, such as late in the year 9999, cannot be drawn.
+        moment = datetime.fromisoformat(record.at)
+        moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)
+    except (ValueError, OverflowError):
+        return None
+    return record if content.get("schema") == SCHEMA else None
 
 
 def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
     """Return the record of a drill: its duration, each recovery that it waited for, and the figures of each probe.
 
     These are the longest gap, and the recovery from each fault. What had not ended is left out.
-
-    Args:
-        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
     """
     titles = {probe.name: probe.title for probe in run.lanes}
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
@@ -159,12 +151,7 @@ def _of_probe(figures: LaneFigures) -> Iterator[tuple[str, float]]:
 def of_bring_up(
     spec: ClusterSpec, taken: Taken, machine: str, *, made: Sequence[str] = (), name: str = BRING_UP
 ) -> Record:
-    """Return the record of a bring-up: how long it took, from built images to all nodes Ready.
-
-    Args:
-        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
-        name: HOLLOW for the time that the hollow nodes took.
-    """
+    """Return the record of a bring-up: how long it took, from built images to all nodes Ready."""
     return Record(
         at=datetime.now(UTC).isoformat(timespec="seconds"),
         name=name,
@@ -220,20 +207,14 @@ def _shares(taken: Taken | None) -> dict[str, float]:
 
 
 def kind_of_machine(text: str) -> str:
-    """Return the kind of a host: '2 cores, 24105 MiB, ...' gives '2 cores, 24 GiB, cgroup v1'.
-
-    Figures can be compared between hosts of the same kind.
-    """
+    """Return '2 cores, 24 GiB, cgroup v1' for '2 cores, 24105 MiB, ...'. Figures of one kind can be compared."""
     cores, memory, cgroup = (re.search(pattern, text) for pattern in (r"\d+ cores", r"(\d+) MiB", r"cgroup v\d"))
     size = f"{round(int(memory[1]) / 1024)} GiB" if memory else ""
     return ", ".join(part for part in (cores and cores[0], size, cgroup and cgroup[0]) if part)
 
 
 def _lasting(text: str, cluster: str) -> str:
-    """Return a text without the parts that differ in each run.
-
-    These are the cluster's name, the random parts of pod names and the numbers of nodes.
-    """
+    """Return a text without the parts that differ in each run."""
     return _NODE.sub(r"\1", _POD.sub("", text.replace(f"{cluster}-", "")))
 
 
@@ -250,68 +231,3 @@ def _recoveries(steps: Iterable[Step], cluster: str) -> dict[str, float]:
             name = f"{text} ({number})"
         found[name] = round(step.measured, 2)
     return found
-
-
-def _is_cut_off(written: BinaryIO) -> bool:
-    """Return whether the last line of a file lacks its line break."""
-    if not written.seek(0, os.SEEK_END):
-        return False
-    written.seek(-1, os.SEEK_END)
-    return written.read(1) != b"\n"
-
-
-def _parsed(line: str) -> Record | None:
-    """Return the record of a line; None if the line is no record. Fields that a later version may add are ignored."""
-    try:
-        content: dict[str, Any] = json.loads(line)
-        if content["schema"] != SCHEMA:
-            return None
-        return Record(
-            at=_moment(content["at"]),
-            name=_text(content["name"]),
-            kubernetes=_version(content["kubernetes"]),
-            cluster=_text(content["cluster"]),
-            machine=_text(content["machine"]),
-            verdict=_text(content["verdict"]),
-            figures={name: _number(value) for name, value in content["figures"].items()},
-            busy=_share(content.get("busy")),
-            stolen=_share(content.get("stolen")),
-        )
-    except (ValueError, TypeError, KeyError, AttributeError, OverflowError):
-        return None
-
-
-def _text(value: object) -> str:
-    if not isinstance(value, str):
-        raise TypeError(f"{value!r} is no text")
-    return value
-
-
-def _moment(value: object) -> str:
-    """Return a time if it is written as in records. Other forms of ISO 8601 do not sort as text."""
-    text = _text(value)
-    when = datetime.fromisoformat(text)
-    # Some times have no equivalent in UTC, such as late on the last day of the year 9999. They cannot be drawn, and
-    # raise an error here.
-    (when if when.tzinfo else when.replace(tzinfo=UTC)).astimezone(UTC)
-    if text[:10] != when.date().isoformat():
-        raise ValueError(f"{text} is not written as 2026-11-30T02:17:00")
-    return text
-
-
-def _version(value: object) -> str:
-    text = _text(value)
-    if not _VERSION.fullmatch(text):
-        raise ValueError(f"{text} is no version")
-    return text
-
-
-def _number(value: object) -> float:
-    # In Python, true equals 1, and JSON may have NaN and Infinity, which have no median.
-    if isinstance(value, bool) or not isinstance(value, int | float) or not math.isfinite(value):
-        raise TypeError(f"{value!r} is no number")
-    return float(value)
-
-
-def _share(value: object) -> float | None:
-    return None if value is None else _number(value)

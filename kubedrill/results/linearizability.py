@@ -15,7 +15,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, Literal
 
@@ -33,13 +33,8 @@ class Operation:
     """A read or a write of one object.
 
     Args:
-        client: the probe that sent the request.
-        kind: 'read', 'cas' (a compare-and-set write), or 'restore' (the store was restored on purpose).
-        start: when the operation began, in seconds of the run.
-        end: when the operation was answered or given up.
-        outcome: ok; failed: certainly not done; unknown: may have been done, or may still be done.
-        before: the value that a write expects.
-        after: the value that a write or a restore sets.
+        kind: 'cas' is a compare-and-set write, which expects the value `before`, and sets `after`.
+        outcome: failed: certainly not done; unknown: may have been done, or may still be done.
         revision: the store's revision of the value that was set or seen; None if unknown.
     """
 
@@ -57,12 +52,7 @@ class Operation:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The checker's verdict on a history.
-
-    Args:
-        result: whether one order explains the whole history; 'unknown' if the checker did not decide in time.
-        measured: what was judged and, if no order explains the history, which operations have no explanation.
-    """
+    """The checker's verdict, which is 'unknown' if its time ran out. `measured` names operations that do not fit."""
 
     result: Literal["linearizable", "not linearizable", "unknown"]
     measured: str
@@ -86,30 +76,16 @@ def complete(operations: Sequence[Operation], restored: Restored | None) -> tupl
     if restored is None or not operations:
         return tuple(operations)
     end = max(max(operation.end for operation in operations), restored.at)
-    kept: dict[str, Operation] = {}
-    for operation in operations:
+    values = {operation.key: NOTHING for operation in operations}
+    for operation in sorted(operations, key=lambda operation: operation.revision or 0):
         if operation.outcome == "ok" and operation.revision is not None and operation.revision <= restored.revision:
-            newest = kept.get(operation.key)
-            if newest is None or newest.revision is None or operation.revision > newest.revision:
-                kept[operation.key] = operation
-    values = {
-        key: operations.after if operations.kind == "cas" else operations.seen for key, operations in kept.items()
-    }
-    return (
-        *operations,
-        *(
-            Operation(key, "the restore", "restore", restored.at, end, "ok", after=values.get(key, NOTHING))
-            for key in sorted({operation.key for operation in operations})
-        ),
-    )
+            values[operation.key] = operation.after if operation.kind == "cas" else operation.seen
+    restore = Operation("", "the restore", "restore", restored.at, end, "ok")
+    return (*operations, *(replace(restore, key=key, after=values[key]) for key in sorted(values)))
 
 
 def document(operations: Sequence[Operation], timeout: float) -> str:
-    """Return the history in the checker's format (images/components/porcupine/cmd/linearizable).
-
-    Args:
-        timeout: seconds that the checker may take.
-    """
+    """Return the history in the checker's format (images/components/porcupine/cmd/linearizable)."""
     return json.dumps({"timeout": timeout, "operations": [_given(operation) for operation in operations]})
 
 
@@ -121,19 +97,14 @@ def _given(operation: Operation) -> dict[str, Any]:
         "from": operation.before,
         "to": operation.after,
         "output": operation.seen,
-        "start": _nanoseconds(operation.start),
-        "end": _nanoseconds(operation.end),
+        "start": round(operation.start * 1e9),
+        "end": round(operation.end * 1e9),
         "outcome": operation.outcome,
     }
 
 
 def judgement(answer: Mapping[str, Any], operations: Sequence[Operation], timeout: float) -> Judgement:
-    """Return the checker's verdict, from its answer.
-
-    Args:
-        operations: the operations that the checker was given, in the same order.
-        timeout: seconds that the checker had.
-    """
+    """Return the checker's verdict on the operations that it was given, in the same order."""
     judged = Counter((operation.kind, operation.outcome) for operation in operations)
     reads, writes, unknown = judged["read", "ok"], judged["cas", "ok"], judged["cas", "unknown"]
     measured = f"{answer['keys']} objects, {reads} reads, {writes} writes acknowledged, {unknown} of unknown outcome"
@@ -173,15 +144,5 @@ def save(operations: Iterable[Operation], folder: Path) -> None:
 
 
 def load(folder: Path) -> tuple[Operation, ...]:
-    """Return the operations that `save` wrote.
-
-    Raises:
-        OSError: the directory has no operations.
-        ValueError: a line is not valid JSON.
-        TypeError: a line is not an operation.
-    """
+    """Return the operations that `save` wrote, or raise OSError, ValueError or TypeError."""
     return tuple(Operation(**json.loads(line)) for line in (folder / FILE).read_text().splitlines())
-
-
-def _nanoseconds(seconds: float) -> int:
-    return round(seconds * 1e9)

@@ -24,12 +24,7 @@ TIMEOUT = 60.0
 
 
 def ensure(say: Callable[[str], None]) -> Path:
-    """Return the path of the checker. Build the program if it is missing.
-
-    Raises:
-        MissingPrerequisite: the build needs a Go toolchain, which is missing.
-        BuildFailed: the build failed.
-    """
+    """Return the path of the checker. If it is missing, build it, or raise KubedrillError."""
     return loaded.program(COMPONENT, say, here=True) / PROGRAM
 
 
@@ -41,11 +36,7 @@ def check(
     *,
     timeout: float = TIMEOUT,
 ) -> Judgement:
-    """Check whether a history is linearizable: whether one order explains all answers.
-
-    Args:
-        folder: gets a page about the operations that fit into no order, if there are any.
-        timeout: seconds that the checker may take.
+    """Check whether one order explains all responses. If none does, write PICTURE into the directory.
 
     Raises:
         KubedrillError: the checker cannot be built, or did not understand its input.

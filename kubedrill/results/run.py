@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field, is_dataclass
+from functools import cache
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 from kubedrill.config.parts import Parts, from_plain
 from kubedrill.results import old_rehearsals
@@ -29,35 +30,19 @@ Overload = Literal["", "limit", "others", "nodes"]
 Window = tuple[float, float]
 # The beginning of the name of each probe that samples a service of the user's.
 OWN = "own-"
-# Keys that only the report of a rehearsal has.
-_TABLES = ("cells", "with_fixes")
-_OF_ENDPOINTS = ("endpoint", "holders", "failovers")
-_LISTS_OF_FAILOVERS = ("recoveries", "causes", "at_least", "at_most")
 # Keys that are left out of a report if they are empty.
-_OPTIONAL = (
-    *_TABLES,
-    "failed_requests",
-    "lanes_in_reason",
-    "left_out",
-    "summary",
-    "readings",
-    "later_controllers",
-    "overload",
-    "placement",
-    *_OF_ENDPOINTS,
-)
+_OF_REHEARSALS = ("cells", "with_fixes", "left_out", "later_controllers")
+_OF_SOME_DRILLS = ("summary", "readings", "endpoint", "holders", "failovers", "placement")
+_OPTIONAL = (*_OF_REHEARSALS, *_OF_SOME_DRILLS, "failed_requests", "lanes_in_reason", "overload")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
 @dataclass(frozen=True)
 class Sample:
-    """One request to the cluster, and its answer.
+    """One request, from when it was sent until it got a response or was given up.
 
     Args:
-        start: when the request was sent.
-        end: when the request was answered or given up.
-        outcome: ok; failed: refused, or a wrong answer; unknown: no answer, so the request may have been carried out or
-            not.
+        outcome: failed: refused, or a wrong response; unknown: no response, so it may have been carried out.
         detail: what went wrong, or which pod answered.
         failure: how a request to a service of the user's failed (failures.py); '' if that is unknown.
     """
@@ -80,8 +65,7 @@ class Lane:
     """A request that is repeated throughout the run. Its samples belong together.
 
     Args:
-        name: short name, which is also a file name: 'api-read'.
-        interval: seconds between two requests.
+        name: also a file name: 'api-read'.
         connection: whether each request opens a connection of its own.
         ended: when this probe was no longer sampled; None if it was sampled until the end.
     """
@@ -96,14 +80,7 @@ class Lane:
 
 @dataclass(frozen=True)
 class Step:
-    """One line of the run's story.
-
-    Args:
-        phase: one of PHASES.
-        kind: say; wait: an awaited state was seen; fault; heal; fail.
-        expected: seconds after which the state was predicted; None without a prediction.
-        measured: seconds after which the state was seen; None if nothing was awaited.
-    """
+    """One line of the event log. A 'wait' saw its state after `measured` seconds; `expected` is the prediction."""
 
     time: float
     phase: str
@@ -118,10 +95,8 @@ class FaultSpan:
     """A fault, from its injection until it was healed.
 
     Args:
-        name: what was done: 'kill node'.
-        target: what it was done to: 'lab-control-plane-2'.
-        role: why this target was chosen: 'leads etcd'.
-        healed: when the fault was undone; None if that failed.
+        role: why the target was chosen: 'leads etcd'.
+        healed: None if the undo failed.
     """
 
     name: str
@@ -152,12 +127,7 @@ class Phase:
 
 @dataclass(frozen=True)
 class Restored:
-    """A restore of etcd from a snapshot, made on purpose during a run.
-
-    Args:
-        revision: the newest revision in the snapshot.
-        at: when the old store was replaced, in seconds of the run.
-    """
+    """A restore of etcd during a run: the snapshot's newest revision, and when the old store was replaced."""
 
     revision: int
     at: float
@@ -203,7 +173,7 @@ class Gap:
     """An outage of a probe with its bounds, or a time in which an outage could have gone unseen (judge/outages.py).
 
     Args:
-        since: the outage began no earlier (seconds of the run).
+        since: the outage began no earlier.
         start: when the first request without a good answer was sent; `end` if there is none.
         begun: when that request was given up, so the outage had begun by then; `end` if there is none.
         end: the outage ended no later.
@@ -238,7 +208,7 @@ class Recovery:
     Args:
         after: what the seconds count from; 'failure' is a failed request, in a run without faults.
         fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
-        start: when that was set off, in seconds of the run. Requests count from then until `end`.
+        start: when that was set off. Requests count from then until `end`.
         stray: 1 if one of the `failed` requests is a lone timeout outside the recovery. Older versions left more out.
         good_in_a_row: the most requests that succeeded one after another.
         first: seconds until the first failed request.
@@ -267,24 +237,17 @@ class Recovery:
 
 @dataclass(frozen=True)
 class LaneFigures:
-    """Figures that follow from the samples of a probe, in seconds and counts.
+    """Figures that follow from the samples of a probe. Older reports lack those from `gaps` on, and the p99.
 
     Args:
-        downtime: sum of all windows in which nothing succeeded.
-        longest: the longest such window.
-        windows: each such window: (start, end).
-        latency: {'before' | 'during' | 'after' a fault: {'p50', 'p95', 'p99', 'max'}}, of successful samples. Reports
-            of older versions lack p99.
+        windows: the times in which nothing succeeded. `downtime` is their sum.
+        latency: {'before' | 'during' | 'after' a fault: {'p50', 'p95', 'p99', 'max'}}, of successful samples.
         stalled: the longest time in which the sampler sent no request although one was due.
         overhead: share of one core that the sampler used, 0 to 1.
-        refused: each time in which connections were refused, without an answer in between: (start, end).
-        gaps: each such window with its bounds, and each time in which an outage could have gone unseen. Empty in
-            reports of older versions.
-        until: when sampling ended, in seconds of the run; None in reports of older versions.
-        interval: planned seconds between two requests; 0 in reports of older versions.
-        first_bad: when the first request without a good answer was sent, and why it got none. Empty if all got one, and
-            in reports of older versions.
-        recoveries: one after each fault and each undo, in order. Empty in reports of older versions.
+        refused: the times in which connections were refused, without a response in between.
+        until: when sampling ended.
+        first_bad: when the first failed request was sent, and why it failed.
+        recoveries: one after each fault and each undo, in order.
     """
 
     lane: str
@@ -293,16 +256,21 @@ class LaneFigures:
     unknown: int
     downtime: float
     longest: float
-    windows: tuple[tuple[float, float], ...]
+    windows: tuple[Window, ...]
     latency: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
     stalled: float = 0.0
     overhead: float = 0.0
-    refused: tuple[tuple[float, float], ...] = ()
+    refused: tuple[Window, ...] = ()
     gaps: tuple[Gap, ...] = ()
     until: float | None = None
     interval: float = 0.0
     first_bad: str = ""
     recoveries: tuple[Recovery, ...] = ()
+
+    @property
+    def bad(self) -> int:
+        """The number of requests without a good response."""
+        return self.failed + self.unknown
 
     @property
     def at_most(self) -> float:
@@ -499,84 +467,61 @@ def load(folder: Path) -> Run:
         raise ValueError(f"{folder}: report.json is not of schema {SCHEMA}")
     if "by_cells" not in content:
         content["by_cells"] = old_rehearsals.is_decided_by_cells(content)
-    parts: dict[str, type[Any]] = {
-        "phases": Phase,
-        "steps": Step,
-        "faults": FaultSpan,
-        "events": ClusterEvent,
-        "lanes": Lane,
-    }
-    for key, kind in parts.items():
-        content[key] = tuple(kind(**item) for item in content[key])
-    for key in _TABLES:
-        content[key] = cells(content.get(key, ()))
-    content["readings"] = tuple(DrillFigure(**item) for item in content.get("readings", ()))
-    content["holders"] = tuple(Holder(**item) for item in content.get("holders", ()))
-    content["failovers"] = tuple(
-        Failover(**item | {key: tuple(item.get(key, ())) for key in _LISTS_OF_FAILOVERS})
-        for item in content.get("failovers", ())
-    )
-    content["notes"] = tuple(content.get("notes", ()))
-    content["lanes_in_reason"] = tuple(content.get("lanes_in_reason", ()))
-    content["parts"] = from_plain(content.get("parts", ()))
-    content["requirements"] = tuple(map(_requirement, content["requirements"]))
-    later = content.get("later_controllers", {})
-    content["later_controllers"] = {drill: tuple(map(_requirement, later[drill])) for drill in later}
-    content["figures"] = tuple(
-        LaneFigures(
-            **item
-            | {key: tuple((start, end) for start, end in item.get(key, ())) for key in ("windows", "refused")}
-            | {"gaps": tuple(Gap(**gap) for gap in item.get("gaps", ()))}
-            | {"recoveries": tuple(Recovery(**recovery) for recovery in item.get("recoveries", ()))}
-        )
-        for item in content["figures"]
-    )
-    run = Run(**content)
-    return run if "bare_reason" in content else _migrate_sentences(run)
-
-
-def _migrate_sentences(run: Run) -> Run:
-    """Add the values that reports of older versions have only in the words of reason and notes."""
-    reason = run.reason.removesuffix("".join(f"; {note}" for note in run.notes))
-    probes = []
-    for requirement in run.requirements:
-        if not requirement.ok and "lane" in requirement.rule and requirement.text in reason:
-            probes.append(requirement.rule["lane"])
-    failed_requests = ""
-    for note in run.notes:
-        if note.startswith("failed requests in the whole run: "):
-            failed_requests = note
-    return replace(
-        run,
-        bare_reason=reason if run.notes else "",
-        failed_requests=failed_requests,
-        lanes_in_reason=tuple(probes),
-    )
+    for key in ("cells", "with_fixes"):
+        content[key] = map(old_rehearsals.upgrade_cell, content.get(key, ()))
+    for requirement in content["requirements"]:
+        _migrate_rule(requirement)
+    if "bare_reason" not in content:
+        _migrate_sentences(content)
+    parts = from_plain(content.pop("parts", ()))
+    return Run(**_convert_fields(Run, content), parts=parts)
 
 
 def cells(saved: Iterable[Mapping[str, Any]]) -> tuple[Cell, ...]:
     """Return the cells of a saved table."""
-    found = []
-    for cell in map(old_rehearsals.upgrade_cell, saved):
-        for key in ("missed", "rules", "notes", "causes", "warnings", "harms"):
-            cell[key] = tuple(cell.get(key, ()))
-        found.append(Cell(**cell))
-    return tuple(found)
+    return tuple(from_json(Cell, old_rehearsals.upgrade_cell(cell)) for cell in saved)
 
 
-def _requirement(item: Mapping[str, Any]) -> Requirement:
-    """Return a saved requirement. Older versions kept its state in its rule."""
-    rule = dict(item["rule"])
-    state = {key: rule.pop(key) for key in ("excuse", "proven") if key in rule}
+def from_json(kind: Any, value: Any) -> Any:
+    """Return parsed JSON as a dataclass or tuple. It checks no value: a user's drill may have stored any."""
+    if isinstance(kind, type) and is_dataclass(kind):
+        return kind(**_convert_fields(kind, value))
+    if get_origin(kind) is tuple:
+        return tuple(from_json(get_args(kind)[0], item) for item in value)
+    if get_origin(kind) is Mapping:
+        return {key: from_json(get_args(kind)[1], value[key]) for key in value}
+    return value
+
+
+_list_fields = cache(get_type_hints)
+
+
+def _convert_fields(kind: type, values: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: from_json(_list_fields(kind).get(key), values[key]) for key in values}
+
+
+def _migrate_rule(requirement: dict[str, Any]) -> None:
+    """Older versions kept the state of a requirement in its rule."""
+    rule = requirement["rule"]
+    requirement |= {key: rule.pop(key) for key in ("excuse", "proven") if key in rule}
     cause = rule.pop("cause", "other")
     if not rule.pop("decided", True):
-        state["undecided"] = cause
-    return Requirement(**{**item, **state, "rule": rule})
+        requirement["undecided"] = cause
+
+
+def _migrate_sentences(run: dict[str, Any]) -> None:
+    """Add the values that reports of older versions have only in the words of reason and notes."""
+    notes = run.get("notes", ())
+    reason = run["reason"].removesuffix("".join(f"; {note}" for note in notes))
+    named = [item["rule"] for item in run["requirements"] if not item["ok"] and item["text"] in reason]
+    run["lanes_in_reason"] = [rule["lane"] for rule in named if "lane" in rule]
+    run["bare_reason"] = reason if notes else ""
+    run["failed_requests"] = next((note for note in notes if note.startswith("failed requests in the whole run")), "")
 
 
 def write_samples(samples: Iterable[Sample], folder: Path, lane: str) -> Path:
     """Write the samples of a probe to samples/PROBE.jsonl, one JSON line each, and return that file's path."""
-    file = folder / "samples" / f"{lane}.jsonl"
+    file = samples_file(folder, lane)
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text("".join(sample.to_line() for sample in samples))
     return file

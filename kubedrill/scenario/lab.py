@@ -90,7 +90,7 @@ class Lab:
         self.computers: Computers = cluster
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
-        self.probe_limits = ProbeLimits(self, self._periods, self.services.times_without_pod)
+        self.probe_limits = ProbeLimits(self, self._periods)
         self.endpoint = ApiEndpoint(cluster, now)
         self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""

@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from kubedrill.judge import failures
-from kubedrill.judge.limits import DOWNTIME as DOWNTIME
-from kubedrill.judge.limits import FAILURES as FAILURES
-from kubedrill.judge.limits import LATENCY as LATENCY
-from kubedrill.judge.limits import RECOVERY as RECOVERY
-from kubedrill.judge.limits import RECOVERY_TIME as RECOVERY_TIME
+from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
+from kubedrill.judge.words.limit_words import LIMITS
 from kubedrill.judge.words.requirement_sentences import is_lasting, seconds
 from kubedrill.results.run import Cell, Run
 
@@ -19,13 +16,12 @@ CONTAINERS = "containers"
 CHECK = "check"
 # The workload works again as a controller. The first note of its cell has the verdict.
 CONTROLLER = "controller"
-
 # The rows that are checks.
-VERIFY = "--verify"
-COMPLETES = "the event ends"
-
+VERIFY, COMPLETES = "--verify", "the event ends"
 # What the kinds of rows saw that send no real request.
 SHALLOW = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
+_LIMITS = LIMITS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
+_BRIEF = {DOWNTIME: "{:g} s", FAILURES: "{:g} %", LATENCY: "p99 of {:g} ms", RECOVERY_TIME: "recovery in {:g} s"}
 
 
 def verdict(run: Run) -> str:
@@ -35,7 +31,9 @@ def verdict(run: Run) -> str:
     if run.verdict == "inconclusive":
         return _undecided(run.cells)
     left_out = f"left out: {', '.join(run.left_out)}" if run.left_out else ""
-    return "; ".join(filter(None, [_passed(run.cells), _name_shallow_rows(run.cells), left_out]))
+    rows = dict.fromkeys(f"{cell.service} (only {SHALLOW[cell.kind]})" for cell in run.cells if cell.kind in SHALLOW)
+    shallow = f"not tested with real requests: {', '.join(rows)}" if rows else ""
+    return "; ".join(filter(None, [_passed(run.cells), shallow, left_out]))
 
 
 def _passed(cells: Sequence[Cell]) -> str:
@@ -44,13 +42,12 @@ def _passed(cells: Sequence[Cell]) -> str:
     harmed = [cell for cell in measured if _has_lost_requests(cell)]
     if not harmed and known:
         return f"{_harm(known[0])}, as in the baseline"
+    events = ", ".join(dict.fromkeys(cell.event for cell in measured or cells))
+    what = "container" if {cell.kind for cell in measured} == {"pods"} else "request"
+    if not harmed and what == "container" and any(cell.warnings for cell in measured):
+        return f"containers failed during {events}, but only as --accept allows"
     if not harmed:
-        events = ", ".join(dict.fromkeys(cell.event for cell in measured or cells))
-        if measured and all(cell.kind == "pods" for cell in measured):
-            if any(cell.warnings for cell in measured):
-                return f"containers failed during {events}, but only as --accept allows"
-            return f"no container failed during {events}"
-        return f"no request failed during {events}"
+        return f"no {what} failed during {events}"
     limited = [cell for cell in harmed if cell.state in ("ok", "known") and cell.limits]
     worst = max(limited or harmed, key=lambda cell: (outage(cell), cell.failed))
     lasting = _describe_lasting(worst, harmed)
@@ -61,28 +58,21 @@ def _passed(cells: Sequence[Cell]) -> str:
 
 def _describe_lasting(named: Cell, cells: Sequence[Cell]) -> str:
     """Return a clause on the cell whose failures outlasted its longest outage most, or ''."""
-    lasting = []
-    for cell in cells:
-        if is_lasting(cell.failed, (cell.recovery or 0) - cell.first_failure, cell.downtime):
-            lasting.append(cell)
-    if not lasting:
-        return ""
-    cell = max(lasting, key=lambda cell: cell.recovery or 0)
-    if cell is named and main_limit(cell) == RECOVERY_TIME:
+    by_length = sorted(cells, key=lambda cell: -(cell.recovery or 0))
+    cell = next(filter(_is_lasting, by_length), None)
+    if cell is None or (cell is named and main_limit(cell) == RECOVERY_TIME):
         return ""
     where = "" if cell is named else f" to {cell.service} during {cell.event}"
     how = "kept failing until" if cell.has_recovered else "were still failing"
     return f"; requests{where} {how} {seconds(cell.recovery or 0)} after the fault"
 
 
+def _is_lasting(cell: Cell) -> bool:
+    return is_lasting(cell.failed, (cell.recovery or 0) - cell.first_failure, cell.downtime)
+
+
 def _has_lost_requests(cell: Cell) -> bool:
     return bool(cell.failed) or LATENCY in cell.missed
-
-
-def _name_shallow_rows(cells: Sequence[Cell]) -> str:
-    rows = {cell.service: cell.kind for cell in cells if cell.kind in SHALLOW}
-    names = [f"{name} (only {SHALLOW[kind]})" for name, kind in rows.items()]
-    return f"not tested with real requests: {', '.join(names)}" if names else ""
 
 
 def _failed(cells: Sequence[Cell]) -> str:
@@ -103,8 +93,7 @@ def _failed(cells: Sequence[Cell]) -> str:
 
 def _failed_check(check: Cell, cells: Sequence[Cell]) -> str:
     meanwhile = [cell for cell in cells if cell.event == check.event and cell.kind != "pods"]
-    lost = sum(cell.failed for cell in meanwhile)
-    sent = sum(cell.requests for cell in meanwhile)
+    lost, sent = sum(cell.failed for cell in meanwhile), sum(cell.requests for cell in meanwhile)
     clients = f"{lost} of {sent} requests failed" if lost else "no request failed"
     return f"{_harm(check)}; {clients} meanwhile" if sent else _harm(check)
 
@@ -143,9 +132,8 @@ def _harm(cell: Cell) -> str:
             what = f"after the {cell.event},"
         return f"{what} {cell.notes[0].splitlines()[0] if cell.notes else cell.service}"
     if cell.missed == (CONTAINERS,):
-        if failures.KILLED in cell.failures:
-            return f"a container of {cell.service} was killed at the end of its grace period {during}"
-        return f"a container of {cell.service} crashed {during}"
+        how = "was killed at the end of its grace period" if failures.KILLED in cell.failures else "crashed"
+        return f"a container of {cell.service} {how} {during}"
     if cell.missed == (LATENCY,):
         p99 = "unknown" if cell.p99 is None else f"{cell.p99 * 1000:.0f} ms"
         return f"the p99 latency of {cell.service} was {p99} {during}"
@@ -176,37 +164,22 @@ def _limit(cell: Cell) -> str:
 
 def main_limit(cell: Cell) -> str:
     """Return the kind of the limit on a cell's requests that matters most; '' if it has none."""
-    for kind in (*cell.missed, DOWNTIME, RECOVERY_TIME, FAILURES, LATENCY, RECOVERY):
-        if kind in cell.limits and kind != CONTAINERS:
-            return kind
-    return ""
+    kinds = (*cell.missed, DOWNTIME, RECOVERY_TIME, FAILURES, LATENCY, RECOVERY)
+    return next((kind for kind in kinds if kind in cell.limits and kind != CONTAINERS), "")
 
 
 def describe_briefly(kind: str, limit: float) -> str:
     """Return a limit on requests in few words: '5 s'."""
     if kind == RECOVERY:
         return f"until {limit:g} s after the node is NotReady"
-    if kind == RECOVERY_TIME:
-        return f"recovery in {limit:g} s"
-    if kind == LATENCY:
-        return f"p99 of {1000 * limit:g} ms"
-    return f"{limit:g} %" if kind == FAILURES and limit else f"{limit:g} s"
+    return "0 s" if kind == FAILURES and not limit else _BRIEF[kind].format(1000 * limit if kind == LATENCY else limit)
 
 
 def describe_limits(limits: Mapping[str, float]) -> str:
     """Return limits in words."""
     words = []
     for kind, limit in limits.items():
-        if kind == RECOVERY:
-            words.append(f"recovery within {limit:g} s after the node is NotReady")
-        elif kind == RECOVERY_TIME:
-            words.append(f"requests stop failing within {limit:g} s")
-        elif kind == FAILURES and limit:
-            words.append(f"at most {limit:g} % of requests fail")
-        elif kind == LATENCY:
-            words.append(f"p99 of at most {1000 * limit:g} ms")
-        elif kind == CONTAINERS:
-            words.append("no container is killed or crashes")
-        else:
-            words.append(f"no outage over {limit:g} s" if limit else "no failed request")
+        text = "no container is killed or crashes" if kind == CONTAINERS else _LIMITS[kind]
+        is_strict = kind in (DOWNTIME, FAILURES) and not limit
+        words.append("no failed request" if is_strict else text.format(1000 * limit if kind == LATENCY else limit))
     return ", and ".join(words)

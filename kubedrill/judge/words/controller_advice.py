@@ -12,6 +12,10 @@ RELIST = (
     "restore etcd with `etcdutl snapshot restore --bump-revision 1000000000 --mark-compacted`, "
     "or restart every controller after a restore"
 )
+MAY_HANG = (
+    "your watches are open again, so your controller may hang in another request, on a connection "
+    "from before the fault; fix: give every request a timeout"
+)
 
 
 class Symptom(StrEnum):
@@ -33,7 +37,6 @@ _FOR_ANY_CLIENT = {
     Symptom.NO_SUCCESSOR: "run two pods, and let the new leader open all watches",
 }
 _KOPF = "set settings.watching.client_timeout = 60 and settings.networking.request_timeout = 30"
-_NODE = "start the informer again in informer.on('error')"
 # By a pattern of the user agent.
 _FOR_LIBRARIES = {
     Symptom.SILENT: {
@@ -51,7 +54,7 @@ _FOR_LIBRARIES = {
             "watcher::Config::timeout(30), and 40 s for kube::Config::read_timeout"
         ),
     },
-    Symptom.GAVE_UP: {r"undici": _NODE},
+    Symptom.GAVE_UP: {r"undici": "start the informer again in informer.on('error')"},
 }
 
 

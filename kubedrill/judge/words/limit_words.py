@@ -1,4 +1,4 @@
-"""Turn the result of a limit into the requirement that a report stores: its numbers, and their words. Pure."""
+"""Word limits on requests, and turn the result of one into the requirement that a report stores."""
 
 from __future__ import annotations
 
@@ -6,26 +6,22 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.judge.limits import (
-    DOWNTIME,
-    FAILURES,
-    LATENCY,
-    NEVER,
-    RECOVERY,
-    RECOVERY_TIME,
-    Doubt,
-    LimitResult,
-    RequestLimit,
-)
+from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME, Doubt, LimitResult
 from kubedrill.judge.measurement import to_stored
-from kubedrill.results.run import Requirement
+from kubedrill.results.run import Lane, Requirement
 
-# The stored name of the kind DOWNTIME.
-GAP = "gap"
-
-_DOUBTS = {
+LIMITS = {
+    DOWNTIME: "no outage longer than {:g} s",
+    FAILURES: "at most {:g} % of requests fail",
+    RECOVERY_TIME: "requests stop failing within {:g} s",
+    RECOVERY: "recovery within {:g} s after the node is NotReady",
+}
+DOUBTS = {
     Doubt.SLOW_NODES: "the nodes are slower than real hardware, too slow for a verdict",
     Doubt.FEW: "too few requests were sent",
+    Doubt.LATE: "no request was sent for {:.1f} s: an outage may have gone unseen",
+    Doubt.EARLIER: "an outage from before went on for {:.2f} s",
+    Doubt.CLOSE: "the requests that were skipped could change that",
     Doubt.CHANCE: "so few requests in a row may all have gone to dead pods by chance",
     Doubt.UNFINISHED: "too few good requests followed to show a recovery",
     Doubt.NOT_MEASURED: "--within sets a limit for it, and it was not measured",
@@ -35,19 +31,14 @@ _DOUBTS = {
 }
 
 
-def as_requirement(result: LimitResult, probe: str, title: str, when: str, more: Mapping[str, Any]) -> Requirement:
-    """Return the result of a limit as a report lists it.
-
-    Args:
-        when: describes the limit's window; '' names its start and end.
-        more: further values of `Requirement.rule`.
-    """
+def as_requirement(result: LimitResult, probe: Lane, when: str, more: Mapping[str, Any]) -> Requirement:
+    """Return the result of a limit as a report lists it. `when` names its window, and `more` extends its rule."""
     limit = result.limit
     if limit.window and not when:
         when = f"from {limit.window[0]:.0f} s to {limit.window[1]:.0f} s of the run"
     rule = {
-        "kind": {DOWNTIME: GAP, RECOVERY: FAILURES}.get(limit.kind, limit.kind),
-        "lane": probe,
+        "kind": {DOWNTIME: "gap", RECOVERY: FAILURES}.get(limit.kind, limit.kind),
+        "lane": probe.name,
         "at_most": 0 if limit.kind == RECOVERY else limit.at_most,
         "between": list(limit.window) if limit.window else None,
         "when": when,
@@ -65,20 +56,9 @@ def as_requirement(result: LimitResult, probe: str, title: str, when: str, more:
         found["explanation"] = result.explanation
     if result.excuse and result.excuse.overload:
         found["overload"] = result.excuse.overload
-    return Requirement(
-        f"{title}: {_describe_limit(limit)}{f' ({when})' if when else ''}",
-        _describe_figure(result),
-        result.state == "met",
-        rule,
-        undecided=result.cause,
-        excuse=_explain_doubt(result),
-        found=found,
-    )
-
-
-def describe_doubt(doubt: Doubt) -> str:
-    """Return why the evidence does not decide, for a doubt without figures."""
-    return _DOUBTS[doubt]
+    text = f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}{f' ({when})' if when else ''}"
+    is_met, excuse = result.state == "met", _explain_doubt(result)
+    return Requirement(text, _describe_figure(result), is_met, rule, result.cause, excuse, found=found)
 
 
 def milliseconds(seconds: float) -> str:
@@ -86,32 +66,25 @@ def milliseconds(seconds: float) -> str:
     return f"{seconds * 1000:.1f} ms" if seconds < 0.0995 else f"{seconds * 1000:,.0f} ms"
 
 
-def _describe_limit(limit: RequestLimit) -> str:
-    if limit.at_most == NEVER:
+def _describe_limit(kind: str, at_most: float) -> str:
+    if at_most == NEVER:
         return "it need not recover, as in the baseline"
-    if limit.kind == FAILURES:
-        return f"at most {limit.at_most:g} % of requests fail"
-    if limit.kind == LATENCY:
-        return f"p99 of latency is at most {milliseconds(limit.at_most)}"
-    if limit.kind == RECOVERY_TIME:
-        return f"requests stop failing within {limit.at_most:g} s"
-    if limit.kind == RECOVERY:
-        return f"recovery within {limit.at_most:g} s after the node is NotReady"
-    return f"no outage longer than {limit.at_most:g} s" if limit.at_most else "never down"
+    if kind == LATENCY:
+        return f"p99 of latency is at most {milliseconds(at_most)}"
+    return "never down" if (kind, at_most) == (DOWNTIME, 0) else LIMITS[kind].format(at_most)
 
 
 def _describe_figure(result: LimitResult) -> str:
     kind, measured = result.limit.kind, result.figure.value
     if kind == FAILURES:
         return f"{result.failed} of {result.sent} ({measured:.1f} %)"
-    if kind == LATENCY and measured == math.inf:
-        return f"p99 unknown, since {result.failed} failed, of {result.sent} requests"
     if kind == LATENCY:
-        return f"p99 {milliseconds(measured)} of {result.sent} requests"
+        p99 = f"unknown, since {result.failed} failed," if measured == math.inf else milliseconds(measured)
+        return f"p99 {p99} of {result.sent} requests"
     if result.doubt is Doubt.FEW:
         return "unknown"
     if kind == DOWNTIME:
-        return f"longest outage {measured:.2f} s{_describe_bound(result)}"
+        return f"longest outage {measured:.2f} s{_describe_bound(result) if result.limit.at_most else ''}"
     if kind == RECOVERY:
         return "requests went on failing" if measured else "requests succeeded again"
     failed = f"{result.failed} of {result.sent} requests failed"
@@ -122,26 +95,17 @@ def _describe_figure(result: LimitResult) -> str:
 
 def _describe_bound(result: LimitResult) -> str:
     """Return the bound that decides, if it differs from the figure."""
-    least, most = result.figure.at_least, result.figure.at_most
-    if result.limit.kind == DOWNTIME and not result.limit.at_most:
-        return ""
-    if result.limit.at_most < least < result.figure.value:
-        return f", at least {least:.2f} s"
-    return f", at most {most:.2f} s" if result.figure.value < most <= result.limit.at_most else ""
+    figure, limit = result.figure, result.limit.at_most
+    if limit < figure.at_least < figure.value:
+        return f", at least {figure.at_least:.2f} s"
+    return f", at most {figure.at_most:.2f} s" if figure.value < figure.at_most <= limit else ""
 
 
 def _explain_doubt(result: LimitResult) -> str:
     if result.excuse:
         return result.excuse.reason
-    if result.doubt is Doubt.LATE:
-        return f"no request was sent for {result.unseen:.1f} s: an outage may have gone unseen"
-    if result.doubt is Doubt.EARLIER:
-        return f"an outage from before went on for {result.unseen:.2f} s"
-    if result.doubt is Doubt.CLOSE and result.limit.kind in (FAILURES, LATENCY):
-        return "the requests that were skipped could change that"
-    if result.doubt is Doubt.CLOSE:
+    if result.doubt is Doubt.CLOSE and result.limit.kind not in (FAILURES, LATENCY):
         what = "outage" if result.limit.kind == DOWNTIME else "recovery"
-        least, most = result.figure.at_least, result.figure.at_most
         late = f", since requests were {result.unseen:.2f} s late" if result.unseen else ""
-        return f"the {what} may have lasted from {least:.2f} to {most:.2f} s{late}"
-    return _DOUBTS[result.doubt] if result.doubt else ""
+        return f"the {what} may have lasted from {result.figure.at_least:.2f} to {result.figure.at_most:.2f} s{late}"
+    return DOUBTS[result.doubt].format(result.unseen) if result.doubt else ""

@@ -17,8 +17,7 @@ MEASURE = "measure"
 
 def failed(figures: LaneFigures) -> str:
     """Return how many requests of a probe had no good response, and its longest outage."""
-    bad = figures.failed + figures.unknown
-    return f"{bad} of {figures.samples}, longest outage {figures.longest:.2f} s"
+    return f"{figures.bad} of {figures.samples}, longest outage {figures.longest:.2f} s"
 
 
 def bare(run: Run) -> str:
@@ -32,16 +31,9 @@ def add_notes(run: Run, more: Sequence[str]) -> Run:
 
 
 def noted(run: Run) -> Run:
-    """Return a run with its notes behind its reason, and with a new note on failed requests.
-
-    Args:
-        run: its reason is bare, as the verdict gave it.
-    """
+    """Return a run, whose reason must be bare, with its notes and with a new one on failed requests."""
     note = _describe_failed_requests(run)
-    notes = _other_notes(run)
-    if note:
-        notes.append(note)
-    return _compose(replace(run, failed_requests=note), run.reason, notes)
+    return _compose(replace(run, failed_requests=note), run.reason, [*_other_notes(run), *filter(None, [note])])
 
 
 def drop_failed_requests(run: Run) -> Run:
@@ -54,30 +46,16 @@ def _other_notes(run: Run) -> list[str]:
 
 
 def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
-    return replace(
-        run,
-        reason="; ".join([reason, *notes]),
-        bare_reason=reason if notes else "",
-        notes=tuple(notes),
-    )
+    return replace(run, reason="; ".join([reason, *notes]), bare_reason=reason if notes else "", notes=tuple(notes))
 
 
 def _describe_failed_requests(run: Run) -> str:
-    """Return the note on failed requests; '' if none failed that the user cares about.
-
-    The note names the user's services, and probes with a limit, unless the reason names them.
-    """
-    titles = {probe.name: probe.title for probe in run.lanes}
+    """Name the user's services and the probes with a limit, if they failed and the reason omits them."""
+    titles = {probe.name: probe.title for probe in run.lanes if probe.name.startswith(OWN)}
     limited = {requirement.rule.get("lane") for requirement in run.requirements}
     parts = []
     for figures in run.figures:
-        probe = figures.lane
-        if probe in run.lanes_in_reason or not (figures.failed or figures.unknown):
-            continue
-        if probe.startswith(OWN):
-            parts.append(f"{titles.get(probe, probe)} ({failed(figures)})")
-        elif probe in limited or run.drill == MEASURE:
-            parts.append(f"{probe} ({failed(figures)})")
-    if not parts:
-        return ""
-    return f"failed requests in the whole run: {', '.join(parts)}"
+        matters = figures.lane in {*titles, *limited} or run.drill == MEASURE
+        if matters and figures.bad and figures.lane not in run.lanes_in_reason:
+            parts.append(f"{titles.get(figures.lane, figures.lane)} ({failed(figures)})")
+    return f"failed requests in the whole run: {', '.join(parts)}" if parts else ""

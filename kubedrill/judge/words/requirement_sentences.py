@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -32,6 +33,7 @@ _PLURAL = ("api-read", "api-read-kept", "api-write", "watch", "pod-api", "pod-wa
 # Parts of a run whose names can follow a verb as they are.
 _ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
 _PAST = {"is": "was", "are": "were", "has": "had"}
+_ALLOWED = {"failures": "{:g} % failed", "latency": "p99 of {:g} ms", RECOVERY_TIME: "recovery {:g} s"}
 # Failures went on for much longer than the longest outage beyond this factor, plus these seconds.
 _FACTOR, _MARGIN = 2, 3
 # A few failed requests are no lasting failure, however far apart they are.
@@ -46,10 +48,8 @@ def subject(run: Run, probe: str) -> str:
     if not probe.startswith(OWN):
         title = titles.get(probe, probe)
         return _SUBJECTS.get(probe) or re.sub(r"^API of (.+) itself$", r"the API of \1", title)
-    names = {}
-    for name, title in titles.items():
-        if name.startswith(OWN):
-            names[name] = re.sub(r" from (pods|your machine|this \w+)$", "", title)
+    own = [name for name in titles if name.startswith(OWN)]
+    names = {name: re.sub(r" from (pods|your machine|this \w+)$", "", titles[name]) for name in own}
     full = names.get(probe, probe)
     is_only_one = [_without_port(name) for name in names.values()].count(_without_port(full)) == 1
     return _without_port(full) if is_only_one else full
@@ -98,11 +98,7 @@ def _figures(run: Run, item: Requirement) -> LaneFigures | None:
 def list_outages(run: Run, item: Requirement) -> list[Gap]:
     """Return the outages in the part of a run for which a requirement holds."""
     figures = _figures(run, item)
-    if figures is None:
-        return []
-    between = item.rule.get("between")
-    counted = outages.counted(figures, (between[0], between[1]) if between else None)
-    return [gap for gap in counted if gap.bad]
+    return [gap for gap in outages.counted(figures, item.rule.get("between")) if gap.bad] if figures else []
 
 
 def outage(run: Run, item: Requirement) -> float:
@@ -113,9 +109,7 @@ def outage(run: Run, item: Requirement) -> float:
 def when(item: Requirement) -> str:
     """Return the part of the run for which a requirement holds, after a space; '' for all of it."""
     part = str(item.rule.get("when") or "")
-    if not part:
-        return ""
-    return f" {_past(part)}" if part.startswith(_ADVERBIAL) else f' during "{part}"'
+    return f" {_past(part)}" if part.startswith(_ADVERBIAL) else part and f' during "{part}"'
 
 
 def _past(text: str) -> str:
@@ -125,36 +119,26 @@ def _past(text: str) -> str:
 def allowed(item: Requirement) -> str:
     """Return the limit of a requirement on a probe: '3 s'."""
     limit = item.rule.get("at_most", 0)
-    if item.kind == "failures":
-        return f"{limit:g} % failed"
-    if item.kind == RECOVERY_TIME:
-        return f"recovery {limit:g} s"
-    if item.kind == "latency":
-        return f"p99 of {limit * 1000:g} ms"
-    return f"{limit:g} s"
+    return _ALLOWED.get(item.kind, "{:g} s").format(1000 * limit if item.kind == "latency" else limit)
 
 
 def _downtime(run: Run, item: Requirement, figures: LaneFigures) -> tuple[str, str]:
     """Return a sentence on the longest outage, and the failed requests that can follow it."""
-    found = list_outages(run, item)
-    between = item.rule.get("between")
+    found, between = list_outages(run, item), item.rule.get("between")
     if not found:
-        count = "" if between else f"; {_failed(figures)}"
-        return f"{_who_was(run, figures.lane)} never down{when(item)}", count
+        return f"{_who_was(run, figures.lane)} never down{when(item)}", "" if between else f"; {_failed(figures)}"
     longest = max(found, key=lambda gap: gap.measured)
     length = _length(figures, longest.start, longest.end, item.rule.get("at_most"))
     down = f"{_who_was(run, figures.lane)} {length}{when(item)} (allowed: {allowed(item)})"
     lasting = describe_lasting(recoveries_in(figures, between), longest.measured)
     if between and figures.gaps:
-        failed = sum(gap.bad for gap in found)
-        return down, f"{lasting}; {failed} request{'' if failed == 1 else 's'} failed then"
+        return down, f"{lasting}; {several(sum(gap.bad for gap in found), 'request')} failed then"
     return down, f"{lasting}; {_failed(figures)}"
 
 
 def _length(figures: LaneFigures, start: float, end: float, limit: float | None = None) -> str:
-    if figures.is_unfinished(end):
-        return f"still down at the end, after {seconds(end - start, limit)}"
-    return f"down for {seconds(end - start, limit)}"
+    how = "still down at the end, after" if figures.is_unfinished(end) else "down for"
+    return f"{how} {seconds(end - start, limit)}"
 
 
 def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
@@ -169,48 +153,34 @@ def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
         lone = ", apart from one lone timeout" if found["failed"] else ""
         return f"{who} needed no recovery{when(item)}{lone}", count
     failing = seconds(found["measured"], item.rule["at_most"])
-    if item.ok:
-        return f"{who} recovered in {failing}{when(item)} {limit}", count
-    return f"{who} kept failing for {failing}{when(item)} {limit}", count
+    return f"{who} {'recovered in' if item.ok else 'kept failing for'} {failing}{when(item)} {limit}", count
 
 
 def recoveries_in(figures: LaneFigures, between: Sequence[float] | None) -> list[Recovery]:
     """Return the recoveries of a probe from the faults in a part of the run; None is all of it."""
-    found = [recovery for recovery in figures.recoveries if recovery.after != "undo"]
-    if between is None:
-        return found
-    return [recovery for recovery in found if between[0] <= recovery.start < between[1]]
+    start, end = between or (-math.inf, math.inf)
+    return [recovery for recovery in figures.recoveries if recovery.after != "undo" and start <= recovery.start < end]
 
 
 def describe_recovery(figures: LaneFigures, between: Sequence[float] | None = None) -> str:
     """Return the longest recovery of a probe in few words; '' if an older version measured none."""
     found = recoveries_in(figures, between)
-    words = _describe_longest_recovery(figures, between)
     worst = recoveries.find_longest(found)
-    if worst is None or worst.seconds is None:
-        return words
-    at_most = max(recoveries.as_measurement(recovery).at_most for recovery in found)
-    if at_most > worst.seconds + _IMPRECISE:
+    if worst is None:
+        return "" if figures.bad else "0 s"
+    if worst.seconds is None:
+        later = [recovery for recovery in figures.recoveries if recovery.start >= worst.end and recovery.samples]
+        # A few failures just before the end do not take a recovery back.
+        is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
+        return "after undo" if is_back else "never"
+    words = seconds(worst.seconds) if worst.seconds else "0 s"
+    undo = recoveries.find_longest(recovery for recovery in figures.recoveries if recovery.after == "undo")
+    if not (worst.seconds or between) and undo and undo.seconds != 0:
+        words = f"undo: {'never' if undo.seconds is None else seconds(undo.seconds)}"
+    if any(recoveries.as_measurement(recovery).at_most > worst.seconds + _IMPRECISE for recovery in found):
         words += " or more"
     lone = sum(recovery.stray for recovery in found)
     return f"{words} + {several(lone, 'lone timeout')}" if lone else words
-
-
-def _describe_longest_recovery(figures: LaneFigures, between: Sequence[float] | None) -> str:
-    worst = recoveries.find_longest(recoveries_in(figures, between))
-    if worst is None:
-        return "" if figures.failed or figures.unknown else "0 s"
-    if worst.seconds:
-        return seconds(worst.seconds)
-    if worst.seconds is not None:
-        undo = recoveries.find_longest([recovery for recovery in figures.recoveries if recovery.after == "undo"])
-        if between or undo is None or undo.seconds == 0:
-            return "0 s"
-        return f"undo: {'never' if undo.seconds is None else seconds(undo.seconds)}"
-    later = [recovery for recovery in figures.recoveries if recovery.start >= worst.end and recovery.samples]
-    # A few failures just before the end do not take a recovery back.
-    is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
-    return "after undo" if is_back else "never"
 
 
 def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:
@@ -220,11 +190,7 @@ def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:
 
 def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
     """Return a clause on failures that went on for much longer than the longest outage, or ''."""
-    lasting = []
-    for recovery in found:
-        failed = recovery.failed - recovery.stray
-        if is_lasting(failed, recovery.lasted - recovery.first, longest_outage):
-            lasting.append(recovery)
+    lasting = [item for item in found if is_lasting(item.failed - item.stray, item.lasted - item.first, longest_outage)]
     worst = recoveries.find_longest(lasting)
     if worst is None:
         return ""
@@ -236,7 +202,7 @@ def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
 def without_limit(run: Run, figures: LaneFigures) -> str:
     """Return what the clients of a probe saw in the whole run."""
     who_was = _who_was(run, figures.lane)
-    if not figures.failed + figures.unknown:
+    if not figures.bad:
         return f"{who_was} never down; {_failed(figures)}"
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     lasting = describe_lasting(recoveries_in(figures, None), figures.longest)
@@ -248,8 +214,7 @@ def _who_was(run: Run, probe: str) -> str:
 
 
 def _failed(figures: LaneFigures) -> str:
-    failed = figures.failed + figures.unknown
-    return f"{failed} of {figures.samples} request{'' if figures.samples == 1 else 's'} failed"
+    return f"{figures.bad} of {several(figures.samples, 'request')} failed"
 
 
 def _of_kind(run: Run, item: Requirement) -> str:
@@ -285,6 +250,4 @@ def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
         return f"{together} (allowed: one at a time)"
     if item.kind == "awake":
         return f"your machine {'; it '.join(found['sleeps'])}"
-    if item.kind == "answered":
-        return f"no request ever succeeded for: {', '.join(found['titles'])}"
-    return ""
+    return f"no request ever succeeded for: {', '.join(found['titles'])}" if item.kind == "answered" else ""

@@ -10,15 +10,13 @@ from itertools import chain
 
 from kubedrill.judge import controllers, failovers
 from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.requirements import ANSWERED, AWAKE
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.judge.words.requirement_sentences import requirement as requirement
 from kubedrill.judge.words.requirement_sentences import subject as subject
 from kubedrill.results import old_requirements
 from kubedrill.results.run import Requirement, Run
-
-# Kinds of requirements about the run itself.
-_OF_THE_RUN = ("awake", "answered")
 
 
 def headline(run: Run) -> str:
@@ -41,20 +39,18 @@ def _lines(run: Run) -> list[str]:
     of_controllers = controllers.describe_pass(of_drills) if run.verdict == "passed" else ""
     if of_controllers and all(cell.kind == "pods" for cell in run.cells):
         return [of_controllers]
-    if of_controllers:
-        return [f"{cell_sentences.verdict(run)}; {of_controllers}"]
-    if run.by_cells:
-        return [cell_sentences.verdict(run)]
+    if of_controllers or run.by_cells:
+        return ["; ".join(filter(None, [cell_sentences.verdict(run), of_controllers]))]
     if run.verdict == "passed":
         return [_passed(run)]
-    if lines := _describe_later_controllers(run):
+    if not (run.by_requirements or run.ended) and (lines := _describe_later_controllers(run)):
         return lines
     missed = sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
     if missed and old_requirements.is_decided_by_requirements(run):
         return _describe_missed(run, missed)
     reason = notes.bare(run)
     # The reason names what the run itself lacks.
-    others = [f"also: {requirement(run, item)}" for item in missed if item.kind not in _OF_THE_RUN]
+    others = [f"also: {requirement(run, item)}" for item in missed if item.kind not in (AWAKE, ANSWERED)]
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         return [f"this precondition does not hold: {reason}", *others]  # of `Lab.assume_true`
     return [*plain_reasons.reworded(reason).splitlines(), *others] or ["no reason was recorded"]
@@ -62,14 +58,11 @@ def _lines(run: Run) -> list[str]:
 
 def _describe_later_controllers(run: Run) -> list[str]:
     """Return the lines of a rehearsal whose verdict is that of a later drill of controllers."""
-    if run.by_requirements or run.ended:
-        return []
     state = "not met" if run.verdict == "failed" else "undecided"
-    lines: list[str] = []
+    lines = []
     for drill, items in run.later_controllers.items():
-        for item in (item for item in items if item.state == state):
-            lines.append(f"{'also: ' if lines else ''}in {drill}, {requirement(run, item)}")
-    return lines
+        lines += [f"in {drill}, {requirement(run, item)}" for item in items if item.state == state]
+    return lines[:1] + [f"also: {line}" for line in lines[1:]]
 
 
 def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
@@ -92,7 +85,7 @@ def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
     is_others = not words.is_users(run, item.rule.get("lane", ""))
     if run.verdict == "failed":
         return item.state != "not met", not item.proven, is_others
-    return item.state != "undecided", item.kind not in _OF_THE_RUN, is_others
+    return item.state != "undecided", item.kind not in (AWAKE, ANSWERED), is_others
 
 
 def _passed(run: Run) -> str:
@@ -105,9 +98,8 @@ def _passed(run: Run) -> str:
         return _all_met(run)
     worst = _worst(run, limits)
     if not words.outage(run, worst) and len(run.requirements) > 1:
-        if worst.kind != "no-failure":
-            return _all_met(run)
-        return f"{_all_met(run)}, and {subject(run, worst.rule['lane'])} lost no request"
+        unharmed = f", and {subject(run, worst.rule['lane'])} lost no request" if worst.kind == "no-failure" else ""
+        return f"{_all_met(run)}{unharmed}"
     sentence = requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):
         return f"{sentence.partition('; ')[0]}, and no acknowledged write was lost"

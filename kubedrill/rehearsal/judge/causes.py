@@ -9,19 +9,11 @@ from itertools import pairwise
 
 from kubedrill.checkup.findings import Disruption
 from kubedrill.judge import failures
+from kubedrill.judge.outages import count_failed, is_within
 from kubedrill.rehearsal.event_kinds import EventCategory
-from kubedrill.rehearsal.evidence import (
-    CLIENT_PATIENCE,
-    Advice,
-    EventFailure,
-    Evidence,
-    PlayedEvent,
-    PodLife,
-    RowKind,
-    TableRow,
-)
-from kubedrill.rehearsal.judge import containers, dependencies
-from kubedrill.rehearsal.judge.measured_row import LAG, MeasuredRow, count_failures
+from kubedrill.rehearsal.evidence import CLIENT_PATIENCE, Advice, EventFailure, PlayedEvent, RowKind
+from kubedrill.rehearsal.judge import containers
+from kubedrill.rehearsal.judge.measured_row import LAG, MeasuredRow
 from kubedrill.results.run import Sample
 
 UNKNOWN = "no cause is known; the timeline shows what happened at the first failed request"
@@ -49,28 +41,23 @@ class Moment(Flag):
     CALM = auto()
 
 
+ABSENT, CUT, ERROR, REJECTED = RequestSymptom
+NO_POD, STOPPING, NEW_POD, CALM = Moment
 _ANY = ~Moment(0)
-# What each rule of a check-up can explain.
-EXPLAINS = {
-    "one-replica": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "no-budget": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "all-at-once": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "shared-volume": (RequestSymptom.ABSENT | RequestSymptom.ERROR, _ANY),
-    "one-node": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "one-zone": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "wrong-spread": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "no-readiness": (RequestSymptom.ABSENT | RequestSymptom.ERROR, Moment.NEW_POD),
-    "abrupt-end": (RequestSymptom.ABSENT, Moment.STOPPING),
-    "early-switch": (RequestSymptom.ABSENT, _ANY),
-    "immutable-field": (RequestSymptom.ABSENT, _ANY),
-    "fewer-pods": (RequestSymptom.ABSENT, _ANY),
-    "lost-data": (RequestSymptom.ERROR | RequestSymptom.REJECTED, _ANY),
-    "deleted-by-helm": (RequestSymptom.ABSENT, _ANY),
-    "not-owned": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "early-hook": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "stale-crd": (RequestSymptom.ABSENT, Moment.NO_POD),
-    "new-password": (RequestSymptom.ERROR | RequestSymptom.REJECTED, _ANY),
+_RULES = {
+    ("one-replica", "no-budget", "all-at-once"): (ABSENT, NO_POD),
+    ("one-node", "one-zone", "wrong-spread"): (ABSENT, NO_POD),
+    ("not-owned", "early-hook", "stale-crd"): (ABSENT, NO_POD),
+    ("early-switch", "immutable-field", "fewer-pods", "deleted-by-helm"): (ABSENT, _ANY),
+    ("lost-data", "new-password"): (ERROR | REJECTED, _ANY),
+    ("shared-volume",): (ABSENT | ERROR, _ANY),
+    ("no-readiness",): (ABSENT | ERROR, NEW_POD),
+    ("abrupt-end",): (ABSENT, STOPPING),
 }
+# What each rule of a check-up can explain.
+EXPLAINS = {rule: explained for rules, explained in _RULES.items() for rule in rules}
+# An ingress controller gives these statuses in place of its backend.
+_OF_ROUTES = {"502": ABSENT | CUT, "503": ABSENT | ERROR, "504": ABSENT | ERROR}
 _UNFINISHED = (
     "a stopping pod did not finish the work that it had taken; fix: after SIGTERM, let the "
     "{program} complete its open requests or jobs before it exits"
@@ -83,8 +70,12 @@ _EITHER = (
     "a stopping pod did not finish the work that it had taken, or a new pod was ready before it "
     "could work; your client's results do not tell which"
 )
-_READY_EARLY = (
+_TOO_EARLY = (
     "a new pod was ready before it could serve; fix: a readiness probe that fails until then"
+)
+_REJECTS = (
+    "the new pods reject a request that the old ones served; fix: keep serving it for as "
+    "long as clients send it"
 )
 
 
@@ -101,8 +92,8 @@ class Burst:
     end: float
     symptoms: RequestSymptom
     moments: Moment
-    signalled: tuple[str, ...] = ()
-    is_outage: bool = False
+    signalled: tuple[str, ...]
+    is_outage: bool
 
     def is_explained_by(self, advice: Advice) -> bool:
         """Return whether a finding can have caused the burst."""
@@ -113,257 +104,183 @@ class Burst:
         return bool(self.symptoms & symptoms and self.moments & moments)
 
 
-@dataclass(frozen=True)
-class Explanation:
-    """The causes of a cell in words, and the rules of the findings among them."""
-
-    causes: tuple[str, ...] = ()
-    rules: tuple[str, ...] = ()
-
-
-def explain(
-    measured: MeasuredRow,
-    event: PlayedEvent,
-    failed: Sequence[Sample],
-    rows: Sequence[MeasuredRow],
-    evidence: Evidence,
-) -> Explanation:
-    """Return why some requests of a row failed. If nothing is known, the one cause says so."""
-    bursts = list(_find_bursts(measured, event, failed))
-    advice = []
-    for item in _list_advice(evidence.advice, measured.row, event.kind.disruption):
-        if any(burst.is_explained_by(item) for burst in bursts):
-            advice.append(item)
-    ended = _list_fatal_ends(measured, event, bursts)
-    causes = [
-        *_describe_needs(measured, event, rows, evidence),
-        *containers.describe(ended),
-        *_describe_release(measured, event, bursts),
-        *(item.text for item in advice),
-    ]
-    unexplained = []
-    for burst in bursts:
-        if not any(burst.is_explained_by(item) for item in advice):
-            unexplained.append(burst)
-    if not causes or (advice and unexplained):
-        causes += _describe_moments(measured, event, unexplained)
-    rules = dict.fromkeys(item.rule for item in advice)
-    return Explanation(tuple(dict.fromkeys(causes)) or (UNKNOWN,), tuple(rules))
-
-
-def list_release_advice(advice: Sequence[Advice]) -> list[Advice]:
-    """Return the findings about the step between two versions. Any row may suffer from them."""
-    return [item for item in advice if Disruption.RELEASE in item.explains]
+def select_advice(advice: Sequence[Advice], disruption: Disruption) -> list[Advice]:
+    """Return the findings that can explain a kind of disruption."""
+    return [item for item in advice if disruption in item.explains]
 
 
 def explain_event_failure(event: PlayedEvent, advice: Sequence[Advice]) -> list[str]:
     """Return what may explain why an event did not complete."""
     if event.setback is EventFailure.BLOCKED:
-        return [item.text for item in advice if Disruption.BLOCKED_DRAIN in item.explains]
+        return [item.text for item in select_advice(advice, Disruption.BLOCKED_DRAIN)]
     if event.kind.disruption is Disruption.RELEASE:
-        return [item.text for item in list_release_advice(advice)]
+        return [item.text for item in select_advice(advice, Disruption.RELEASE)]
     dependency = event.parts[-1].dependency if event.parts else None
-    if dependency and not dependency.delay and event.setback is not EventFailure.NO_ROOM:
-        return [
-            f"it did not recover after {dependency.service} had closed its connections; "
-            "fix: connect again after a connection is lost"
-        ]
-    return []
+    if not dependency or dependency.delay or event.setback is EventFailure.NO_ROOM:
+        return []
+    problem = f"it did not recover after {dependency.service} had closed its connections"
+    return [f"{problem}; fix: connect again after a connection is lost"]
 
 
-def _list_advice(advice: Sequence[Advice], row: TableRow, disruption: Disruption) -> list[Advice]:
-    if disruption is Disruption.RELEASE:  # it replaces pods as a rollout does
-        return [*list_release_advice(advice), *_list_advice(advice, row, Disruption.ROLLOUT)]
-    about_row = [item for item in advice if {row.service, row.controller} & set(item.services)]
-    return [item for item in about_row if disruption in item.explains]
+class FailedRequests:
+    """The failed requests of a row during an event. There must be at least one."""
 
+    def __init__(self, measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Sample]) -> None:
+        self._measured, self._event = measured, event
+        self._row, self._pods = measured.row, measured.pods
+        self._is_client = measured.row.kind is RowKind.CLIENT
+        # A client tells of a failure only when it gives up.
+        self._patience = CLIENT_PATIENCE if self._is_client else 0
+        self._bursts = list(self._find_bursts(failed))
 
-def _find_bursts(
-    measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Sample]
-) -> Iterator[Burst]:
-    cuts = [0]
-    for number, (earlier, later) in enumerate(pairwise(failed), 1):
-        if later.start - earlier.end > _APART:
-            cuts.append(number)
-    warm_up = None
-    for first, last in pairwise([*cuts, len(failed)] if failed else []):
-        burst = _read_burst(measured, event, failed[first:last])
-        # Old pods get their SIGTERM while new ones warm up. The same errors have the same cause.
-        goes_on = warm_up is not None and burst.symptoms in warm_up.symptoms
-        if goes_on and _has_young_pod(measured, event, burst.start):
-            burst = replace(burst, moments=burst.moments & Moment.NO_POD | Moment.NEW_POD)
-        elif burst.moments == Moment.NEW_POD:
-            warm_up = burst
-        yield burst
+    def match_advice(self, advice: Sequence[Advice]) -> list[Advice]:
+        """Return the findings of the check-up that can have caused some of the failures."""
+        names, disruption = {self._row.service, self._row.controller}, self._event.kind.disruption
+        about_row = [item for item in advice if names & set(item.services)]
+        possible = select_advice(about_row, disruption)
+        if disruption is Disruption.RELEASE:  # it may harm any row, and is a rollout, too
+            of_rollout = select_advice(about_row, Disruption.ROLLOUT)
+            possible = select_advice(advice, disruption) + of_rollout
+        return [item for item in possible if self._can_cause(item)]
 
+    def explain(self, advice: Sequence[Advice], needed: Sequence[str]) -> list[str]:
+        """Return the causes, given `match_advice`, and the failing Services that the row needs."""
+        causes = [f"it needs {service}, whose requests failed, too" for service in needed]
+        causes += containers.describe(self._list_fatal_ends())
+        causes += [*self._describe_release(), *(item.text for item in advice)]
+        if advice or not causes:
+            others = [item for item in self._bursts if not any(map(item.is_explained_by, advice))]
+            causes += self._describe_moments(others)
+        return causes or [UNKNOWN]
 
-def _read_burst(measured: MeasuredRow, event: PlayedEvent, failed: Sequence[Sample]) -> Burst:
-    symptoms = RequestSymptom(0)
-    for sample in failed:
-        symptoms |= _read_symptom(measured.row, sample.failure)
-    start, end = failed[0].start, max(sample.end for sample in failed)
-    moments = _read_moments(measured, event, failed)
-    if moments == Moment.CALM and _has_young_pod(measured, event, start):
-        moments = Moment.NEW_POD
-    if moments == Moment.STOPPING | Moment.NEW_POD and _fails_only_if_kept(measured, start, end):
-        moments = Moment.STOPPING
-    # Work that a pod drops makes a client wait. Quick failures in a row show that none is taken.
-    quick = sum(
-        sample.end - sample.start for sample in failed if sample.failure == failures.OPERATION
-    )
-    is_long = quick >= LAG or end - start > 3 * CLIENT_PATIENCE
-    is_outage = is_long and all(sample.outcome != "ok" for sample in measured.sent_in((start, end)))
-    if is_outage and measured.row.kind is RowKind.CLIENT:
-        symptoms &= ~RequestSymptom.CUT
-    signalled = _list_signalled(measured, failed[0])
-    return Burst(start, end, symptoms, moments, signalled, is_outage or Moment.NO_POD in moments)
+    def _can_cause(self, advice: Advice) -> bool:
+        return any(burst.is_explained_by(advice) for burst in self._bursts)
 
+    def _find_bursts(self, failed: Sequence[Sample]) -> Iterator[Burst]:
+        pauses = [later.start - earlier.end for earlier, later in pairwise(failed)]
+        cuts = [number for number, pause in enumerate(pauses, 1) if pause > _APART]
+        warm_up = None
+        for first, last in pairwise([0, *cuts, len(failed)]):
+            burst = self._read_burst(failed[first:last])
+            # Old pods get their SIGTERM while new ones warm up. The same errors have one cause.
+            if warm_up and burst.symptoms in warm_up.symptoms and self._has_young_pod(burst.start):
+                burst = replace(burst, moments=burst.moments & NO_POD | NEW_POD)
+            elif burst.moments == NEW_POD:
+                warm_up = burst
+            yield burst
 
-def _has_young_pod(measured: MeasuredRow, event: PlayedEvent, time: float) -> bool:
-    since = max(event.window[0], time - _WARM_UP)
-    return any(since <= pod.ready[0][0] <= time for pod in measured.pods if pod.ready)
+    def _read_burst(self, failed: Sequence[Sample]) -> Burst:
+        symptoms = RequestSymptom(0)
+        for sample in failed:
+            symptoms |= self._read_symptom(sample.failure)
+        start, end = failed[0].start, max(sample.end for sample in failed)
+        moments = self._read_moments(failed)
+        if moments == CALM and self._has_young_pod(start):
+            moments = NEW_POD
+        if moments == STOPPING | NEW_POD and end - start >= LAG and self._fails_only_if_kept(end):
+            moments = STOPPING
+        # A dropped job makes a client wait. Quick failures in a row show that none is taken.
+        quick = sum(item.end - item.start for item in failed if item.failure == failures.OPERATION)
+        sent = self._measured.sent_in((start, end))
+        is_long = quick >= LAG or end - start > 3 * CLIENT_PATIENCE
+        is_outage = is_long and count_failed(sent) == len(sent)
+        if is_outage and self._is_client:
+            symptoms &= ~CUT
+        signalled = self._list_signalled(failed[0])
+        return Burst(start, end, symptoms, moments, signalled, is_outage or NO_POD in moments)
 
+    def _has_young_pod(self, time: float) -> bool:
+        since = max(self._event.window[0], time - _WARM_UP)
+        return any(since <= pod.ready[0][0] <= time for pod in self._pods if pod.ready)
 
-def _fails_only_if_kept(measured: MeasuredRow, start: float, end: float) -> bool:
-    """New connections reach a new pod, and soon only kept ones reach a pod that is stopping."""
-    if len(measured.series) < 2 or end - start < LAG:
-        return False
-    new, kept = (measured.select(series, (end - LAG, end)) for series in measured.series)
-    return bool(new) and not count_failures(new) and bool(count_failures(kept))
+    def _fails_only_if_kept(self, end: float) -> bool:
+        """New connections reach a new pod, and soon only kept ones reach a pod that is stopping."""
+        new, *kept = (series.select((end - LAG, end)) for series in self._measured.series)
+        return bool(new) and not count_failed(new) and any(map(count_failed, kept))
 
+    def _list_signalled(self, failed: Sample) -> tuple[str, ...]:
+        """Return the containers that had got SIGTERM when a request failed; '' in older runs."""
+        names = set()
+        for pod in self._pods:
+            if pod.stopping and failed.start - self._patience <= pod.stopping[1] + LAG:
+                for name, sleep in (pod.sleeps or {"": pod.pre_stop or 0}).items():
+                    if pod.stopping[0] + sleep - LAG / 2 <= failed.end:
+                        names.add(name)
+        return tuple(sorted(names))
 
-def _find_earliest_start(row: TableRow, failed: Sample) -> float:
-    """A client tells of a failure only when it gives up."""
-    return failed.start - (CLIENT_PATIENCE if row.kind is RowKind.CLIENT else 0)
+    def _read_symptom(self, failure: str) -> RequestSymptom:
+        if self._is_client:
+            return ABSENT | CUT | ERROR
+        if failure == failures.CUT_OFF:
+            return CUT
+        if failure in (failures.REFUSED, failures.UNREACHABLE, failures.TIMEOUT, failures.NO_POD):
+            return ABSENT
+        if self._row.kind is RowKind.ROUTE and failure in _OF_ROUTES:
+            return _OF_ROUTES[failure]
+        return ERROR if failures.is_server_error(failure) else REJECTED
 
+    def _read_moments(self, burst: Sequence[Sample]) -> Moment:
+        if not self._pods:  # older runs do not tell
+            return _ANY
+        first, last = burst[0], burst[-1]
+        if self._event.kind.nature is EventCategory.CRASH:  # the API knows nothing of a lost node
+            wiping = [part for part in self._event.parts or () if self._row.name in part.wiped]
+            if any(part.start <= last.start and first.start < part.end for part in wiping):
+                return NO_POD
+        moments = STOPPING if self._list_signalled(first) else Moment(0)
+        ready = [window for pod in self._pods for window in pod.ready]
+        for sample in burst:  # nodes learn late of a ready pod
+            if not is_within(sample.start, ready) or not is_within(sample.start - LAG / 2, ready):
+                moments |= NO_POD
+        for start, _ in ready:  # a pod that gets ready during an outage should have ended it
+            begins_then = first.start - self._patience - LAG <= start <= first.end + LAG / 2
+            if begins_then or first.start <= start <= last.start - LAG:
+                moments |= NEW_POD
+        return moments or CALM
 
-def _list_signalled(measured: MeasuredRow, failed: Sample) -> tuple[str, ...]:
-    """Return the containers that had got SIGTERM when a request failed; '' in older runs."""
-    names = set()
-    for pod in measured.pods:
-        if pod.stopping and _find_earliest_start(measured.row, failed) <= pod.stopping[1] + LAG:
-            for name, sleep in (pod.sleeps or {"": pod.pre_stop or 0}).items():
-                if pod.stopping[0] + sleep - LAG / 2 <= failed.end:
-                    names.add(name)
-    return tuple(sorted(names))
+    def _list_fatal_ends(self) -> list[containers.FailedContainer]:
+        """Return the containers that failed when requests did. The kubelet tells of that late."""
+        bursts = [burst for burst in self._bursts if burst.symptoms & (ABSENT | CUT)]
+        times = [(burst.start - (self._patience or LAG), burst.end + 2 * LAG) for burst in bursts]
+        failed = containers.list_failed(self._pods, self._event)
+        return [container for container in failed if is_within(container.end.time, times)]
 
+    def _describe_release(self) -> Iterator[str]:
+        event, first, last = self._event, self._bursts[0], self._bursts[-1]
+        if event.kind.disruption is not Disruption.RELEASE:
+            return
+        if first.start <= event.window[0] + LAG / 4 and event.kind.name == "rollback":
+            yield "it was already failing when this event began; fix the release first"
+        elif last.symptoms & REJECTED and last.end >= event.window[1] - LAG:
+            yield _REJECTS
+        if any(burst.symptoms & (ERROR | CUT) for burst in self._bursts):
+            yield from filter(
+                None, (part.evidence.get(self._row.name) for part in event.parts or ())
+            )
 
-def _read_symptom(row: TableRow, failure: str) -> RequestSymptom:
-    if row.kind is RowKind.CLIENT:
-        return RequestSymptom.ABSENT | RequestSymptom.CUT | RequestSymptom.ERROR
-    if failure == failures.CUT_OFF:
-        return RequestSymptom.CUT
-    if failure in (failures.REFUSED, failures.UNREACHABLE, failures.TIMEOUT, failures.NO_POD):
-        return RequestSymptom.ABSENT
-    # A controller gives these in place of its backend.
-    if row.kind is RowKind.ROUTE and failure in ("502", "503", "504"):
-        return RequestSymptom.ABSENT | (
-            RequestSymptom.CUT if failure == "502" else RequestSymptom.ERROR
-        )
-    return RequestSymptom.ERROR if failures.is_server_error(failure) else RequestSymptom.REJECTED
+    def _describe_moments(self, bursts: Sequence[Burst]) -> Iterator[str]:
+        """Yield what the timing alone shows, if it leaves only one explanation."""
+        first_signalled: dict[str, tuple[str, ...]] = {}  # later, more containers have got SIGTERM
+        for burst in bursts if self._pods else ():
+            if sentence := self._choose_sentence(burst):
+                first_signalled.setdefault(sentence, burst.signalled)
+        for sentence, signalled in first_signalled.items():
+            names = " or ".join(signalled)
+            others = sorted({name for pod in self._pods for name in pod.sleeps} - {*signalled})
+            time = "for some seconds after the pod is deleted"
+            if others:
+                time = f"for as long as {' and '.join(others)} may call it"
+            yield sentence.format(program=f"container {names}" if names else "program", time=time)
 
-
-def _read_moments(measured: MeasuredRow, event: PlayedEvent, burst: Sequence[Sample]) -> Moment:
-    if not measured.pods:  # older runs do not tell
-        return _ANY
-    first = burst[0]
-    if event.kind.nature is EventCategory.CRASH:  # nobody tells the API of the pods on a lost node
-        parts = [part for part in event.parts or () if part.start <= burst[-1].start]
-        if any(measured.row.name in part.wiped and first.start < part.end for part in parts):
-            return Moment.NO_POD
-    since = _find_earliest_start(measured.row, first)
-    moments = Moment.STOPPING if _list_signalled(measured, first) else Moment(0)
-    for sample in burst:
-        for time in (sample.start, sample.start - LAG / 2):  # nodes learn late of a ready pod
-            if not any(_is_ready(pod, time) for pod in measured.pods):
-                moments |= Moment.NO_POD
-    for pod in measured.pods:
-        # A pod that gets ready during an outage should have ended it.
-        for start, _ in pod.ready:
-            begins_then = start - LAG / 2 <= first.end and since <= start + LAG
-            if begins_then or first.start <= start <= burst[-1].start - LAG:
-                moments |= Moment.NEW_POD
-    return moments or Moment.CALM
-
-
-def _is_ready(pod: PodLife, time: float) -> bool:
-    return any(start <= time < end for start, end in pod.ready)
-
-
-def _list_fatal_ends(
-    measured: MeasuredRow, event: PlayedEvent, bursts: Sequence[Burst]
-) -> list[containers.FailedContainer]:
-    """Return the containers that failed when requests did. The kubelet tells of that late."""
-    fatal = []
-    late = CLIENT_PATIENCE if measured.row.kind is RowKind.CLIENT else LAG
-    for failed in containers.list_failed(measured.pods, event):
-        for burst in bursts:
-            is_then = burst.start - late <= failed.end.time <= burst.end + 2 * LAG
-            if is_then and burst.symptoms & (RequestSymptom.ABSENT | RequestSymptom.CUT):
-                fatal.append(failed)
-                break
-    return fatal
-
-
-def _describe_needs(
-    measured: MeasuredRow, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence
-) -> Iterator[str]:
-    failing = []
-    for other in rows:
-        if any(sample.outcome != "ok" for sample in other.sent_in(event.window)):
-            failing.append(other.row.service)
-    for service in dependencies.list_needed(measured, evidence.played.events):
-        if service in failing:
-            yield f"it needs {service}, whose requests failed, too"
-
-
-def _describe_release(
-    measured: MeasuredRow, event: PlayedEvent, bursts: Sequence[Burst]
-) -> Iterator[str]:
-    if event.kind.disruption is not Disruption.RELEASE or not bursts:
-        return
-    if bursts[0].start <= event.window[0] + LAG / 4 and event.kind.name == "rollback":
-        yield "it was already failing when this event began; fix the release first"
-    elif bursts[-1].symptoms & RequestSymptom.REJECTED and bursts[-1].end >= event.window[1] - LAG:
-        yield (
-            "the new pods reject a request that the old ones served; fix: keep serving it for as "
-            "long as clients send it"
-        )
-    if any(burst.symptoms & (RequestSymptom.ERROR | RequestSymptom.CUT) for burst in bursts):
-        for part in event.parts or ():
-            yield from filter(None, [part.evidence.get(measured.row.name)])
-
-
-def _describe_moments(
-    measured: MeasuredRow, event: PlayedEvent, bursts: Sequence[Burst]
-) -> Iterator[str]:
-    """Yield what the timing alone shows, if it leaves only one explanation."""
-    first_bursts: dict[str, Burst] = {}  # later, more containers have got their SIGTERM
-    for burst in bursts if measured.pods else ():
-        if sentence := _choose_sentence(measured.row, event, burst):
-            first_bursts.setdefault(sentence, burst)
-    for sentence, burst in first_bursts.items():
-        names = " or ".join(burst.signalled)
-        others = sorted({name for pod in measured.pods for name in pod.sleeps} - {*burst.signalled})
-        time = "for some seconds after the pod is deleted"
-        if others:
-            time = f"for as long as {' and '.join(others)} may call it"
-        yield sentence.format(program=f"container {names}" if names else "program", time=time)
-
-
-def _choose_sentence(row: TableRow, event: PlayedEvent, burst: Burst) -> str:
-    if burst.fits(RequestSymptom.ABSENT, Moment.NO_POD):
-        return "none of its pods was ready"
-    if event.kind.nature is EventCategory.CRASH:
-        return ""
-    if burst.fits(RequestSymptom.CUT, Moment.STOPPING):
-        is_unclear = row.kind is RowKind.CLIENT and Moment.NEW_POD in burst.moments
-        return _EITHER if is_unclear else _UNFINISHED
-    if not burst.symptoms & (RequestSymptom.ABSENT | RequestSymptom.ERROR):
-        return ""
-    if Moment.NEW_POD in burst.moments and Moment.STOPPING not in burst.moments:
-        return _READY_EARLY
-    # A client's outage may as well be the election that follows the end of a leader.
-    return (
-        _STOPS_EARLY if burst.moments == Moment.STOPPING and row.kind is not RowKind.CLIENT else ""
-    )
+    def _choose_sentence(self, burst: Burst) -> str:
+        if burst.fits(ABSENT, NO_POD):
+            return "none of its pods was ready"
+        if self._event.kind.nature is EventCategory.CRASH:
+            return ""
+        if burst.fits(CUT, STOPPING):
+            return _EITHER if self._is_client and NEW_POD in burst.moments else _UNFINISHED
+        if burst.fits(ABSENT | ERROR, NEW_POD) and STOPPING not in burst.moments:
+            return _TOO_EARLY
+        # A client's outage may as well be the election that follows the end of a leader.
+        is_stopping = burst.moments == STOPPING and not self._is_client
+        return _STOPS_EARLY if is_stopping and burst.symptoms & (ABSENT | ERROR) else ""

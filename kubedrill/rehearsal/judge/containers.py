@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from kubedrill.judge import failures
 from kubedrill.rehearsal.evidence import ContainerEnd, PlayedEvent, PodLife
 from kubedrill.rehearsal.judge.measured_row import LAG
 
 
-@dataclass(frozen=True)
-class FailedContainer:
+class FailedContainer(NamedTuple):
     """A container that failed during an event, with its pod."""
 
     pod: PodLife
@@ -37,10 +36,8 @@ def has_unseen_end(pods: Sequence[PodLife], event: PlayedEvent) -> bool:
     start, end = event.window
     lost = {node for part in event.parts or () for node in part.lost_nodes}
     for pod in pods:
-        if pod.stopping is None or pod.node in lost:
-            continue
-        deleted, gone = pod.stopping
-        if start <= deleted <= end and (not pod.is_gone or gone > end + LAG):
+        is_deleted = pod.stopping and start <= pod.stopping[0] <= end and pod.node not in lost
+        if pod.stopping and is_deleted and (not pod.is_gone or pod.stopping[1] > end + LAG):
             return True
     return False
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.api import NODE_GRACE
+from kubedrill.judge.outages import select_failed
 from kubedrill.rehearsal.evidence import EventPart
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow
 from kubedrill.results.run import Gap
@@ -24,9 +25,8 @@ def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> tuple[flo
         if part.eviction is None or not part.eviction.not_ready:
             continue
         for series in measured.series:
-            requests = measured.select(series, (part.start, part.eviction.not_ready))
-            failed = [request for request in requests if request.outcome != "ok"]
-            if failed:  # the fault takes a moment to begin
+            requests = series.select((part.start, part.eviction.not_ready))
+            if failed := select_failed(requests):  # the fault takes a moment to begin
                 since = failed[0].start
                 share = 100 * len(failed) / sum(request.start >= since for request in requests)
                 worst = max(worst, (round(share, 1), round(part.eviction.not_ready - since, 1)))

@@ -2,26 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
 
-from kubedrill.judge.outages import percentile
+from kubedrill.judge.outages import count_failed, percentile
+from kubedrill.judge.words.limit_words import milliseconds
 from kubedrill.rehearsal.evidence import Dependency, EventPart, PlayedEvent
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow
-from kubedrill.report.formatting import milliseconds
-
-
-@dataclass(frozen=True)
-class DependencyImpact:
-    """The effect on a row of a Service that was down or slow.
-
-    Args:
-        fails: whether requests failed, and were not only slow.
-    """
-
-    dependency: Dependency
-    fails: bool
-    note: str
 
 
 def list_parts_for(row: str, event: PlayedEvent) -> list[EventPart]:
@@ -29,38 +15,24 @@ def list_parts_for(row: str, event: PlayedEvent) -> list[EventPart]:
     return [part for part in event.parts or () if part.dependency is None or row in part.hit]
 
 
-def find_sufferings(measured: MeasuredRow, event: PlayedEvent) -> list[DependencyImpact]:
-    """Return the faults of other Services that the clients of a row noticed."""
-    sufferings = []
+def find_impacts(measured: MeasuredRow, event: PlayedEvent) -> Iterator[tuple[Dependency, str]]:
+    """Yield the faults of other Services that the clients of a row noticed, each with a note."""
     for part in list_parts_for(measured.row.name, event):
-        if part.dependency is None:
-            continue
         requests = measured.sent_in(part.held)
-        failed = sum(request.outcome != "ok" for request in requests)
+        if part.dependency is None or not requests:
+            continue
+        failed, delay = count_failed(requests), part.dependency.delay
         latencies = [request.end - request.start for request in requests]
-        # A busy host loses some requests too.
+        # A busy host loses some requests too, and delays many. It does not delay the fastest.
         if 3 * failed > len(requests):
-            note = f"while {part.situation}, {failed} of {len(requests)} requests fail"
-            sufferings.append(DependencyImpact(part.dependency, True, note))
-        elif _are_delayed(latencies, measured.usual_latency, part.dependency.delay):
-            median = milliseconds(percentile(latencies, 50))
-            note = f"while {part.situation}, most requests take {median} or more"
-            sufferings.append(DependencyImpact(part.dependency, False, note))
-    return sufferings
-
-
-def _are_delayed(latencies: Sequence[float], usual: float, delay: float) -> bool:
-    """A busy host delays many requests, but only a slow dependency delays the fastest."""
-    if not delay or not latencies:
-        return False
-    return percentile(latencies, 10) > usual + 0.8 * delay
+            impact = f"{failed} of {len(requests)} requests fail"
+            yield part.dependency, f"while {part.situation}, {impact}"
+        elif delay and percentile(latencies, 10) > measured.usual_latency + 0.8 * delay:
+            impact = f"most requests take {milliseconds(percentile(latencies, 50))} or more"
+            yield part.dependency, f"while {part.situation}, {impact}"
 
 
 def list_needed(measured: MeasuredRow, events: Sequence[PlayedEvent]) -> list[str]:
     """Return the Services without which the requests of a row fail."""
-    needed = []
-    for event in events:
-        for suffering in find_sufferings(measured, event):
-            if suffering.fails and not suffering.dependency.delay:
-                needed.append(suffering.dependency.service)
-    return needed
+    noticed = [dependency for event in events for dependency, _ in find_impacts(measured, event)]
+    return [dependency.service for dependency in noticed if not dependency.delay]

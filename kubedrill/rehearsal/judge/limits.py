@@ -8,13 +8,7 @@ from kubedrill.judge import failures
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME
 from kubedrill.judge.words.cell_sentences import CHECK
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
-from kubedrill.rehearsal.evidence import (
-    RECOVERY_SECONDS,
-    EventFailure,
-    RowKind,
-    TableRow,
-    UserLimits,
-)
+from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, RowKind, TableRow, UserLimits
 from kubedrill.results.run import Cell
 
 # A figure is worse than the baseline's beyond this factor, plus seconds or percentage points.
@@ -44,6 +38,8 @@ def list_users(limits: UserLimits, row: str, event: EventKind) -> dict[str, floa
 def list_wanted(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str, float]:
     """Return the limits on the requests of a cell. The user's limits replace the defaults."""
     wanted = list_users(limits, row.name, event)
+    if row.kind is RowKind.SLOW:
+        return {FAILURES: 0} | wanted
     # Whether anybody notices a workload without a ready pod, only its user knows.
     if event.default_limit is None or row.kind is RowKind.PODS or judges_failures(wanted):
         return wanted
@@ -67,44 +63,39 @@ def find_baseline(limits: UserLimits, row: str, event: EventKind) -> Cell | None
     return None
 
 
-def excuses_check(
-    limits: UserLimits, row: str, event: EventKind, problem: str, harms: Collection[str]
-) -> bool:
+def excuses_check(before: Cell | None, check: Cell) -> bool:
     """Return whether a check failed in the baseline, too, by the same harm to the same objects."""
-    before = find_baseline(limits, row, event)
-    if before is None or CHECK not in before.missed or before.problem != problem:
+    if before is None or CHECK not in before.missed or before.problem != check.problem:
         return False
-    if problem == EventFailure.HARMED and not harms:
-        return False
-    # Older reports name objects only if a release has harmed them.
-    is_unknown = not before.harms and problem != EventFailure.HARMED
-    return is_unknown or set(harms) <= set(before.harms)
+    is_covered = set(check.harms) <= set(before.harms)
+    if check.problem == "harmed":
+        return is_covered and bool(check.harms)
+    return is_covered or not before.harms  # older reports name no objects of other problems
 
 
 def has_failed_alike(before: Cell, row: TableRow, kinds: Collection[str]) -> bool:
     """Return whether requests of the baseline failed in all these ways."""
     if not before.failures:  # older reports do not tell
         return bool(before.failed) or not kinds
-    known = set(before.failures)
-    gone = {*_GONE, *_GONE_BY_KIND.get(row.kind, ())}
-    if known & gone:
-        known |= gone
-    return known.issuperset(kinds)
+    known, gone = set(before.failures), {*_GONE, *_GONE_BY_KIND.get(row.kind, ())}
+    return (known | gone if known & gone else known).issuperset(kinds)
 
 
 def widen(before: Cell, event: EventKind, kind: str, wanted: float) -> float:
     """Return a limit with room for what the baseline has missed."""
     if kind == RECOVERY:
         return _widen_recovery(before, wanted)
-    figure = _figure(before, kind)
+    of_new = (before.failed - before.kept_failed) / max(before.requests - before.kept_requests, 1)
+    share = 100 * max(of_new, before.kept_failed / max(before.kept_requests, 1))
+    figures = {DOWNTIME: before.downtime, LATENCY: before.p99, RECOVERY_TIME: before.recovery}
+    figure = figures.get(kind, share) or 0
     is_exceeded = before.failed > 0 if (kind, wanted) == (DOWNTIME, 0) else figure > wanted
     if kind not in before.missed or not is_exceeded:
         return wanted
-    if kind not in (DOWNTIME, RECOVERY_TIME):
-        return round(_FACTOR * figure + _MARGINS[kind], 2)
     if kind == RECOVERY_TIME and not before.has_recovered:
         return NEVER
-    margin = _CRASH_MARGIN if event.nature is EventCategory.CRASH else _MARGINS[kind]
+    waits_for_node = event.nature is EventCategory.CRASH and kind in (DOWNTIME, RECOVERY_TIME)
+    margin = _CRASH_MARGIN if waits_for_node else _MARGINS[kind]
     return round(_FACTOR * (before.at_most if kind == DOWNTIME else figure) + margin, 2)
 
 
@@ -115,14 +106,3 @@ def _widen_recovery(before: Cell, wanted: float) -> float:
         return wanted
     # Reports of e010544 show a missing recovery only as an outage.
     return wanted + _CRASH_MARGIN if before.limits else NEVER
-
-
-def _figure(cell: Cell, kind: str) -> float:
-    if kind == DOWNTIME:
-        return cell.downtime
-    if kind == LATENCY:
-        return cell.p99 or 0
-    if kind == RECOVERY_TIME:
-        return cell.recovery or 0
-    of_new = (cell.failed - cell.kept_failed) / max(cell.requests - cell.kept_requests, 1)
-    return 100 * max(of_new, cell.kept_failed / max(cell.kept_requests, 1))

@@ -8,68 +8,52 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
+from typing import NamedTuple
 
 from kubedrill.checkup.findings import Disruption
-from kubedrill.judge import failures, recoveries
-from kubedrill.judge.limits import Doubt
+from kubedrill.judge import failures, outages, recoveries
+from kubedrill.judge.limits import FAILURES, Doubt
 from kubedrill.judge.load import HostLoad
-from kubedrill.judge.outages import measure_longest, percentile
 from kubedrill.judge.requirements import excused, with_excuse
 from kubedrill.judge.words import cell_sentences, limit_words
-from kubedrill.judge.words.cell_sentences import CHECK, COMPLETES, CONTAINERS, FAILURES, VERIFY
+from kubedrill.judge.words.cell_sentences import CHECK, COMPLETES, CONTAINERS, VERIFY
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind
-from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits, wording
+from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
-from kubedrill.rehearsal.judge.row_judge import RowJudge
+from kubedrill.rehearsal.judge.row_judge import EVENT, Claim, RowJudge
 from kubedrill.results.run import Cell, CellState, Requirement, Sample
 
+SHALLOW = (
+    "a connection or a health check shows no dependency; name a real request with "
+    "--service NAMESPACE/NAME:PORT/PATH, or your own client in rehearse.yaml"
+)
+_ONLY_PLANNED = "slow requests need only survive planned events, such as a rollout or a drain"
 # Seconds at the end of an event whose requests show why it did not complete.
 _LAST = 5
 
 
-@dataclass(frozen=True)
-class Claim:
-    """One thing that must be true of a cell.
-
-    Args:
-        kind: that of its limit.
-        is_known: whether it is met only because the baseline has missed it, too.
-    """
-
-    kind: str
-    requirement: Requirement
-    is_known: bool = False
-
-
-@dataclass(frozen=True)
-class JudgedCell:
-    """A cell, with the claims that gave it its state.
-
-    Args:
-        is_tested: whether a fault has reached a row that could notice it.
-    """
+class JudgedCell(NamedTuple):
+    """A cell and its claims. `is_tested` if a fault has reached a row that could notice it."""
 
     cell: Cell
     claims: Sequence[Claim] = ()
     is_tested: bool = False
 
 
-def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> list[JudgedCell]:
-    """Return the cells of each event: one for each row, then those of the checks."""
+def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[JudgedCell]:
+    """Yield the cells of each event: one for each row, then those of the checks."""
     load = evidence.played.conditions.read_load()
-    judged = []
     for event in evidence.played.events:
         judge = _EventJudge(event, rows, evidence, load)
-        judged += [judge.judge_row(measured) for measured in rows]
-        judged += [*judge.judge_missing_rows(), *judge.judge_checks()]
-    return judged
+        yield from map(judge.judge_row, judge.rows)
+        yield from (*judge.judge_missing_rows(), *judge.judge_checks())
 
 
 def is_of_a_cell(requirement: Requirement) -> bool:
     """Return whether `judge_table` made a requirement, and not a drill."""
-    return wording.EVENT in requirement.rule
+    return EVENT in requirement.rule
 
 
 def _decide(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
@@ -77,16 +61,12 @@ def _decide(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
     missed = [claim.kind for claim in claims if claim.requirement.state == "not met"]
     doubts = [claim.requirement.excuse for claim in claims if claim.requirement.undecided]
     known = [claim.kind for claim in claims if claim.is_known]
-    state = cell.state
+    cell = replace(cell, missed=tuple(dict.fromkeys([*missed, *known])))
     if missed:
-        state = "failed"
-    elif doubts:
-        state = "undecided"
-    elif known:
-        state = "known"
-    doubt = doubts[0] if state == "undecided" else ""
-    kinds = tuple(dict.fromkeys([*missed, *known]))
-    return JudgedCell(replace(cell, state=state, missed=kinds, doubt=doubt), claims)
+        return JudgedCell(replace(cell, state="failed"), claims)
+    if doubts:
+        return JudgedCell(replace(cell, state="undecided", doubt=doubts[0]), claims)
+    return JudgedCell(replace(cell, state="known") if known else cell, claims)
 
 
 class _EventJudge:
@@ -95,288 +75,226 @@ class _EventJudge:
     def __init__(
         self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence, load: HostLoad
     ) -> None:
-        self._event = event
-        self._kind = event.kind
-        self._rows = rows
-        self._evidence = evidence
-        self._limits = evidence.limits
+        self.rows = [RowJudge(measured, event, evidence, load) for measured in rows]
+        self._event, self._kind, self._load = event, event.kind, load
+        self._evidence, self._limits = evidence, evidence.limits
         self._conditions = evidence.played.conditions
-        self._load = load
+        self._is_dependency = event.kind.nature is EventCategory.DEPENDENCY
 
-    def judge_row(self, measured: MeasuredRow) -> JudgedCell:
+    def judge_row(self, judge: RowJudge) -> JudgedCell:
         """Return what the clients and the pods of a row went through, judged and explained."""
-        row = measured.row
+        row, measured = judge.row, judge.measured
         cell = Cell(row.name, self._kind.name, "ok", request=row.request, kind=row.kind.value)
         if self._event.parts is None:
             why = tuple(filter(None, [self._event.problem]))
             return JudgedCell(replace(cell, state="not played", notes=why, causes=why))
         if row.kind is RowKind.SLOW and self._kind.nature is not EventCategory.PLANNED:
-            return self._leave_unmeasured(cell, wording.ONLY_PLANNED)
+            return self._leave_unmeasured(cell, _ONLY_PLANNED)
 
-        row_judge = self._get_row_judge(measured)
-        parts = dependencies.list_parts_for(row.name, self._event)
-        windows = [span.window for span in row_judge.list_windows(FAILURES)]
-        requests = measured.sent_in(*windows)
-        cell = _add_figures(cell, measured, row_judge, windows)
-        failed = containers.list_failed(measured.pods, self._event)
-        is_hit = any(row.name in part.hit for part in parts)
-        if self._shows_no_dependency(measured, cell, is_hit=is_hit):
-            return self._leave_unmeasured(_add_warnings(cell, failed), wording.SHALLOW)
-        if not (is_hit or cell.failed or failed):
-            return self._judge_spared(cell, measured, row_judge)
+        cell, failed = _add_figures(cell, judge)
+        ended = containers.list_failed(measured.pods, self._event)
+        impacts = [note for _, note in dependencies.find_impacts(measured, self._event)]
+        is_hit = any(row.name in part.hit for part in judge.parts)
+        is_blind = row.is_shallow and self._is_dependency
+        services = {other.row.service for other in self.rows if other.row.kind is not RowKind.PODS}
+        if is_blind and not (failed or impacts) and (is_hit or len(services) > 1):
+            return self._leave_unmeasured(_add_warnings(cell, ended), SHALLOW)
 
-        wanted = self._list_limits(measured)
-        claims = list(self._claim_requests(measured, row_judge, wanted))
-        if not requests and row.kind is not RowKind.PODS and not claims:
+        wanted = limits.list_wanted(self._limits, row, self._kind)
+        claims = list(judge.claim(wanted))
+        # A drill may kill containers on purpose.
+        if row.kind is RowKind.PODS and self._kind.nature is not EventCategory.DRILL:
+            wanted[CONTAINERS] = 0
+            claims += self._claim_containers(measured, ended)
+        if not (is_hit or failed or ended):  # a row that was not watched may have been harmed
+            open_claims = [claim for claim in claims if not claim.requirement.ok]
+            return _decide(replace(cell, state="not hit"), open_claims)
+        if not (cell.requests or claims or row.kind is RowKind.PODS):
             claims.append(self._claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
-        if self._judges_containers(measured):
-            wanted = {**wanted, CONTAINERS: 0}
-            claims += self._claim_containers(measured, failed)
-        allowed = cell_sentences.describe_limits(wanted)
-        cell = replace(cell, limits=wanted, allowed=allowed)
-        judged = _decide(replace(cell, state=self._name_harm(measured, cell)), claims)
-        cell = self._explain(judged.cell, measured, row_judge, requests)
-        is_blind = row.is_shallow and self._kind.nature is EventCategory.DEPENDENCY
-        return JudgedCell(cell, claims, is_tested=is_hit and not is_blind)
 
-    def _get_row_judge(self, measured: MeasuredRow) -> RowJudge:
-        name = measured.row.name
-        parts = dependencies.list_parts_for(name, self._event)
-        before = limits.find_baseline(self._limits, name, self._kind)
-        return RowJudge(measured, self._event, parts, self._conditions, self._load, before)
-
-    def _judges_containers(self, measured: MeasuredRow) -> bool:
-        """A drill may kill containers on purpose."""
-        return measured.row.kind is RowKind.PODS and self._kind.nature is not EventCategory.DRILL
-
-    def _list_limits(self, measured: MeasuredRow) -> dict[str, float]:
-        if measured.row.kind is RowKind.SLOW:
-            return {FAILURES: 0} | limits.list_users(self._limits, measured.row.name, self._kind)
-        return limits.list_wanted(self._limits, measured.row, self._kind)
-
-    def _shows_no_dependency(self, measured: MeasuredRow, cell: Cell, *, is_hit: bool) -> bool:
-        if (
-            self._kind.nature is not EventCategory.DEPENDENCY
-            or not measured.row.is_shallow
-            or cell.failed
-        ):
-            return False
-        services = {item.row.service for item in self._rows if item.row.kind is not RowKind.PODS}
-        suffers = dependencies.find_sufferings(measured, self._event)
-        return (is_hit or len(services) > 1) and not suffers
+        # A few failed requests beside a failing dependency are judged: they blame nobody.
+        is_judged = limits.judges_failures(wanted) or self._is_dependency
+        state: CellState = "no limit" if failed and not is_judged else "ok"
+        cell = replace(cell, limits=wanted, allowed=cell_sentences.describe_limits(wanted))
+        cell = _decide(replace(cell, state="suffers" if impacts else state), claims).cell
+        cell = _add_notes(self._add_causes(cell, measured, failed, impacts), judge, impacts, ended)
+        return JudgedCell(_add_warnings(cell, ended), claims, is_tested=is_hit and not is_blind)
 
     def _leave_unmeasured(self, cell: Cell, why: str) -> JudgedCell:
-        claims = []
-        if limits.list_given(self._limits, cell.service, self._kind.name):
-            claims.append(self._claim_measured(cell.service))
+        is_wanted = limits.list_given(self._limits, cell.service, self._kind.name)
+        claims = [self._claim_measured(cell.service)] if is_wanted else []
         return _decide(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
 
-    def _judge_spared(self, cell: Cell, measured: MeasuredRow, row_judge: RowJudge) -> JudgedCell:
-        """A fault may harm a row that it does not hit, so the row must have been watched."""
-        claims = list(self._claim_requests(measured, row_judge, self._list_limits(measured)))
-        if self._judges_containers(measured):
-            claims += self._claim_containers(measured, ())
-        open_claims = [claim for claim in claims if not claim.requirement.ok]
-        return _decide(replace(cell, state="not hit"), open_claims)
-
-    def _name_harm(self, measured: MeasuredRow, cell: Cell) -> CellState:
-        """Return the state of a cell whose claims are all met."""
-        if dependencies.find_sufferings(measured, self._event):
-            return "suffers"
-        # A few failed requests beside a failing dependency are judged: they blame nobody.
-        is_judged = (
-            limits.judges_failures(cell.limits) or self._kind.nature is EventCategory.DEPENDENCY
-        )
-        return "no limit" if cell.failed and not is_judged else "ok"
-
-    def _claim_requests(
-        self, measured: MeasuredRow, row_judge: RowJudge, wanted: dict[str, float]
-    ) -> Iterator[Claim]:
-        row = measured.row
-        users = limits.list_users(self._limits, row.name, self._kind)
-        for kind, limit in wanted.items():
-            for result in row_judge.judge(kind, limit, is_default=kind not in users):
-                requirement = wording.as_requirement(result, row, self._kind.name, self._conditions)
-                yield Claim(kind, requirement, result.is_known)
-
     def _claim_containers(
-        self, measured: MeasuredRow, failed: Sequence[containers.FailedContainer]
+        self, measured: MeasuredRow, ended: Sequence[containers.FailedContainer]
     ) -> Iterator[Claim]:
         """Nothing else shows whether a workload without requests has lost work."""
-        name = measured.row.name
+        name, (start, end) = measured.row.name, self._event.window
         before = limits.find_baseline(self._limits, name, self._kind)
-        start, end = self._event.window
         is_unwatched = any(since < end and start < to for since, to in self._conditions.unwatched)
+        is_unseen = containers.has_unseen_end(measured.pods, self._event)
         for failure in (failures.KILLED, failures.CRASHED):
             if (failure, name) in self._limits.accepted:
                 continue
-            count = sum(item.end.failure == failure for item in failed)
+            count = sum(item.end.failure == failure for item in ended)
             is_known = bool(before and CONTAINERS in before.missed and failure in before.failures)
             doubt = Doubt.SLOW_NODES if count and self._conditions.slowdown > 1 else None
             if not count and is_unwatched:
                 doubt = Doubt.UNWATCHED
-            elif not count and failure == failures.KILLED:
-                is_unseen = containers.has_unseen_end(measured.pods, self._event)
-                doubt = Doubt.STOPPING if is_unseen else None
+            elif not count and is_unseen and failure == failures.KILLED:
+                doubt = Doubt.STOPPING
             saw = failures.describe({failure: count}) if count else ""
             wanted = f"no container is {failure}" if failure == failures.KILLED else "none crashes"
-            yield self._claim(CONTAINERS, name, wanted, saw, doubt, is_known=is_known)
+            claim = self._claim(CONTAINERS, name, wanted, saw, doubt)
+            yield _accept(claim, has_failed=count > 0) if is_known else claim
 
     def _claim_measured(self, name: str) -> Claim:
         return self._claim(CHECK, name, "it is measured", "no", Doubt.NOT_MEASURED)
 
-    def _claim(
-        self,
-        kind: str,
-        subject: str,
-        wanted: str,
-        problem: str,
-        doubt: Doubt | None = None,
-        *,
-        is_known: bool = False,
-    ) -> Claim:
+    def _claim(self, kind: str, row: str, wanted: str, problem: str, doubt: Doubt | None) -> Claim:
         """Return a claim that is met if there is neither a problem nor a doubt."""
-        text = f"{subject}: {wanted} ({self._kind.name})"
-        rule = {wording.EVENT: self._kind.name}
-        requirement = Requirement(text, problem or "yes", is_known or not (problem or doubt), rule)
+        text, rule = f"{row}: {wanted} ({self._kind.name})", {EVENT: self._kind.name}
+        requirement = Requirement(text, problem or "yes", not (problem or doubt), rule)
         if doubt is Doubt.BUSY:
-            requirement = with_excuse(requirement, self._load.blame([self._event.window]))
-        elif doubt and not is_known:
-            requirement = excused(requirement, limit_words.describe_doubt(doubt))
-        return Claim(kind, requirement, is_known and bool(problem))
+            return Claim(kind, with_excuse(requirement, self._load.blame([self._event.window])))
+        return Claim(
+            kind, excused(requirement, limit_words.DOUBTS[doubt]) if doubt else requirement
+        )
 
-    def _explain(
-        self, cell: Cell, measured: MeasuredRow, row_judge: RowJudge, requests: Sequence[Sample]
+    def _add_causes(
+        self, cell: Cell, measured: MeasuredRow, failed: Sequence[Sample], impacts: Sequence[str]
     ) -> Cell:
-        parts = dependencies.list_parts_for(cell.service, self._event)
-        failed = [request for request in requests if request.outcome != "ok"]
-        ended = containers.list_failed(measured.pods, self._event)
-        remarks = [item.note for item in dependencies.find_sufferings(measured, self._event)]
-        is_bad = cell.state in ("failed", "undecided", "known")
-        found = causes.Explanation()
-        if is_bad and failed and self._kind.nature is EventCategory.DEPENDENCY:
-            found = causes.Explanation(tuple(remarks))
-        elif is_bad and failed and cell.missed != (CONTAINERS,):
-            found = causes.explain(measured, self._event, failed, self._rows, self._evidence)
-        if CONTAINERS in cell.missed:
-            counts = Counter(item.end.failure for item in ended)
-            cell = replace(cell, failures={**cell.failures, **counts})
-            found = replace(found, causes=(*containers.describe(ended), *found.causes))
-            flags = " ".join(f"--accept {failure}:{measured.row.service}" for failure in counts)
-            remarks.append(f"if that loses no work, add {flags}")
-        all_causes = tuple(dict.fromkeys(found.causes))
-        share, seconds = crashes.measure_loss(measured, parts)
-        notes = [failures.describe(cell.failures) if is_bad else "", cell.doubt]
-        notes += [*all_causes, *remarks]
-        notes += crashes.describe_defaults(cell.service, row_judge.list_outages(), parts)
-        if share and cell.state == "ok":
-            notes.append(crashes.UNAVOIDABLE)
-        cell = replace(cell, causes=all_causes, rules=found.rules)
-        cell = replace(cell, crash_share=share, crash_seconds=seconds)
-        return _add_warnings(replace(cell, notes=tuple(dict.fromkeys(filter(None, notes)))), ended)
+        if not failed or cell.state not in ("failed", "undecided", "known"):
+            return cell
+        if self._is_dependency:
+            return replace(cell, causes=tuple(impacts))
+        if cell.missed == (CONTAINERS,):
+            return cell
+        failing = [judge.row.service for judge in self.rows if self._list_failed(judge)]
+        needed = dependencies.list_needed(measured, self._evidence.played.events)
+        requests = causes.FailedRequests(measured, self._event, failed)
+        advice = requests.match_advice(self._evidence.advice)
+        found = requests.explain(advice, [service for service in needed if service in failing])
+        rules = dict.fromkeys(item.rule for item in advice)
+        return replace(cell, causes=tuple(found), rules=tuple(rules))
 
     def judge_missing_rows(self) -> Iterator[JudgedCell]:
         """Yield a cell for each limit whose row was planned, but could not be measured."""
-        present = {"", *(measured.row.name for measured in self._rows)}
+        present = {"", *(judge.row.name for judge in self.rows)}
         for name in dict.fromkeys(limit.row for limit in self._limits.given):
             if name not in present and limits.list_users(self._limits, name, self._kind):
-                judged = _decide(Cell(name, self._kind.name, "ok"), [self._claim_measured(name)])
-                yield replace(judged, cell=replace(judged.cell, notes=(judged.cell.doubt,)))
+                claim = self._claim_measured(name)
+                cell = Cell(name, self._kind.name, "ok", notes=(claim.requirement.excuse,))
+                yield _decide(cell, [claim])
 
     def judge_checks(self) -> Iterator[JudgedCell]:
         """Yield a cell for an event that did not complete, and one for `--verify`."""
-        event = self._event
-        advice = self._evidence.advice
+        event, advice = self._event, self._evidence.advice
         if event.problem and event.parts is not None:
             found = [*self._describe_last_failures(), *causes.explain_event_failure(event, advice)]
             harms = event.harms
             if event.setback is EventFailure.STILL_FAILING:
                 harms = tuple(f"{row}: requests fail" for row in event.failing_rows)
-            doubt = self._doubt_event_failure()
-            yield self._check(COMPLETES, event.problem, event.setback, found, doubt, harms)
+            cell = Cell(COMPLETES, self._kind.name, "ok", problem=str(event.setback), harms=harms)
+            yield self._check(cell, event.problem, found, self._doubt_event_failure())
         if event.verify_problem is not None:
-            found = []
-            if event.verify_problem and self._kind.disruption is Disruption.RELEASE:
-                found = [item.text for item in causes.list_release_advice(advice)]
-            yield self._check(VERIFY, event.verify_problem, event.verify_failure, found, None)
+            cell = Cell(VERIFY, self._kind.name, "ok", problem=event.verify_failure)
+            is_release = self._kind.disruption is Disruption.RELEASE
+            found = [item.text for item in causes.select_advice(advice, Disruption.RELEASE)]
+            yield self._check(cell, event.verify_problem, found if is_release else (), None)
 
     def _check(
-        self,
-        row: str,
-        problem: str,
-        kind: str,
-        found: Sequence[str],
-        doubt: Doubt | None,
-        harms: tuple[str, ...] = (),
+        self, cell: Cell, problem: str, found: Sequence[str], doubt: Doubt | None
     ) -> JudgedCell:
-        is_known = limits.excuses_check(self._limits, row, self._kind, kind, harms)
-        claim = self._claim(CHECK, row, "it passes", problem, doubt, is_known=is_known)
-        judged = _decide(Cell(row, self._kind.name, "ok", kind=CHECK), [claim])
-        if not problem:
-            return judged
-        notes = tuple(filter(None, [problem, judged.cell.doubt, *found]))
-        cell = replace(judged.cell, problem=str(kind), notes=notes, causes=notes, harms=harms)
-        return replace(judged, cell=cell)
+        claim = self._claim(CHECK, cell.service, "it passes", problem, doubt)
+        if limits.excuses_check(limits.find_baseline(self._limits, cell.service, self._kind), cell):
+            claim = _accept(claim, has_failed=bool(problem))
+        notes = tuple(filter(None, [problem, claim.requirement.excuse, *found])) if problem else ()
+        return _decide(replace(cell, kind=CHECK, notes=notes, causes=notes), [claim])
 
-    def _list_last_failures(self) -> Iterator[tuple[MeasuredRow, list[Sample]]]:
+    def _list_failed(self, judge: RowJudge, last: float = float("inf")) -> list[Sample]:
+        """Return the failed requests of a row in the event, or in its last seconds."""
         start, end = self._event.window
-        for measured in self._rows:
-            if measured.row.name in self._event.failing_rows:
-                requests = measured.sent_in((max(start, end - _LAST), end))
-                yield measured, [request for request in requests if request.outcome != "ok"]
+        return outages.select_failed(judge.measured.sent_in((max(start, end - last), end)))
 
     def _describe_last_failures(self) -> Iterator[str]:
-        for measured, failed in self._list_last_failures():
-            if failed:
-                how = failures.describe(count_failures(failed))
-                yield f"{measured.row.name} in the last {_LAST} s: {how}"
+        for judge in self.rows:
+            counts = count_failures(self._list_failed(judge, _LAST))
+            if counts and judge.row.name in self._event.failing_rows:
+                yield f"{judge.row.name} in the last {_LAST} s: {failures.describe(counts)}"
 
     def _doubt_event_failure(self) -> Doubt | None:
         """Return why the application may not be to blame if the time of an event ran out."""
-        setback = self._event.setback
-        if setback is EventFailure.NO_ROOM:
-            return Doubt.NO_ROOM
+        setback, (start, end) = self._event.setback, self._event.window
         if setback not in (EventFailure.NOT_READY, EventFailure.STILL_FAILING):
-            return None
+            return Doubt.NO_ROOM if setback is EventFailure.NO_ROOM else None
         if self._conditions.slowdown > 1:
             return Doubt.SLOW_NODES
         if containers.list_failed(self._evidence.played.pods, self._event):
             return None
-        for measured, failed in self._list_last_failures():
-            if not all(map(self._get_row_judge(measured).is_excused, failed)):
+        for judge in self.rows:
+            is_failing = judge.row.name in self._event.failing_rows
+            if is_failing and not all(map(judge.is_excused, self._list_failed(judge, _LAST))):
                 return None
-        start, end = self._event.window
         since = start if setback is EventFailure.NOT_READY else end - _LAST
         return Doubt.BUSY if self._load.explains((since, end)) else None
 
 
-def _add_figures(
-    cell: Cell, measured: MeasuredRow, row_judge: RowJudge, windows: Sequence[tuple[float, float]]
-) -> Cell:
+def _accept(claim: Claim, *, has_failed: bool) -> Claim:
+    """Return a claim as met, since the baseline has missed it, too."""
+    requirement = replace(claim.requirement, ok=True, undecided="", excuse="", found={})
+    return Claim(claim.kind, requirement, is_known=has_failed)
+
+
+def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
+    """Return a cell with its figures, and the requests that failed."""
+    measured, is_slow = judge.measured, judge.row.kind is RowKind.SLOW
+    windows = [span.window for span in judge.list_windows(FAILURES)]
     requests = measured.sent_in(*windows)
     kept = replace(measured, series=measured.series[1:]).sent_in(*windows)
-    latencies = [sample.end - sample.start for sample in requests if sample.outcome == "ok"]
-    outages = [] if measured.row.kind is RowKind.SLOW else row_judge.list_outages()
-    found = [] if measured.row.kind is RowKind.SLOW else row_judge.list_recoveries()
-    recovery, longest = recoveries.find_longest(found), measure_longest(outages)
-    return replace(
+    latencies, failed = outages.list_latencies(requests), outages.select_failed(requests)
+    longest = outages.measure_longest(() if is_slow else judge.list_outages())
+    recovery = recoveries.find_longest(() if is_slow else judge.list_recoveries())
+    cell = replace(
         cell,
         recovery=round(recovery.lasted, 2) if recovery else 0.0,
         first_failure=round(recovery.first, 2) if recovery else 0.0,
         has_recovered=recovery is None or recovery.seconds is not None,
         requests=len(requests),
-        failed=len(requests) - len(latencies),
-        failures=count_failures(requests),
+        failed=len(failed),
+        failures=count_failures(failed),
         kept_requests=len(kept),
-        kept_failed=sum(sample.outcome != "ok" for sample in kept),
+        kept_failed=outages.count_failed(kept),
         downtime=round(longest.value, 2),
         at_least=round(longest.at_least, 2),
         at_most=round(longest.at_most, 2),
-        p99=round(percentile(latencies, 99), 4) if latencies else None,
+        p99=round(outages.percentile(latencies, 99), 4) if latencies else None,
     )
+    return cell, failed
 
 
-def _add_warnings(cell: Cell, failed: Sequence[containers.FailedContainer]) -> Cell:
+def _add_notes(
+    cell: Cell, judge: RowJudge, impacts: Sequence[str], ended: Sequence[containers.FailedContainer]
+) -> Cell:
+    """Add how requests and containers failed, the causes, and what the figures do not tell."""
+    found, remarks = list(cell.causes), list(impacts)
+    if CONTAINERS in cell.missed:
+        counts = Counter(item.end.failure for item in ended)
+        cell = replace(cell, failures={**cell.failures, **counts})
+        found = containers.describe(ended) + found
+        flags = " ".join(f"--accept {failure}:{judge.row.service}" for failure in counts)
+        remarks.append(f"if that loses no work, add {flags}")
+    remarks += crashes.describe_defaults(cell.service, judge.list_outages(), judge.parts)
+    share, seconds = crashes.measure_loss(judge.measured, judge.parts)
+    if share and cell.state == "ok":
+        remarks.append(crashes.UNAVOIDABLE)
+    how = failures.describe(cell.failures) if cell.state in ("failed", "undecided", "known") else ""
+    notes = tuple(dict.fromkeys(filter(None, [how, cell.doubt, *found, *remarks])))
+    cell = replace(cell, causes=tuple(dict.fromkeys(found)), notes=notes)
+    return replace(cell, crash_share=share, crash_seconds=seconds)
+
+
+def _add_warnings(cell: Cell, ended: Sequence[containers.FailedContainer]) -> Cell:
     """Name the failed containers that are no cause of the cell's state."""
-    warnings = tuple(text for text in containers.describe(failed) if text not in cell.causes)
+    warnings = tuple(text for text in containers.describe(ended) if text not in cell.causes)
     return replace(cell, warnings=warnings, notes=(*cell.notes, *warnings))

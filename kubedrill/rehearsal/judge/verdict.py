@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill.judge import controllers, recoveries
+from kubedrill.judge import controllers
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.requirements import AWAKE
 from kubedrill.judge.words import notes
@@ -28,52 +28,36 @@ _SLOW = 0.05
 _FEWER = 0.8
 # Seconds before the first event that show the load at rest.
 _REST = 3
-_OVERLOAD = (
-    "the probes' requests are slow even at rest, and may overload this host; "
-    "to send fewer: --interval"
-)
+_OVERLOAD = "the probes' requests are slow even at rest, and may overload this host"
 
 
 def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence) -> Run:
-    """Return a run with its table and its verdict, which is the worst of it and its later runs.
-
-    The run may have been judged before: its verdict and its table are replaced.
-    """
-    periods = recoveries.list_periods(run.faults, run.steps, run.phases)
-    faults = [period for period in periods if period.after == "fault"]
-    rows = measure_rows(run.lanes, samples, evidence, faults)
-    judged = table.judge_table(rows, evidence)
-    of_drill = [
-        requirement for requirement in run.requirements if not table.is_of_a_cell(requirement)
-    ]
-    of_cells = [claim.requirement for cell in judged for claim in cell.claims]
+    """Return a run with a new table, and with the worst verdict of it and of its later runs."""
+    rows = list(measure_rows(run, samples, evidence))
+    judged = list(table.judge_table(rows, evidence))
+    of_drill = [item for item in run.requirements if not table.is_of_a_cell(item)]
+    requirements = (*of_drill, *(claim.requirement for cell in judged for claim in cell.claims))
     own = _judge_run(judged, of_drill, evidence)
-    own = replace(
-        own, cells=tuple(_show_controller(cell, of_drill, evidence) for cell in own.cells)
-    )
-
     if evidence.limits.real_requests and own.verdict == "passed":
-        own = _demand_real_requests(
-            own, evidence, has_controllers=bool(controllers.list_verdicts(of_drill))
-        )
-    outcomes = [own, *evidence.later_runs]
-    worst = min(outcomes, key=lambda outcome: WORST_FIRST.index(outcome.verdict))
-    cells = tuple(cell for outcome in outcomes for cell in outcome.cells)
-    reason = _count(cells) if worst.by_cells else worst.reason
+        own = _demand_real_requests(own, of_drill, evidence)
+    cells = tuple(_show_controller(cell, of_drill, evidence) for cell in own.cells)
     left_out = dict(evidence.played.left_out)
     later_controllers: dict[str, tuple[Requirement, ...]] = {}
     for outcome in evidence.later_runs:
+        cells += outcome.cells
         later_controllers.update(outcome.controllers)
         left_out.update(outcome.left_out)
+    worst = min([own, *evidence.later_runs], key=_rank)
+    reason = _count(cells) if worst.by_cells else worst.reason
     run = replace(
         notes.drop_failed_requests(run),
         verdict=worst.verdict,
         cause=worst.cause,
-        overload=evidence.ending.overload or run_verdict.find_overload([*of_drill, *of_cells]),
+        overload=evidence.ending.overload or run_verdict.find_overload(requirements),
         reason=reason,
         bare_reason=reason,
         lanes_in_reason=(),
-        requirements=(*of_drill, *of_cells),
+        requirements=requirements,
         cells=cells,
         by_cells=worst.by_cells,
         by_requirements=worst is own and own.by_requirements,
@@ -86,31 +70,25 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
 
 def outcome_of(run: Run) -> RunOutcome:
     """Return what a judged run adds to the first run of its rehearsal."""
-    return RunOutcome(
-        run.verdict,
-        run.cause,
-        notes.bare(run),
-        run.cells,
-        run.by_cells,
-        run.left_out,
-        controllers=controllers.group_by_drill(run),
-    )
+    outcome = RunOutcome(run.verdict, run.cause, notes.bare(run), run.cells, run.by_cells)
+    return replace(outcome, left_out=run.left_out, controllers=controllers.group_by_drill(run))
+
+
+def _rank(outcome: RunOutcome) -> int:
+    return WORST_FIRST.index(outcome.verdict)
 
 
 def _demand_real_requests(
-    passed: RunOutcome, evidence: Evidence, *, has_controllers: bool
+    passed: RunOutcome, of_drill: Sequence[Requirement], evidence: Evidence
 ) -> RunOutcome:
     """A controller has its own verdict, and needs no requests."""
     real = {row.service for row in evidence.rows if row.kind in _REAL}
-    names = []
-    for row in evidence.rows:
-        is_controller = has_controllers and row.kind is RowKind.PODS
-        if row.kind in SHALLOW and row.service not in real and not is_controller:
-            names.append(f"{row.name} (only {SHALLOW[row.kind]})")
-    if not names:
-        return passed
-    reason = f"no real request has measured {', '.join(names)}; add --service, or a client"
-    return RunOutcome("inconclusive", "other", reason, passed.cells)
+    shallow = [row for row in evidence.rows if row.kind in SHALLOW and row.service not in real]
+    if controllers.read(of_drill):
+        shallow = [row for row in shallow if row.kind is not RowKind.PODS]
+    names = ", ".join(f"{row.name} (only {SHALLOW[row.kind]})" for row in shallow)
+    reason = f"no real request has measured {names}; add --service, or a client"
+    return RunOutcome("inconclusive", "other", reason, passed.cells) if shallow else passed
 
 
 def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evidence) -> Cell:
@@ -118,38 +96,28 @@ def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evid
     if cell.kind not in SHALLOW or cell.state not in ("ok", "no limit"):
         return cell
     names = [row.service for row in evidence.rows if row.name == cell.service]
-    own = controllers.list_verdicts(
-        requirement for requirement in of_drill if requirement.rule.get("name") in names
-    )
-    for worst in ("failed", "undecided", "known", "not measured"):
-        for observation, state in own:
-            if state == worst:
-                text = observation.describe()
-                missed = (CONTROLLER,) if state in ("failed", "known") else ()
-                doubt = text if state == "undecided" else ""
-                return replace(
-                    cell, state=state, missed=missed, doubt=doubt, notes=(text, *cell.notes)
-                )
+    own = controllers.list_verdicts(item for item in of_drill if item.rule.get("name") in names)
+    for state in ("failed", "undecided", "known", "not measured"):
+        for text in (verdict.observation.describe() for verdict in own if verdict.state == state):
+            missed = (CONTROLLER,) if state in ("failed", "known") else ()
+            doubt = text if state == "undecided" else ""
+            return replace(cell, state=state, missed=missed, doubt=doubt, notes=(text, *cell.notes))
     return cell
 
 
 def _judge_run(
-    judged: Sequence[table.JudgedCell],
-    of_drill: Sequence[Requirement],
-    evidence: Evidence,
+    judged: Sequence[table.JudgedCell], of_drill: Sequence[Requirement], evidence: Evidence
 ) -> RunOutcome:
     """Return the worse of what the table says, and what a drill or the run itself says."""
-    by_table = _judge_table(judged, has_drill=bool(of_drill))
-    cells = by_table.cells
-    if not (of_drill or evidence.ending.error or evidence.doubts):
+    by_table, ending = _judge_table(judged, has_drill=bool(of_drill)), evidence.ending
+    if not (of_drill or ending.error or evidence.doubts):
         return by_table
-    rest = run_verdict.judge(evidence.ending, of_drill, evidence.doubts)
+    rest = run_verdict.judge(ending, of_drill, evidence.doubts)
+    by_rest = RunOutcome(rest.verdict, rest.cause, rest.reason, by_table.cells)
     has_slept = any(requirement.kind == AWAKE for requirement in of_drill)
-    is_void = evidence.ending.untrustworthy or evidence.doubts or has_slept
-    is_worse = WORST_FIRST.index(rest.verdict) < WORST_FIRST.index(by_table.verdict)
-    if is_void or is_worse or evidence.ending.error or not cells:
-        outcome = RunOutcome(rest.verdict, rest.cause, rest.reason, cells)
-        return replace(outcome, by_requirements=rest.by_requirements)
+    is_void = ending.untrustworthy or ending.error or evidence.doubts or has_slept or not judged
+    if is_void or _rank(by_rest) < _rank(by_table):
+        return replace(by_rest, by_requirements=rest.by_requirements)
     return by_table
 
 
@@ -157,13 +125,13 @@ def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunO
     cells = tuple(item.cell for item in judged)
     states = {cell.state for cell in cells}
     if "failed" in states:
-        return RunOutcome("failed", "", _count(cells), cells, by_cells=True)
+        return RunOutcome("failed", "", "", cells, by_cells=True)
     if states & {"undecided", "not played"}:
         causes = {claim.requirement.undecided for item in judged for claim in item.claims} - {""}
         cause: Cause = "busy" if causes == {"busy"} else "other"
-        return RunOutcome("inconclusive", cause, _count(cells), cells, by_cells=True)
+        return RunOutcome("inconclusive", cause, "", cells, by_cells=True)
     if has_drill or any(item.is_tested for item in judged):
-        return RunOutcome("passed", "", _count(cells), cells, by_cells=True)
+        return RunOutcome("passed", "", "", cells, by_cells=True)
     reason = "no event has reached a row that could measure it"
     return RunOutcome("inconclusive", "other", reason, cells)
 
@@ -182,21 +150,15 @@ def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[
     seconds = sum(end - start for start, end in windows)
     if not probed or not seconds:
         return
-    new = probed[0].series[0]
-    sent = sum(len(probed[0].select(new, window)) for window in windows)
-    rate = min(1 / new.probe.interval, sent / seconds / _FEWER)
-    wanted = evidence.played.conditions.interval
-    if wanted and rate < _FEWER / wanted:
-        yield (
-            f"to spare the host, each row got {sent / seconds:.1f} new requests a second instead "
-            f"of {1 / wanted:.3g}, so a short outage may have gone unseen"
-        )
+    new, conditions, begin = probed[0].series[0], evidence.played.conditions, windows[0][0]
+    rate, wanted = sum(len(new.select(window)) for window in windows) / seconds, conditions.interval
+    if wanted and min(1 / new.probe.interval, rate / _FEWER) < _FEWER / wanted:
+        fewer = f"{rate:.1f} new requests a second instead of {1 / wanted:.3g}"
+        yield f"to spare the host, each row got {fewer}, so a short outage may have gone unseen"
     slow = [measured.usual_latency for measured in probed if measured.usual_latency > _SLOW]
     # A handler that waits for something takes no core.
-    conditions, begin = evidence.played.conditions, windows[0][0]
-    is_busy = conditions.read_load().explains((begin - _REST, begin))
-    if is_busy and sum(slow) > new.probe.interval:
-        yield _OVERLOAD
+    if sum(slow) > new.probe.interval and conditions.read_load().explains((begin - _REST, begin)):
+        yield f"{_OVERLOAD}; to send fewer: --interval"
 
 
 def _describe_other_containers(evidence: Evidence) -> Iterator[str]:

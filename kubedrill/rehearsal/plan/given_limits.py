@@ -14,7 +14,7 @@ from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge import controllers, failures
 from kubedrill.judge.controllers import ControllerRow, ReactionTime
-from kubedrill.judge.words.cell_sentences import DOWNTIME
+from kubedrill.judge.limits import DOWNTIME
 from kubedrill.rehearsal.evidence import GivenLimit
 from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cell, Requirement

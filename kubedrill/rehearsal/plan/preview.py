@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from kubedrill.application import schemas
 from kubedrill.application.metadata import api_group
 from kubedrill.application.objects import Located, list_hooks
+from kubedrill.checkup.findings import Disruption
 from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ZONES
 from kubedrill.host import facts, processor
@@ -66,7 +67,7 @@ def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
         uses_helm = plan.manifests.uses_helm or plan.upgrade.manifests.uses_helm
         tool = "helm upgrade" if uses_helm else "kubectl apply --prune"
         yield f"from {_count(plan.manifests.placed)}, by {tool}"
-        yield from (item.text for item in causes.list_release_advice(plan.advice))
+        yield from (item.text for item in causes.select_advice(plan.advice, Disruption.RELEASE))
         yield from plan.omissions
 
 

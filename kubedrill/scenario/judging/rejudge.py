@@ -29,23 +29,15 @@ from kubedrill.results.run import OWN, Lane, LaneFigures, Requirement, Restored,
 # What a run has recorded of its host. Runs of b2230a5d and older lack this file.
 LOAD = "load.json"
 # Versions up to 0.1 gave this reason for probes with few or late samples. Now such samples widen the bounds of gaps.
-_LATE = re.compile(
-    r"([a-z0-9-]+: )?(\d+ samples, \d+ are needed|a question was [0-9.]+ s late, at most [0-9.]+ s is allowed)"
-)
+_LATE = re.compile(r"([\w-]+: )?(\d+ samples, \d+ are needed|a question was \S+ s late, at most \S+ s is allowed)")
 # The samples of released versions include failures that nobody measured: no request was sent from a node that was down.
 _INVENTED = "the pod's own node is down"
 
 
 def rejudge(folder: Path) -> tuple[Run, Run]:
-    """Judge a saved run again from its samples, and rewrite its report.
+    """Judge a saved run again, and rewrite its report. Return it as it was, and as it is now.
 
     How the drill's function ended, and what it saw in the cluster itself, is taken as saved.
-
-    Returns:
-        The run as it was saved, and the run as it is judged now.
-
-    Raises:
-        KubedrillError: the directory holds no run that can be read.
     """
     saved, samples = read(folder)
     bare = replace(saved, reason=notes.bare(saved))
@@ -54,10 +46,8 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     # The verdict of a rehearsal may be that of another run, whose requirements are not here.
     if not final and not saved.cells:
         judged = judge(Ending(saved.ended), now.requirements, [])
-        now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause)
-        now = replace(
-            now, lanes_in_reason=judged.probes, by_requirements=judged.by_requirements, overload=judged.overload
-        )
+        now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause, overload=judged.overload)
+        now = replace(now, lanes_in_reason=judged.probes, by_requirements=judged.by_requirements)
     now = notes.noted(now)
     run.save(now, folder)
     report.write(now, samples, folder)
@@ -77,25 +67,15 @@ def _read_load(directory: Path) -> HostLoad:
 
 
 def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
-    """Return a saved run, and its samples by probe.
-
-    Raises:
-        KubedrillError: the directory holds no run that can be read.
-    """
+    """Return a saved run and its samples by probe, or raise KubedrillError."""
     try:
-        saved = run.load(folder)
+        saved, samples = run.load(folder), {}
         # A run that ended before a pod's log was read has no samples of the probes in that pod.
-        probes = [probe for probe in saved.lanes if run.samples_file(folder, probe.name).exists()]
-        samples = {
-            probe.name: tuple(sample for sample in run.read_samples(folder, probe.name) if sample.detail != _INVENTED)
-            for probe in probes
-        }
+        for name in (probe.name for probe in saved.lanes if run.samples_file(folder, probe.name).exists()):
+            samples[name] = tuple(sample for sample in run.read_samples(folder, name) if sample.detail != _INVENTED)
     except (OSError, ValueError, TypeError, KeyError) as error:
-        raise KubedrillError(
-            f"the run in {folder} cannot be judged again",
-            evidence=[str(error)],
-            todo=["see all runs: invoke report --list"],
-        ) from error
+        what = f"the run in {folder} cannot be judged again"
+        raise KubedrillError(what, evidence=[str(error)], todo=["see all runs: invoke report --list"]) from error
     return saved, samples
 
 
@@ -103,24 +83,20 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: 
     """Return a run with the figures and requirements that its samples give. Its verdict stays."""
     last = max((sample.end for probe in samples.values() for sample in probe), default=saved.duration)
     faults = [(span.injected, span.healed if span.healed is not None else last) for span in saved.faults]
-    before = {figures.lane: figures for figures in saved.figures}
-
-    def add_up(probe: Lane) -> LaneFigures:
-        was = before.get(probe.name)
+    probes = {probe.name: probe for probe in saved.lanes}
+    before, figures = {old.lane: old for old in saved.figures}, {}
+    for name in samples:
+        was = before.get(name)
         # Reports of older versions do not say when sampling ended.
         end = last if was is None or was.until is None else was.until
-        return outages.figures(probe, samples[probe.name], faults, end, overhead=was.overhead if was else 0.0)
-
-    figures = {probe.name: add_up(probe) for probe in saved.lanes if probe.name in samples}
+        figures[name] = outages.figures(probes[name], samples[name], faults, end, overhead=was.overhead if was else 0)
 
     def check(restored: Restored | None) -> WritesCheck:
-        found = load_found(directory / "writes-found.json")
-        return lost_writes(ledger(samples["api-write"]), found, restored)
+        return lost_writes(ledger(samples["api-write"]), load_found(directory / "writes-found.json"), restored)
 
     def judge_order(restored: Restored | None) -> Judgement:
         return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
 
-    probes = {probe.name: probe for probe in saved.lanes}
     first_fault = min((start for start, _ in faults), default=math.inf)
     evidence = SavedEvidence(probes, samples, figures, _read_load(directory), first_fault, check, judge_order)
     requirements = [evidence.judge_again(old) for old in saved.requirements if old.kind != rules.ANSWERED]
@@ -158,8 +134,7 @@ class SavedEvidence:
             explained=[Explanation(*stored) for stored in old.rule.get("explained", ())],
             api_stalls=limits.list_api_stalls(self.samples, self.load),
         )
-        when = old.rule.get("when", "")
-        new = rules.of_requests(rules.read_limit(old), figures, self.samples[name], sampling, when)
+        new = rules.of_requests(rules.read_limit(old), figures, self.samples[name], sampling, old.rule.get("when", ""))
         if old.kind == "no-failure":
             new = rules.as_no_failure(new, probe.title, figures)
         return keep_excuse(old, new, figures)
@@ -207,16 +182,11 @@ def _excused(saved: Run) -> tuple[Sequence[Requirement], bool]:
         return saved.requirements, False
     if saved.cause or saved.reason == saved.ended:
         return saved.requirements, saved.cause != "busy" or saved.reason == saved.ended
-    requirements = list(saved.requirements)
-    final = False
-    for part in saved.reason.split("; "):
-        for number, requirement in enumerate(requirements):
-            if part.startswith(said := f"{requirement.text}: {requirement.measured} ("):
-                excuse = part.removeprefix(said).removesuffix(")")
-                requirements[number] = rules.excused(
-                    requirement, excuse, "busy" if excuse.endswith(TOO_BUSY) else "other"
-                )
-                break
-        else:
-            final = final or not _LATE.fullmatch(part)
-    return requirements, final
+    requirements, others = list(saved.requirements), saved.reason.split("; ")
+    for number, requirement in enumerate(requirements):
+        opening = f"{requirement.text}: {requirement.measured} ("
+        for part in [part for part in others if part.startswith(opening)]:
+            others.remove(part)
+            excuse = part.removeprefix(opening).removesuffix(")")
+            requirements[number] = rules.excused(requirement, excuse, "busy" if excuse.endswith(TOO_BUSY) else "other")
+    return requirements, not all(map(_LATE.fullmatch, others))

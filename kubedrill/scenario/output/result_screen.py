@@ -91,7 +91,7 @@ def _show_probes(run: Run, console: Console) -> None:
         console.table(columns, table)
     if run.failovers or run.readings:  # their table says more of kubedrill's probes
         others = []
-    harmed = [figures for figures in others if figures.failed or figures.unknown]
+    harmed = [figures for figures in others if figures.bad]
     rows = []
     for figures in (*own, *harmed):
         rows += _rows(run, figures)
@@ -107,7 +107,7 @@ def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
     """Return a probe's row for the whole run, and rows for the parts that have a limit."""
     limits = [requirement for requirement in run.requirements if requirement.rule.get("lane") == figures.lane]
     of_whole_run = [words.allowed(requirement) for requirement in limits if not requirement.rule.get("between")]
-    failed = figures.failed + figures.unknown
+    failed = figures.bad
     whole = (
         printable(words.subject(run, figures.lane)),
         _outage(figures, figures.windows),
@@ -151,7 +151,7 @@ def _all_figures(figures: LaneFigures) -> tuple[str, ...]:
     return (
         figures.lane,
         str(figures.samples),
-        str(figures.failed + figures.unknown),
+        str(figures.bad),
         str(figures.unknown),
         f"{figures.downtime:.2f} s",
         f"{figures.longest:.2f} s",
@@ -167,7 +167,7 @@ def _checkups(run: Run, where: Sequence[str]) -> list[tuple[str, str]]:
     within_limits -= {requirement.rule.get("lane") for requirement in run.requirements if not requirement.ok}
     namespaces = []
     for figures in run.figures:
-        is_harmed = (figures.failed or figures.unknown) and figures.lane not in within_limits
+        is_harmed = figures.bad and figures.lane not in within_limits
         service = re.match(r"([a-z0-9-]+)/[a-z0-9]", words.subject(run, figures.lane))
         if service and is_harmed and words.is_users(run, figures.lane):
             namespaces.append(service[1])

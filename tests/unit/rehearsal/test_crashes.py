@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, RowKind
-from kubedrill.rehearsal.judge import crashes, wording
+from kubedrill.rehearsal.judge import crashes, table
 from kubedrill.report import cells
 from kubedrill.results.run import Cell
 from rehearsed import CART, DB, HIT, cell, event, judge, requests
@@ -170,7 +170,7 @@ def test_ready_pods_are_judged_only_by_a_limit_with_their_name() -> None:
 @pytest.mark.parametrize("kind", [RowKind.HEALTH, RowKind.CONNECTION])
 def test_a_shallow_request_cannot_pass_a_dependency(kind: RowKind) -> None:
     run = judge(requests(), DB_IS_DOWN, kind=kind)
-    assert (run.cells[0].state, run.cells[0].notes) == ("not measured", (wording.SHALLOW,))
+    assert (run.cells[0].state, run.cells[0].notes) == ("not measured", (table.SHALLOW,))
     assert (run.verdict, run.reason) == (
         "inconclusive",
         "no event has reached a row that could measure it",
