@@ -41,10 +41,26 @@ def take_back(before: str, written: str, current: str) -> str:
     theirs = _load(current)
     if theirs is None:
         raise Overlap
-    edited = yaml_text.edit(current, _merge(old, ours, theirs))
-    if edited is None:
+    merged = _merge(old, ours, theirs)
+    edited = yaml_text.edit(current, merged)
+    if edited is None or (_has_sound_volumes(old) and not _has_sound_volumes(merged)):
         raise Overlap
     return edited
+
+
+def _has_sound_volumes(pod: Any) -> bool:
+    """Return whether a pod's volumes and mounts fit together, as a kubelet demands."""
+    try:
+        volumes = pod["spec"].get("volumes") or []
+        names = [volume["name"] for volume in volumes]
+        for container in [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]:
+            mounts = container.get("volumeMounts") or []
+            if len({mount["mountPath"] for mount in mounts if mount["name"] in names}) != len(mounts):
+                return False
+        has_paths = all(volume["hostPath"]["path"] for volume in volumes if "hostPath" in volume)
+        return has_paths and len(set(names)) == len(names) and all(len(volume) <= 2 for volume in volumes)
+    except (KeyError, TypeError, AttributeError):
+        return False
 
 
 def _load(text: str) -> dict[Any, Any] | None:
@@ -86,7 +102,10 @@ def _merge_lists(before: list[Any], written: list[Any], current: list[Any]) -> l
     """Merge items with names, such as volumes, by their names. Merge others by their values."""
     by_name = [_index_by_name(version) for version in (before, written, current)]
     if None not in by_name:
-        return list(_merge_mappings(*by_name).values())
+        old, ours, theirs = (items or {} for items in by_name)
+        # What is left of an item that the fault added would have no name.
+        later = {name: item for name, item in theirs.items() if name in old or name not in ours}
+        return list(_merge_mappings(old, ours, later).values())
     merged = [item for item in current if item in before or item not in written]
     set_anew = {_name_flag(item) for item in current if item not in written}
     for index, item in enumerate(before):

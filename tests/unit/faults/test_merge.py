@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import random
+from typing import Any
 
 import pytest
 import yaml
+from seeds import seeds
 
 from kubedrill.faults.merge import Overlap, take_back
 
@@ -86,3 +90,54 @@ def test_other_text_goes_by_its_lines() -> None:
 def test_edits_that_cannot_be_told_apart(before: str, written: str, current: str) -> None:
     with pytest.raises(Overlap):
         take_back(before, written, current)
+
+
+def test_a_volume_of_the_faults_goes_whole_although_it_was_edited() -> None:
+    edited = WRITTEN.replace("{name: log, path: /x}", "{name: log, path: /x, type: DirectoryOrCreate}")
+    assert take_back(BEFORE, WRITTEN, edited) == BEFORE
+
+
+def edit_pod(pod: dict[str, Any], dice: random.Random) -> None:
+    """Change a volume or a mount as a person might. The pod stays valid."""
+    volumes, mounts = pod["spec"]["volumes"], pod["spec"]["containers"][0]["volumeMounts"]
+    volume, name = dice.choice(volumes), f"new-{dice.randrange(10**9)}"
+    of_volume = [mount for mount in mounts if mount["name"] == volume["name"]]
+    match dice.randrange(6):
+        case 0:
+            volume["hostPath"]["type"] = "DirectoryOrCreate"
+        case 1:
+            mounts.append({"name": volume["name"], "mountPath": f"/{name}"})
+        case 2:
+            for item in (volume, *of_volume):
+                item["name"] = name
+        case 3 if len(volumes) > 2:
+            volumes.remove(volume)
+            mounts[:] = [mount for mount in mounts if mount not in of_volume]
+        case 4:
+            volumes.append({"name": name, "hostPath": {"path": f"/{name}"}})
+        case _:
+            dice.choice(mounts or [{}])["readOnly"] = dice.random() < 0.5
+
+
+def assert_valid(pod: dict[str, Any]) -> None:
+    volumes, mounts = pod["spec"]["volumes"], pod["spec"]["containers"][0]["volumeMounts"]
+    assert all("name" in volume and "path" in volume["hostPath"] for volume in volumes)
+    assert all(mount.keys() >= {"name", "mountPath"} for mount in mounts)
+    assert {mount["name"] for mount in mounts} <= {volume["name"] for volume in volumes}
+    assert len({mount["mountPath"] for mount in mounts}) == len(mounts)
+
+
+@seeds(600)
+def test_no_undo_leaves_a_pod_that_a_kubelet_rejects(seed: int) -> None:
+    dice = random.Random(seed)
+    volumes = [{"name": name, "hostPath": {"path": f"/{name}"}} for name in "abc"]
+    mounts = [{"name": name, "mountPath": f"/{name}"} for name in "abc"]
+    pod = {"spec": {"containers": [{"name": "api", "volumeMounts": mounts}], "volumes": volumes}}
+    versions = [json.dumps(pod)]
+    for _ in ("the fault", "the user"):
+        for _ in range(dice.randint(1, 3)):
+            edit_pod(pod, dice)
+        assert_valid(pod)
+        versions.append(json.dumps(pod))
+    with contextlib.suppress(Overlap):  # then the undo restores the first version
+        assert_valid(yaml.safe_load(take_back(*versions)))
