@@ -40,9 +40,9 @@ def run_kubeadm(
     log = f"/var/log/kubedrill/{name or '-'.join(argv[:2])}{part}.log"
     printed = console.redacted(result.output)
     if result.status == 0 and kept is not None:
-        kept.append(File(log, printed))
+        kept.append(File(log, printed, is_needed=False))
     else:
-        node.write([File(log, printed), *(done if result.status == 0 else ())])
+        node.write([File(log, printed, is_needed=False), *(done if result.status == 0 else ())])
     if result.status != 0:
         raise CommandFailed(
             pasteable(node.shell_argv(argv)),

@@ -10,6 +10,8 @@ VOLUMES = "/var/local-path"
 # The volume with the layers of loaded images, which the nodes of a cluster share
 # (clusters/container_images/shared_images.py).
 LOADED_IMAGES = "/opt/kubedrill/loaded"
+# kubeadm's patches: kubedrill's own, and copies of the user's.
+PATCHES = "/etc/kubernetes/patches"
 
 _SYSTEM = "the node's operating system"
 # A mount at one of these paths, or above it, hides what the node needs. The node would also write its own files into
@@ -24,6 +26,7 @@ _NEEDED = {
     "/etc/containerd/conf.d": "containerd's configuration",
     "/etc/kubernetes/manifests": "the static pods",
     "/etc/kubernetes/pki": "the cluster's certificates",
+    PATCHES: "kubedrill's own patches, beside which the key `patches` puts yours",
     "/var/lib/kubelet/config.yaml": "the kubelet's configuration",
     "/var/lib/kubelet/pki": "the kubelet's certificates",
 }

@@ -62,11 +62,12 @@ class NetworkSpec:
 
 @dataclass(frozen=True)
 class File:
-    """File to write into a node."""
+    """File to write into a node. One that is not needed, such as a log, is skipped in a mount of the user's."""
 
     path: str
     content: str
     mode: int = 0o644
+    is_needed: bool = True
 
 
 class Node(Protocol):
@@ -117,7 +118,7 @@ class Node(Protocol):
         ...
 
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing directories."""
+        """Write files that root owns, and create missing directories. Never write into a mount of the user's."""
         ...
 
     def send(self, source: Path, path: str) -> None:

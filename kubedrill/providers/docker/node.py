@@ -6,8 +6,10 @@ import contextlib
 import time
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
 
+from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, NotFound
 from kubedrill.host import docker_socket
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
@@ -109,6 +111,7 @@ class DockerNode(NamedNode):
 
     def write(self, files: Sequence[File]) -> None:
         """Write files that root owns, and create missing directories."""
+        files = [file for file in files if self._may_write(file.path, is_needed=file.is_needed)]
         archive = tar_of({file.path: (file.content.encode(), file.mode) for file in files})
         unpack = ["tar", "--extract", "--file", "-", "--directory", "/"]
         result = self._through_shell(unpack, archive)
@@ -120,7 +123,23 @@ class DockerNode(NamedNode):
 
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
+        self._may_write(path, is_needed=True)
         self._docker.put_archive(self._name, "/", tar_stream(source, path))
+
+    @cached_property
+    def _mounts(self) -> Sequence[mounts.Mount]:
+        return mounts.of_container(self._docker.inspect_container(self._name)["HostConfig"])
+
+    def _may_write(self, path: str, *, is_needed: bool) -> bool:
+        """Return whether a path is outside the user's mounts. If it is not, and the file is needed, raise."""
+        for host_path, node_path, _ in self._mounts:
+            if node_paths.is_within(path, node_path) and is_needed:
+                raise KubedrillError(
+                    f"kubedrill needs {path} on {self._name}, and never writes into a mount of yours",
+                    evidence=[f"{host_path} is mounted at {node_path}, and was not changed"],
+                    todo=["choose another nodePath for that mount"],
+                )
+        return not any(node_paths.is_within(path, node_path) for _, node_path, _ in self._mounts)
 
     def journal(self) -> str:
         """Return the journal of the node's services as text. Works on a stopped node too."""

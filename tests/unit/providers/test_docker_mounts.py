@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import io
+import tarfile
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -10,7 +12,7 @@ import pytest
 from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host.engine_check import Place
-from kubedrill.providers.base import NodeSpec
+from kubedrill.providers.base import File, NodeSpec
 from kubedrill.providers.combined import AllProviders
 from kubedrill.providers.docker import engine_host, mounts
 from kubedrill.providers.docker.engine import Engine
@@ -92,3 +94,17 @@ def test_an_older_node_does_not_start_without_its_mount(engine: Mock, tmp_path: 
     with pytest.raises(InvalidSpec, match="vanished does not exist"):
         DockerNode(engine, Mock(), "lab-worker-1", "worker", "", Mock()).start()
     engine.act.assert_not_called()
+
+
+def test_nothing_is_written_into_a_mount(engine: Mock, tmp_path: Path) -> None:
+    host_config = {"Binds": ["/srv/old:/run/old:rw"], "Mounts": mounts.for_docker([("/srv/logs", "/var/log", False)])}
+    engine.inspect_container.return_value = {"HostConfig": host_config}
+    node = DockerNode(engine, Mock(**{"run.return_value": None}), "lab-worker-1", "worker", "", Mock())
+    with pytest.raises(KubedrillError, match="/srv/old is mounted at /run/old"):
+        node.write([File("/etc/first", ""), File("/var/run/old/../old/file", "")])
+    with pytest.raises(KubedrillError, match="never writes into a mount"):
+        node.send(tmp_path / "file", "/var/log/big")
+    engine.put_archive.assert_not_called()
+    node.write([File("/var/logs", ""), File("/var/log/kubeadm.log", "", is_needed=False)])
+    with tarfile.open(fileobj=io.BytesIO(engine.put_archive.call_args.args[2])) as archive:
+        assert archive.getnames() == ["var/logs"]

@@ -339,6 +339,7 @@ class TestNode:
 
     def test_what_cannot_be_written_is_an_error(self, world: World, shells: Shells, engine: Engine) -> None:
         world.answer = answered(2, err=b"tar: no room")
+        engine.inspect_container = lambda _: {"HostConfig": {}}
         with kept(shells), pytest.raises(CommandFailed, match="no room"):
             self.node(engine, shells).write([File("/etc/x", "content")])
         assert b"content" in world.asked[0].stdin
