@@ -73,7 +73,8 @@ class HostLoad:
         for (start, before), (end, after) in pairwise(log.cpu):
             busy, stolen = cpu.shares(before, after) or (0, 0)
             others = (after.others - before.others) / max(after.total - before.total, 1)
-            shares = (stolen, stolen + others, busy >= cpu.SATURATED)
+            # If nodes wait for cores that seem idle, niced programs have them.
+            shares = (stolen, max(stolen + others, 1 - busy), busy >= cpu.SATURATED)
             for totals, share in zip((self._stolen, self._others, full), shares, strict=True):
                 totals.append((end, totals[-1][1] + share * (end - start)))
         # If the kernel does not tell, nodes may have waited whenever all cores were in use.

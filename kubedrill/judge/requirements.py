@@ -9,7 +9,16 @@ from itertools import combinations
 from typing import Any
 
 from kubedrill.judge import limits, outages
-from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, LimitResult, RequestLimit, Sampling
+from kubedrill.judge.limits import (
+    DOWNTIME,
+    FAILURES,
+    FEWEST,
+    LATENCY,
+    RECOVERY_TIME,
+    LimitResult,
+    RequestLimit,
+    Sampling,
+)
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.measurement import Measurement, from_stored
 from kubedrill.judge.words import limit_words
@@ -168,7 +177,7 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
 
 def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
     """Return an undecided requirement if a probe never got a good response. The keys are titles of probes."""
-    dead = [title for title, probe in lanes.items() if limits.FEWEST <= probe.samples == probe.bad]
+    dead = [title for title, probe in lanes.items() if FEWEST <= probe.samples == probe.bad]
     told, rule = f"never, from beginning to end: {', '.join(dead)}", {"kind": ANSWERED}
     requirement = Requirement("every probe gets a response", told, False, rule, "other", found={"titles": dead})
     return requirement if dead else None

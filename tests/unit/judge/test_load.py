@@ -47,6 +47,7 @@ def test_the_largest_of_some_figures_has_the_largest_bounds() -> None:
         (LoadLog(cpu()), "nodes", "the nodes themselves"),
         (LoadLog(cpu(others=24), ALWAYS), "nodes", "the nodes themselves"),
         (LoadLog(cpu(others=26), ALWAYS), "others", "other programs"),
+        (LoadLog(cpu(idle=50), ALWAYS), "others", "other programs"),
         (LoadLog(cpu(idle=40, stolen=50)), "others", "hypervisor"),
         (LoadLog(cpu(idle=80), ((0, 0), (60, 0)), ALWAYS), "limit", "a CPU limit"),
         (LoadLog(cpu(others=50), ALWAYS, ((0, 0), (60, 16))), "limit", "a CPU limit"),
