@@ -71,6 +71,7 @@ from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.kube.kubeconfig import pem_of
 from kubedrill.kube.network import API_PORT, to_yaml
+from kubedrill.kube.timers import Timers
 from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker.engine import Engine
@@ -188,6 +189,7 @@ __all__ = [
     "Taint",
     "Target",
     "Text",
+    "Timers",
     "Unmet",
     "VisitingImage",
     "VisitingRegistry",

@@ -33,7 +33,8 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
 
     Its negative control has no volume, so the data dies with the pod.
     """
-    grace = recovery.node_grace(lab)
+    timers = recovery.read_timers(lab)
+    recovery.say_own_toleration(lab, timers, TOLERATE)
     lab.apply(_database(volume), workload.service("hello", workload.NODE_PORT))
     (pod,) = workload.await_hello(lab, 1, "the database runs, and its volume is bound")
     lab.in_pod(pod.name, f"echo acknowledged >{_DATA}")
@@ -47,15 +48,15 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
             f"{victim.node} is NotReady",
             lab.api.nodes,
             lambda nodes: _gone(nodes, victim.node),
-            within=2 * grace + 20,
-            predicted=grace - 3,
+            within=2 * timers.node_grace + 20,
+            predicted=timers.not_ready,
         )
         lab.expect(
             "the database is marked for deletion, but nobody can confirm its end",
             lambda: lab.pods("hello"),
             lambda pods: (all(pod.deleting for pod in pods), _where(pods)),
             within=TOLERATE + 40,
-            predicted=grace + TOLERATE - 3,
+            predicted=timers.not_ready + TOLERATE,
         )
         lab.command(f"kubectl delete pod {pod.name} --force")
         lab.from_now()

@@ -22,8 +22,8 @@ from kubedrill.api import (
 
 NAMESPACE, DEPLOYMENT, KEY = "kube-system", "coredns", "Corefile"
 SELECTOR = "k8s-app=kube-dns"
-DOMAIN, WRONG_DOMAIN = "cluster.local", "cluster.drill"
-ZONE, WRONG_ZONE = f"kubernetes {DOMAIN} ", f"kubernetes {WRONG_DOMAIN} "
+WRONG_DOMAIN = "cluster.drill"
+WRONG_ZONE = f"kubernetes {WRONG_DOMAIN} "
 # Seconds for which a pod still responds after it is told to terminate (lameduck of the plugin health, in kubeadm's
 # Corefile).
 LAMEDUCK = 5
@@ -57,7 +57,7 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
         return
     found, replicas = corefile(lab), len(servers(lab))
     lab.assume_true("CoreDNS has two pods, kubeadm's default", replicas == 2, f"{replicas} pods")
-    lab.assume_true("the Corefile is kubeadm's", ZONE in found and "reload" in found, f"{len(found)} characters")
+    lab.assume_true("the Corefile is kubeadm's", _zone(lab) in found and "reload" in found, f"{len(found)} characters")
     lab.baseline(5)
     if alone:
         with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, 1)):
@@ -240,9 +240,9 @@ def _names_vanish(
         f"prediction: the kubelet updates the file within {SYNC[1]} s, and CoreDNS reads it within another "
         f"{RELOAD[1]:g} s: about {until_all:.0f} s in all, at most {SYNC[1] + RELOAD[1]:.0f} s"
     )
-    wrong = found.replace(ZONE, WRONG_ZONE)
+    wrong = found.replace(_zone(lab), WRONG_ZONE)
     lab.command(
-        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     ({ZONE.strip()} -> {WRONG_ZONE.strip()})"
+        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     ({_zone(lab)}-> {WRONG_ZONE.strip()})"
     )
     with lab.fault(around(ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, found, wrong))):
         lab.expect(
@@ -255,7 +255,7 @@ def _names_vanish(
         )
         right = _answers(lab, asking, pods)
         lab.require(
-            f"none resolves the name below {DOMAIN}, where clients look for it",
+            f"none resolves the name below {lab.cluster.spec.domain}, where clients look for it",
             bool(right) and not any(right.values()),
             _told(right),
         )
@@ -347,13 +347,17 @@ def _last_words(lab: Lab, pod: str) -> str:
     return ""
 
 
-def _answer(lab: Lab, asking: str, server: str, domain: str = DOMAIN) -> str:
-    name = f"hello.{lab.namespace}.svc.{domain}"
+def _zone(lab: Lab) -> str:
+    return f"kubernetes {lab.cluster.spec.domain} "
+
+
+def _answer(lab: Lab, asking: str, server: str, domain: str = "") -> str:
+    name = f"hello.{lab.namespace}.svc.{domain or lab.cluster.spec.domain}"
     answer = lab.in_pod(asking, f"dig +short +time=1 +tries=1 @{server} {name}", check=False)
     return "" if answer.status else answer.stdout.strip()
 
 
-def _answers(lab: Lab, asking: str, pods: Sequence[PodSnapshot], domain: str = DOMAIN) -> dict[str, str]:
+def _answers(lab: Lab, asking: str, pods: Sequence[PodSnapshot], domain: str = "") -> dict[str, str]:
     return {pod.name: _answer(lab, asking, pod.ip, domain) for pod in pods}
 
 

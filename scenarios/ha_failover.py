@@ -12,6 +12,7 @@ from kubedrill.api import (
     Lab,
     PodSnapshot,
     Target,
+    Timers,
     checks,
     etcd,
     names,
@@ -21,10 +22,8 @@ from kubedrill.api import (
     workload,
 )
 
-# Seconds. etcd's election timeout is 1 s. The lease of the scheduler and the controller manager lasts 15 s, and others
-# request it every 2 s (their defaults: --leader-elect-lease-duration, --leader-elect-retry-period). HAProxy removes a
-# server after 2 failed checks, 0.5 s apart.
-ELECTION, LEASE, RETRY, BALANCER = 1.5, 15, 2, 1.5
+# Seconds. HAProxy removes a server after 2 failed checks, 0.5 s apart.
+BALANCER = 1.5
 # Seconds for which API servers send every third request to a dead member of an external etcd. Their client takes the
 # members in turn, and gives a connection up only after this time without an acknowledgement. No flag changes that
 # (keepaliveTimeout in k8s.io/apiserver/pkg/storage/storagebackend/factory).
@@ -58,41 +57,45 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     leader = lab.target(
         targets.etcd_leader(lab.cluster) if apart else _make_leader(lab, lab.endpoint.aim(leases[COMPONENTS[0]].node))
     )
-    controllers = ControllerProbes(lab)
+    controllers, timers = ControllerProbes(lab), recovery.read_timers(lab)
+    # Without etcd's leader, the other API servers are not ready, and no Lease can be taken.
+    election = 2 * timers.etcd_timeout
     lab.baseline(8)
     controllers.await_watches()
 
     with lab.fault(KillNode(leader), role=leader.role):
-        recovery.await_api(lab, "the API responds through the load balancer", within=30, predicted=BALANCER)
+        recovery.blame_election(lab, timers, lab.span()[0])
+        responds = "the API responds through the load balancer"
+        recovery.await_api(lab, responds, within=30 + election, predicted=max(BALANCER, timers.etcd_election))
         lab.expect(
             "etcd has another leader",
             lambda: targets.etcd_leader(lab.cluster),
             lambda found: (found.node != leader.node, str(found)),
-            within=30,
-            predicted=ELECTION,
+            within=30 + election,
+            predicted=timers.etcd_election,
         )
         for name in (name for name, holder in leases.items() if holder.node == leader.node):
             lab.expect(
                 f"another {name} holds the lease",
                 partial(targets.lease_holder, lab.cluster, name),
                 lambda found: (found.node != leader.node, str(found)),
-                within=60,
-                predicted=LEASE + RETRY,
+                within=45 + election + timers.election_of(name).takeover,
+                predicted=timers.election_of(name).takeover,
             )
         lab.expect(
             "a new pod is scheduled and runs",
             lambda: _scale(lab, 3),
             lambda pods: checks.pods_running(pods, 3),
-            within=60,
+            within=45 + timers.takeover,
             # Failed requests may cost the scheduler or the controller manager its lease.
-            predicted=(GIVE_UP if apart else 0) + LEASE + RETRY + 3,
+            predicted=(GIVE_UP if apart else 0) + timers.takeover + 3,
             every=1,
         )
         if balanced:  # a node that is back would reset the old connections, and so help their clients
             controllers.await_resumed(predicted=None if apart else controllers.NOTICED)
             recovery.await_requests(lab)
     one_down = lab.span()
-    _whole_again(lab)
+    _whole_again(lab, timers)
     if not balanced:
         lab.verify()
         lab.require_downtime(f"cp-{leader.node.rpartition('-')[2]}", 3, between=one_down, when=ONE_DOWN)
@@ -107,8 +110,8 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
         lab.expect("reads stop", partial(lab.monitor.silent_for, "api-read"), _at_least(3), within=30, predicted=3)
         lab.hold(5)
         silent = lab.monitor.silent_for("api-write")
-    recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90, predicted=8)
-    _whole_again(lab)
+    recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90 + election, predicted=8)
+    _whole_again(lab, timers)
     controllers.await_resumed()
     lab.hold(1)
 
@@ -160,11 +163,12 @@ def _scale(lab: Lab, replicas: int) -> Sequence[PodSnapshot]:
     return lab.pods("hello")
 
 
-def _whole_again(lab: Lab) -> None:
+def _whole_again(lab: Lab, timers: Timers) -> None:
     with lab.folded("waiting until all API servers, members of etcd and nodes are back"):
         recovery.await_apis(lab, within=180, predicted=12)
         recovery.await_members(lab, within=90, predicted=15)
-        recovery.await_nodes(lab, within=120)  # a node that was back in time has never been NotReady
+        # A node that was back in time has never been NotReady.
+        recovery.await_nodes(lab, within=100 + timers.takeover)
 
 
 def _at_least(seconds: float) -> Callable[[float], CheckResult]:

@@ -46,7 +46,8 @@ def _look(lab: Lab, first: PodSnapshot, second: PodSnapshot) -> None:
     address = lab.kubectl(
         "get", "service", "hello", "--namespace", lab.namespace, "-o", "jsonpath={.spec.clusterIP}"
     ).stdout
-    found = lab.in_pod(first.name, f"dig +short hello.{lab.namespace}.svc.cluster.local{record}", check=False).stdout
+    host = f"hello.{lab.namespace}.svc.{lab.cluster.spec.domain}"
+    found = lab.in_pod(first.name, f"dig +short {host}{record}", check=False).stdout
     lab.require(
         "DNS gives a pod the Service's address",
         found.split() == [address],

@@ -7,11 +7,11 @@ from typing import Any
 
 from kubedrill.api import (
     HOLLOW_LABEL,
-    NODE_GRACE,
     CheckResult,
     Lab,
     PodSnapshot,
     SilenceHollowNodes,
+    recovery,
     scenario,
     usage,
     workload,
@@ -20,9 +20,6 @@ from kubedrill.api import (
 # Requests per second of the ReplicaSet controller, each of which creates a pod (kube-controller-manager,
 # --kube-api-qps).
 PODS_A_SECOND = 20
-# Seconds: the grace period of a node, the interval in which the controller manager checks nodes, and the interval in
-# which a lease is renewed.
-GRACE, LOOK, LEASE = NODE_GRACE, 5, 10
 # Nodes whose pods may be evicted per second (--node-eviction-rate): the larger the cluster, the longer the wait.
 EVICTED_A_SECOND = 0.1
 TOLERATE = 5
@@ -56,7 +53,9 @@ def many_nodes(lab: Lab, *, tolerate: int = TOLERATE) -> None:
     dead = tuple(sorted({pod.node for pod in placed})[:DEAD])
     theirs = sum(pod.node in dead for pod in placed)
 
-    noticed = GRACE - LEASE / 2 + LOOK / 2
+    timers = recovery.read_timers(lab)
+    noticed = timers.not_ready
+    recovery.say_own_toleration(lab, timers, tolerate)
     with lab.fault(SilenceHollowNodes(dead), role="have pods of the Deployment"):
         lab.expect(
             f"{DEAD} nodes are NotReady",

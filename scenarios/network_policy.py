@@ -9,7 +9,7 @@ from kubedrill.api import Lab, Result, scenario, workload
 _DENY = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
 _ASK = "curl -sS -m 2 -o /dev/null http://hello/healthz"
 # A request to another namespace, so that only the policy of the client can stop it.
-_LOOK_UP = ["dig", "+time=2", "+tries=1", "kubernetes.default.svc.cluster.local"]
+_LOOK_UP = ["dig", "+time=2", "+tries=1", "+search", "kubernetes.default.svc"]
 _DIG_TIMED_OUT = 9
 
 

@@ -20,42 +20,41 @@ from kubedrill.api import (
     workload,
 )
 
-# Seconds. A kubelet renews its lease every 10 s. The controller manager checks every 5 s, and calls a node NotReady if
-# the last renewal is older than the grace period (https://kubernetes.io/docs/concepts/architecture/nodes/#heartbeats).
-LEASE, MONITOR = 10, 5
+# Seconds: the grace period of a new cluster, and the toleration of the drill's own pods. Both shorten the drill.
 GRACE, TOLERATE = 20, 5
 # Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
 PROXY = 5
-DEFAULT_GRACE, DEFAULT_TOLERATE = NODE_GRACE, 300
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
-DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{DEFAULT_GRACE}s"}}
+DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
 
 
 @scenario(workers=2, shared=True, extraArgs=TUNED, prefers=["extraArgs"])
 def node_failure(lab: Lab) -> None:
     """Kill a worker; its pods must be replaced on another node in the time that the settings predict."""
-    run(lab, grace=recovery.node_grace(lab), tolerate=TOLERATE)
+    run(lab, tolerate=TOLERATE)
 
 
 @scenario(workers=2, slow=True, extraArgs=DEFAULTS, prefers=["extraArgs"])
 def node_failure_default(lab: Lab) -> None:
     """Kill a worker of a cluster with Kubernetes' defaults: replacing its pods takes about six minutes."""
-    run(lab, grace=recovery.node_grace(lab), tolerate=DEFAULT_TOLERATE)
+    run(lab, tolerate=None)
 
 
-def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
-    """Run the drill with the settings from which its predictions are calculated.
+def run(lab: Lab, *, tolerate: int | None, replicas: int = 2) -> None:
+    """Run the drill. Its predictions follow from the cluster's timers.
 
     Args:
-        grace: node-monitor-grace-period of the controller manager, in seconds.
-        tolerate: tolerationSeconds of the pods for a node that is gone.
+        tolerate: tolerationSeconds of the pods for a node that is gone; None for the cluster's default.
         replicas: number of pods behind the Service. With a single pod, no other can take over.
     """
-    detect = grace - LEASE / 2 + MONITOR / 2
+    timers = recovery.read_timers(lab)
+    detect, stay = timers.not_ready, timers.toleration if tolerate is None else tolerate
     lab.say(
-        f"prediction: the last lease is {LEASE / 2:g} s old on average, the grace period {grace} s, and the controller "
-        f"manager checks every {MONITOR} s: NotReady about {detect:g} s after the kill, eviction {tolerate} s later"
+        f"prediction: the last lease is {timers.heartbeat / 2:g} s old on average, the grace period "
+        f"{timers.node_grace:g} s, and the controller manager checks every {timers.node_monitor:g} s: NotReady about "
+        f"{detect:g} s after the kill, eviction {stay:g} s later"
     )
+    recovery.say_own_toleration(lab, timers, stay)
     workers = [worker.name for worker in lab.workers()]
     aimed = lab.aim(workers)
     lab.apply(
@@ -70,7 +69,7 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
     announcer = None if aimed else workload.announce_hello(lab)
     victim = lab.target(aimed or announcer or Target(chosen, "runs a pod of hello", "kubectl get pods"))
     # The node is back once the pods of hello run elsewhere, and it has booted.
-    bystanders.assume_killable(lab, victim.node, tolerate + 60)
+    bystanders.assume_killable(lab, victim.node, stay + 60)
     if all(pod.node != victim.node for pod in pods):
         lab.note(f"{victim.node} takes no pod of hello, so the drill does not show how fast pods are replaced")
     lab.baseline(5, inside=next((name for name in workers if name != victim.node), ""), dense=True)
@@ -88,22 +87,22 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
             f"{victim.node} has the taint unreachable:NoExecute",
             lab.api.nodes,
             lambda nodes: _tainted(nodes, victim.node, "node.kubernetes.io/unreachable:NoExecute"),
-            within=20,
+            within=15 + timers.node_monitor,
             predicted=detect + 0.5,
         )
         lab.expect(
             f"the pods on {victim.node} are evicted: marked for deletion",
             lambda: lab.pods("hello"),
             lambda pods: (all(pod.deleting for pod in pods if pod.node == victim.node), _where(pods)),
-            within=tolerate + 30,
-            predicted=detect + tolerate,
+            within=stay + 30,
+            predicted=detect + stay,
         )
         lab.expect(
             f"{replicas} pods are ready elsewhere",
             lambda: lab.pods("hello"),
             lambda pods: _elsewhere(pods, victim.node, replicas),
             within=60,
-            predicted=detect + tolerate + 3,
+            predicted=detect + stay + 3,
         )
         recovered = lab.now()
         recovery.await_requests(lab)
@@ -122,13 +121,13 @@ def run(lab: Lab, *, grace: int, tolerate: int, replicas: int = 2) -> None:
     # but there is no long gap in which nothing succeeds.
     part, when = (killed, recovered), "from the kill until the pods are replaced"
     lab.require_downtime("pod-service" if lab.shared else "service", 5, between=part, when=when, by_chance=True)
-    dropped, dead = grace + MONITOR + PROXY, "while the node is dead"
+    dropped, dead = timers.node_grace + timers.node_monitor + PROXY, "while the node is dead"
     took = lab.require_recovery("pod-service", dropped, between=lab.span(), when=dead)
     if announcer:
         move = metallb.longest_move(len(workers) + len(lab.control_planes()))  # a speaker on each node
         lab.require_downtime("address", move, between=part, when=when)
         lab.require_recovery("address", max(move, dropped), between=lab.span(), when=dead)
-    limit = detect + LEASE / 2 + MONITOR + tolerate + 15
+    limit = detect + timers.heartbeat / 2 + timers.node_monitor + stay + 15
     lab.require_within("the pods were replaced", killed, recovered, limit)
     lab.summary = _sum_up(lab, took, recovered - killed)
 

@@ -17,6 +17,7 @@ from kubedrill.api import (
     Node,
     Partition,
     Target,
+    Timers,
     etcd,
     recovery,
     scenario,
@@ -24,9 +25,6 @@ from kubedrill.api import (
     workload,
 )
 
-# Seconds. Each follower waits for 1 to 2 s before it becomes a candidate (--election-timeout 1000 ms, at random up to
-# twice that).
-ELECTION = 1.5
 # Seconds for which the leader's messages still arrive: until its TCP window is full and it waits for an
 # acknowledgement.
 WINDOW = 1
@@ -87,6 +85,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     tried: list[Try] = []
     uncut: list[Try] = []
     cuts: list[tuple[str, tuple[float, float]]] = []
+    timers = recovery.read_timers(lab)
     for direction, words in CUTS:
         controllers.await_watches()
         leader = lab.target(targets.etcd_leader(lab.cluster))
@@ -98,7 +97,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
         with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
             began = lab.now()
-            tried += _while_cut(lab, leader, others, asked, direction)
+            tried += _while_cut(lab, leader, others, asked, direction, timers)
             # One long cut is enough to see watches resume without the help of a repair. The others must stay
             # short: after a cut of 27 s, TCP repeats etcd's data only at 53 s, and watches are deaf until then.
             if not cuts:
@@ -156,15 +155,17 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     lab.require_linearizable()
 
 
-def _while_cut(lab: Lab, leader: Target, others: Sequence[str], asked: Node, direction: Direction) -> list[Try]:
+def _while_cut(
+    lab: Lab, leader: Target, others: Sequence[str], asked: Node, direction: Direction, timers: Timers
+) -> list[Try]:
     """Wait for the others to go on, and return the writes that were then tried on the control plane `asked`."""
     # Ask each member separately: a query to all members waits seconds for the one that is cut off.
     lab.expect(
         "the others have elected another leader",
         lambda: [name for name in others if etcd.leads(lab.node(name))],
         lambda found: (bool(found), f"{', '.join(found) or 'none of them'} leads"),
-        within=30,
-        predicted=ELECTION + (WINDOW if direction == "in" else 0),
+        within=30 + 2 * timers.etcd_timeout,
+        predicted=timers.etcd_election + (WINDOW if direction == "in" else 0),
     )
     recovery.await_answer(
         lab,
@@ -172,7 +173,7 @@ def _while_cut(lab: Lab, leader: Target, others: Sequence[str], asked: Node, dir
         ["api-write"],
         recent=0.5,
         within=30,
-        predicted=ELECTION + 1,
+        predicted=timers.etcd_election + 1,
     )
     tried = [_try(lab, asked, f"{MINORITY}{direction}-{number}") for number in range(1, TRIES + 1)]
     _reads(lab, lab.node(leader.node))

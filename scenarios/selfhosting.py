@@ -64,6 +64,8 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     move = SelfHosted(tuple(planes), "load-balancer" if several else "")
     require_no_clash(lab.cluster, move)
     workload.run_hello(lab, 2, spread=False)
+    # Whenever a controller manager or a scheduler is replaced, the next one waits for the Lease.
+    takeover = recovery.read_timers(lab).takeover
     # Ten requests a second on each probe would take half of the CPU time that starting components have on two cores.
     lab.baseline(5, every=0.5)
     with lab.fault(move):
@@ -77,10 +79,10 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
         _pivot(lab, CONTROLLERS, [planes])
         gone = time.time()
         _pivot(lab, ["kube-apiserver"], [[name] for name in planes])
-        _await_leaders(lab, gone)
+        _await_leaders(lab, gone, takeover)
         lab.fact("the pivot of all three components took", f"{lab.now() - began:.0f} s")
-        _delete(lab, planes)
-        _change(lab, planes)
+        _delete(lab, planes, takeover)
+        _change(lab, planes, takeover)
         _found_as(lab, "DaemonSet", planes[0])
         rolled = lab.now()
         if several:
@@ -95,7 +97,7 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
                         f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint",
                     ]
                 )
-        recovered = _cold_boot(lab, planes)
+        recovered = _cold_boot(lab, planes, takeover)
     back = lab.now()
     _static_again(lab, planes)
     lab.hold(3)
@@ -177,13 +179,13 @@ def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]])
     lab.fact(f"{who}: from static pods to DaemonSets", f"{lab.now() - began:.1f} s")
 
 
-def _await_leaders(lab: Lab, since: float) -> None:
+def _await_leaders(lab: Lab, since: float, takeover: float) -> None:
     """Wait until the leases have been renewed since a time (seconds since 1970) when no static pod was left."""
     lab.expect(
         f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
         lab.api.leaders,
         lambda renewed: (all(renewed.get(controller, 0) > since for controller in CONTROLLERS), str(renewed)),
-        within=60,
+        within=45 + takeover,
     )
 
 
@@ -203,7 +205,7 @@ def _restart(component: str) -> tuple[str, ...]:
     return ("rollout", "restart", "daemonset", hosted.daemon_set_name(component))
 
 
-def _roll_out(lab: Lab, planes: Sequence[str], what: str, changes: Mapping[str, Sequence[str]]) -> None:
+def _roll_out(lab: Lab, planes: Sequence[str], what: str, changes: Mapping[str, Sequence[str]], within: float) -> None:
     """Change the DaemonSets of components, each with a kubectl command, and wait until all their pods are new."""
     before = {pod.uid for pod in lab.read(lambda: _own_pods(lab, ""))}
     lab.from_now()
@@ -215,13 +217,13 @@ def _roll_out(lab: Lab, planes: Sequence[str], what: str, changes: Mapping[str, 
             f"every pod of {component} is new, and serves",
             partial(_own_pods, lab, component),
             _served(planes, without=before),
-            within=300,
+            within=within,
             every=LOOK_API,
             predicted=(START + LOOK) * len(planes),
         )
 
 
-def _delete(lab: Lab, planes: Sequence[str]) -> None:
+def _delete(lab: Lab, planes: Sequence[str], takeover: float) -> None:
     victims = [pod for pod in lab.read(lambda: _own_pods(lab, "")) if pod.node == planes[-1]]
     # The only API server must outlive the deletion of the others' pods.
     rounds = [victims] if len(planes) > 1 else [[pod] for pod in reversed(victims)]
@@ -234,14 +236,14 @@ def _delete(lab: Lab, planes: Sequence[str]) -> None:
                 f"{pod.labels[hosted.LABEL]} has a new pod on {pod.node}, and serves everywhere",
                 partial(_own_pods, lab, pod.labels[hosted.LABEL]),
                 _served(planes, without={pod.uid}),
-                within=180,
+                within=160 + takeover,
                 every=LOOK_API,
                 predicted=START + LOOK if len(planes) > 1 else 9 + START,
             )
         _without_checkpoints(lab, planes, within=60)
 
 
-def _change(lab: Lab, planes: Sequence[str]) -> None:
+def _change(lab: Lab, planes: Sequence[str], takeover: float) -> None:
     """Roll out new pods of all components: the API servers get another flag, and the others restart."""
     flag = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
     patch = ("patch", "daemonset", hosted.daemon_set_name("kube-apiserver"), "--type=json", "-p", flag)
@@ -250,6 +252,7 @@ def _change(lab: Lab, planes: Sequence[str]) -> None:
         planes,
         "the cluster changes itself",
         {"kube-apiserver": patch} | {controller: _restart(controller) for controller in CONTROLLERS},
+        within=250 + len(planes) * takeover,
     )
     running = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in planes]
     having = sum(FLAG in text for text in running)
@@ -281,7 +284,7 @@ def _reboot(lab: Lab, planes: Sequence[str]) -> None:
     _without_checkpoints(lab, planes, within=60)
 
 
-def _cold_boot(lab: Lab, planes: Sequence[str]) -> float:
+def _cold_boot(lab: Lab, planes: Sequence[str], takeover: float) -> float:
     everyone = names(lab.cluster.nodes)
     lab.say(f"cut the power of {', '.join(everyone)}: at boot, no API can tell the kubelets what to run")
     with lab.fault(*(KillNode(name) for name in everyone), role="all nodes at once"):
@@ -291,8 +294,8 @@ def _cold_boot(lab: Lab, planes: Sequence[str]) -> float:
     recovered = lab.now()
     _await_own(lab, planes, within=180, predicted=40)
     _without_checkpoints(lab, planes, within=60)
-    recovery.await_nodes(lab, within=120, predicted=40)
-    recovery.await_answer(lab, "hello responds", ["service"], within=120, predicted=40)
+    recovery.await_nodes(lab, within=100 + takeover, predicted=40)
+    recovery.await_answer(lab, "hello responds", ["service"], within=100 + takeover, predicted=40)
     recovery.await_apis(lab, within=60, predicted=40)
     lab.require_within("after the cold boot the API was back", booted, recovered, 60)
     lab.hold(2)

@@ -22,6 +22,7 @@ from kubedrill.api import (
     checks,
     containers,
     pod_faults,
+    recovery,
     scenario,
     to_yaml,
     workload,
@@ -37,8 +38,6 @@ LISTED, NOTICED, START = 20, 1, 2
 FOLLOWS = (10, 15)
 # The same. A kubelet syncs each pod again 60 to 90 s after the last time (syncFrequency, up to half as much jitter).
 RESYNC = (60, 90)
-# Seconds that the next controller manager waits for the lease of the last one.
-LEASE = 15
 NAME = "by-file"
 MIRROR, HASH = "kubernetes.io/config.mirror", "kubernetes.io/config.hash"
 
@@ -326,7 +325,8 @@ def _without_the_controller_manager(lab: Lab, worker: Node) -> None:
             not there,
             f"DaemonSet: {_where(there)}",
         )
-    _by_controller(lab, "with the controller manager the DaemonSet has its pod again", predicted=LEASE + START + 2)
+    takeover = recovery.read_timers(lab).manager.takeover
+    _by_controller(lab, "with the controller manager the DaemonSet has its pod again", predicted=takeover + START)
 
 
 def _runs_controllers(node: Node) -> bool:

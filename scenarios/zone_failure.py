@@ -27,8 +27,8 @@ from kubedrill.api import (
 GRACE, TOLERATE = 20, 5
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
 REPLICAS = 3
-# Seconds beyond the grace period: the controller manager checks every 5 s, and kube-proxy must drop the lost pods.
-NOTICED = 10
+# Seconds from NotReady until kube-proxy has dropped the lost pods.
+PROXY = 5
 
 
 @scenario(
@@ -48,7 +48,9 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     """
     zone, victim, lost = _choose(lab)
     names_fail = _allow_for_dns(lab, zone, lost)
-    dropped = recovery.node_grace(lab) + NOTICED
+    timers = recovery.read_timers(lab)
+    dropped = timers.node_grace + timers.node_monitor + PROXY
+    recovery.say_own_toleration(lab, timers, TOLERATE)
     others = [node.name for node in lab.cluster.nodes if node.name not in lost]
     for name in lost:
         bystanders.assume_killable(lab, name, TOLERATE + 60)
@@ -117,7 +119,8 @@ def _allow_for_dns(lab: Lab, zone: str, lost: Sequence[str]) -> float:
     if _dns_nodes(lab).isdisjoint(lost):
         return 0
     lab.note(f"{zone} has a pod of CoreDNS, so pods can resolve few names until its node is NotReady")
-    return recovery.node_grace(lab) + 5
+    timers = recovery.read_timers(lab)
+    return timers.node_grace + timers.node_monitor
 
 
 def _await_unspread(lab: Lab, lost: Sequence[str]) -> None:
@@ -144,7 +147,7 @@ def _move_back(lab: Lab, lost: Sequence[str]) -> None:
 
 def _lose(lab: Lab, zone: str, lost: Sequence[str], faults: Sequence[Fault], how: str) -> tuple[float, float]:
     """Lose the zone until its pods are replaced, then wait for its return. Return when it was lost."""
-    detect = recovery.node_grace(lab) - 2.5
+    detect = recovery.read_timers(lab).not_ready
     with lab.fault(*faults, role=f"{zone} {how}"):
         lab.expect(
             f"the nodes of {zone} are NotReady",

@@ -41,7 +41,7 @@ def drills_table() -> list[str]:
 
 def configuration_keys() -> list[str]:
     """The keys of a configuration file."""
-    return [field.alias or name for name, field in ClusterSpec.model_fields.items()]
+    return [field.alias or name for name, field in ClusterSpec.model_fields.items() if name != "imported"]
 
 
 def table(page: Path, heading: str) -> list[str]:

@@ -18,6 +18,7 @@ from kubedrill.bootstrap import (
     kubeadm_config,
     losses,
     node_specs,
+    user_settings,
 )
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane, Start, prefer_init_error
@@ -94,7 +95,7 @@ class BringUp:
         once_serving: gets the first control plane of a new cluster as soon as its API serves. It runs beside the joins.
         reset: nodes that exist, and must join again after a `kubeadm reset`.
         suspect: returns a reason, known from elsewhere, why the cluster does not become ready.
-        plane_files: each control plane gets them before kubeadm runs.
+        plane_files: each new control plane gets them before kubeadm runs.
     """
 
     spec: ClusterSpec
@@ -284,6 +285,7 @@ class BringUp:
         api, host_name = run.api, run.host_name.result()
         hosts = run.pool.submit(host_name.to_nodes, [run.nodes[key].result() for key in self.spec.node_keys()])
         self._ready(api, run.leader)
+        user_settings.await_kubelets(self._up, api, run.leader)
         hosts.result()
         host_name.to_coredns(api)
         # Every control plane gets the mark, because any of them may be lost.
@@ -355,7 +357,7 @@ class BringUp:
                     after.is_set, lambda yes: (yes, "still waiting"), within=KUBEADM, every=0.05, what="its turn"
                 )
             made = self._node(key)
-            if self.plane_files and made.role == "control-plane":
+            if self.plane_files and made.role == "control-plane" and not self._up.joined(made):
                 made.write(self.plane_files)
             return made
 

@@ -33,6 +33,7 @@ done""",
 _WHY = re.compile(
     r'^(Error|error|panic|fatal|flag provided but not defined)\b|^[EF]\d{4} |"level":"(fatal|panic)"|command failed'
 )
+_UNSEEN_FILE = "a component sees a file of its node only through a volume: add it to extraVolumes"
 
 
 @dataclass(frozen=True)
@@ -83,7 +84,8 @@ def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
                 f"{crash.part} on {node.name} ends again and again: it was started {crash.times + 1} times",
                 evidence=[f"it said: {line}" for line in crash.words],
                 todo=[
+                    *([_UNSEEN_FILE] if any("no such file" in line for line in crash.words) else []),
                     "see extraArgs, featureGates and nodes of the configuration; "
-                    f"the logs that are kept have all of it: {node.name}/{where}"
+                    f"the logs that are kept have all of it: {node.name}/{where}",
                 ],
             )

@@ -10,7 +10,7 @@ from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TypeVar
 
-from kubedrill.bootstrap import crash_loops, init_phases, kubeadm_config, node_specs
+from kubedrill.bootstrap import crash_loops, init_phases, kubeadm_config, node_specs, user_settings
 from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.config.parts import VOLUMES, Parts, find
 from kubedrill.errors import KubedrillError, TimedOut
@@ -165,6 +165,7 @@ class FirstControlPlane:
         closed = node_specs.closed_services(self.up.spec)
         node.write([File(kubeadm_config.INIT_CONFIG, config, 0o600), closed, *patches])
         self.up.console.wrote(node.name, kubeadm_config.INIT_CONFIG, config)
+        user_settings.validate(self.up, node)
         if slow > 1:
             self._one_after_another(node, answers)
         else:

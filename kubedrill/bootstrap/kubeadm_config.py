@@ -20,6 +20,7 @@ from kubedrill.bootstrap.component_flags import flags as flags
 from kubedrill.bootstrap.component_flags import listed
 from kubedrill.bootstrap.component_flags import with_arguments as with_arguments
 from kubedrill.config import ipv6
+from kubedrill.config.node_paths import PATCHES as PATCHES
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE, unique_taints
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.network import API_PORT, Addresses, etcd_client, to_yaml
@@ -34,7 +35,6 @@ KUBELET_CERTIFICATE = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 BOOTSTRAP_KUBECONFIG = "/etc/kubernetes/bootstrap-kubelet.conf"
 # The kubelet uses this kubeconfig once it has its certificate.
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
-PATCHES = "/etc/kubernetes/patches"
 # A control plane verifies an external etcd by this CA, and identifies itself there with this certificate and key.
 ETCD_CA = "/etc/kubernetes/pki/etcd/ca.crt"
 ETCD_CLIENT = ("/etc/kubernetes/pki/apiserver-etcd-client.crt", "/etc/kubernetes/pki/apiserver-etcd-client.key")
@@ -294,14 +294,18 @@ def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dic
         "networking": {
             "podSubnet": ",".join(spec.pod_subnets()),
             "serviceSubnet": ",".join(spec.service_subnets()),
-            "dnsDomain": "cluster.local",
+            "dnsDomain": spec.domain,
         },
         "apiServer": {
             "certSANs": sorted({"localhost", "127.0.0.1", addresses.endpoint(spec), *names}),
             "extraArgs": flags(server),
+            **without_none({"extraVolumes": _volumes(spec, "apiserver") or None}),
         },
-        "controllerManager": {"extraArgs": flags(manager), "extraVolumes": serving},
-        "scheduler": {"extraArgs": flags(scheduler), "extraVolumes": serving},
+        "controllerManager": {
+            "extraArgs": flags(manager),
+            "extraVolumes": serving + _volumes(spec, "controllerManager"),
+        },
+        "scheduler": {"extraArgs": flags(scheduler), "extraVolumes": serving + _volumes(spec, "scheduler")},
         "etcd": {
             "external": {
                 "endpoints": [etcd_client(addresses.node(key)) for key in spec.etcd_keys()],
@@ -322,6 +326,10 @@ def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dic
         },
         "dns": without_none({"imageTag": machine.dns_tag}),
     }
+
+
+def _volumes(spec: ClusterSpec, component: str) -> list[dict[str, Any]]:
+    return [volume.model_dump(by_alias=True, exclude_defaults=True) for volume in spec.extra_volumes.get(component, ())]
 
 
 def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:

@@ -18,6 +18,18 @@ def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
     return template.format_map({**flags, "cluster": _describe_cluster(flags)})
 
 
+def print_config_changes(flags: Mapping[str, Any]) -> None:
+    """Print what a cluster would lack of the file of `--config`. Raise InvalidSpec if the file is refused."""
+    if flags["config"]:
+        from pathlib import Path
+
+        from kubedrill.cli.task import console
+        from kubedrill.config import spec
+
+        overrides = {key: flags.get(key) for key in ("control_planes", "workers", "kubernetes", "provider", "etcd")}
+        spec.load(Path(flags["config"]), overrides, console().line)
+
+
 def _describe_cluster(flags: Mapping[str, Any]) -> str:
     if (flags.get("filename") or flags.get("chart")) and "patch" in flags:
         return ", ".join(filter(None, [flags["chart"], *(flags["filename"] or ())]))

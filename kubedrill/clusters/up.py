@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.application.files import ManifestFile
-from kubedrill.bootstrap import bare_nodes, losses, node_specs
+from kubedrill.bootstrap import bare_nodes, losses, node_specs, user_settings
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.existing import find_existing, find_reset
 from kubedrill.bootstrap.node_specs import NodeImages
@@ -148,7 +148,7 @@ def finish(
         then_restore = _wake(place, cluster, existing, reset, console, left) if existing else None
         steps = bring_up(place, cluster, images, console, existing)
         steps.reset = reset
-        steps.plane_files = plane_files(spec) if plane_files else ()
+        steps.plane_files = [*user_settings.list_files(spec, existing), *(plane_files(spec) if plane_files else ())]
         steps.suspect = fault_journals.suspect(left, cluster.limit(_SUSPECTED))
         if spec.control_planes == 1:  # further ones join without their taint
             steps.once_serving = once_serving or theirs.apply_early
@@ -293,6 +293,8 @@ def _install_add_ons(
     from kubedrill.clusters.add_ons import applications
 
     applications.provide(cluster, place.engine, [node for node in cluster.nodes if node.name not in existing], console)
+    if user_settings.has_any(spec) and not existing:
+        applications.await_running(cluster, console)
     if spec.load_balancer:
         applications.provide_addresses(cluster, addresses(place.provider, spec.name), console)
     if spec.hollow:

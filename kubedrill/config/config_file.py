@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +25,11 @@ _SPACING = re.compile(
 _NO_SPACE = re.compile(r"\s*([A-Za-z][\w-]*)(?::|\s*：\s*)([^\s/].*)")
 # The lines that enclose a block of code in Markdown, which people copy along.
 _FENCES = re.compile(r"\A```\w*|^```\s*\Z", re.MULTILINE)
+# A document of kubeadm, also inside a ConfigMap. Files of kind hold such documents, too.
+_KUBEADM = re.compile(r"""apiVersion["']?\s*:\s*["']?(kubeadm|kubelet\.config|kubeproxy\.config)\.k8s\.io/""")
+_KIND = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
+# The keys of a ConfigMap in which kubeadm keeps its documents.
+_IN_CONFIG_MAPS = ("ClusterConfiguration", "kubelet", "config.conf")
 _TAGS = ("tag:yaml.org,2002:null", "tag:yaml.org,2002:merge")
 
 
@@ -57,20 +62,36 @@ _Loader.yaml_implicit_resolvers = {
 }
 
 
-class ConfigFile:
-    """Keys and values of a configuration file, and the lines where they are."""
+class _TypedLoader(_Loader):
+    """YAML loader that knows numbers and truth values, which Kubernetes' own files need."""
 
-    def __init__(self, name: str, content: dict[str, Any], root: yaml.Node | None) -> None:
-        self.name, self.content, self._root = name, content, root
+
+_TypedLoader.yaml_implicit_resolvers = {
+    first: [(tag, pattern) for tag, pattern in resolvers if not tag.endswith(("timestamp", "value"))]
+    for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
+}
+
+
+class ConfigFile:
+    """Keys and values of a configuration file, and their lines. kubeadm's documents are under their kinds."""
+
+    def __init__(
+        self, name: str, content: dict[str, Any], root: yaml.Node | None, *, is_kubeadms: bool = False
+    ) -> None:
+        self.name, self.content, self._root, self.is_kubeadms = name, content, root, is_kubeadms
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
 
     def translated(
         self, content: dict[str, Any], origins: Mapping[tuple[object, ...], tuple[object, ...]]
     ) -> ConfigFile:
         """Return other content with the lines of this file. `origins` has the path of a new key in this file."""
-        other = ConfigFile(self.name, content, self._root)
+        other = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
         other._origins = origins
         return other
+
+    def locate(self, path: Sequence[object]) -> str:
+        """Return 'FILE, line N' for a key. Reports keep it, so it lacks the file's directory."""
+        return f"{Path(self.name).name}, line {self.line(path) or 1}"
 
     def line(self, path: Sequence[object]) -> int | None:
         """Return the line of a key, or of the closest key above it; None if the file has not even the first one."""
@@ -102,9 +123,12 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
     text = prepared(_FENCES.sub("", decoded(data, name)))
+    is_kubeadms = bool(_KUBEADM.search(text)) and not _KIND.search(text)
     try:
-        loader = _Loader(_SPACING.sub(lambda found: found[1] or " " * len(found[0]), text))
-        root = only_document(loader, "a second configuration begins here; write it to a file of its own")
+        spaced = _SPACING.sub(lambda found: found[1] or " " * len(found[0]), text)
+        loader = (_TypedLoader if is_kubeadms else _Loader)(spaced)
+        second = "a second configuration begins here; write it to a file of its own"
+        root = _join_by_kind(spaced) if is_kubeadms else only_document(loader, second)
         content = None if root is None else loader.construct_document(root)
     except (yaml.YAMLError, ValueError, RecursionError) as error:  # the last two: `!!int x`, and thousands of brackets
         raise InvalidSpec(f"{name} is not YAML", evidence=_explained(error, text)) from error
@@ -116,7 +140,33 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
             evidence=[*_without_space(text.splitlines())] or [f"its content is a YAML {type(content).__name__}"],
             todo=["write lines such as 'workers: 3'; docs/configuration.md lists the keys"],
         )
-    return ConfigFile(name, content, root)
+    return ConfigFile(name, content, root, is_kubeadms=is_kubeadms)
+
+
+def _join_by_kind(text: str) -> yaml.MappingNode:
+    """Return one mapping with each document of kubeadm's under its kind."""
+    pairs = []
+    for document in _unpack(yaml.compose_all(text, _TypedLoader)):
+        kinds = [value for key, _, value in _children(document) if key == "kind"]
+        if not kinds:
+            raise yaml.composer.ComposerError(None, None, "this document has no kind", document.start_mark)
+        pairs.append((kinds[0], document))
+    return yaml.MappingNode("tag:yaml.org,2002:map", pairs)
+
+
+def _unpack(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
+    """Yield documents, but in place of ConfigMaps and lists of them, those that they hold."""
+    for document in documents:
+        fields = {key: value for key, _, value in _children(document)}
+        kind = fields["kind"].value if "kind" in fields else ""
+        if kind == "List" and isinstance(fields.get("items"), yaml.SequenceNode):
+            yield from _unpack(fields["items"].value)
+        elif kind == "ConfigMap":
+            for key, line, value in _children(fields.get("data")):
+                if key in _IN_CONFIG_MAPS:  # the empty lines give each field its line in the file
+                    yield from _unpack(yaml.compose_all("\n" * line + str(value.value), _TypedLoader))
+        elif document.tag != _TAGS[0]:
+            yield document
 
 
 def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
@@ -179,6 +229,8 @@ def _children(node: yaml.Node | None) -> Iterator[tuple[object, int, yaml.Node]]
     elif isinstance(node, yaml.SequenceNode):
         for number, value in enumerate(node.value):
             yield number, value.start_mark.line + 1, value
+            # kubeadm's flags are a list, in which each has a name.
+            yield from ((name.value, line, value) for key, line, name in _children(value) if key == "name")
 
 
 def _plain(key: object) -> str:

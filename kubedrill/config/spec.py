@@ -21,6 +21,7 @@ from pydantic import (
 )
 
 from kubedrill.config import config_file, foreign, ipv6, versions
+from kubedrill.config.component_settings import ExtraVolume, ExtraVolumes, Imported
 from kubedrill.config.differences import describe_differences
 from kubedrill.config.node_kinds import CONTAINERS, KINDS, Kind
 from kubedrill.config.node_kinds import PODS as IN_PODS
@@ -40,7 +41,7 @@ from kubedrill.config.node_settings import (
     unsupported,
 )
 from kubedrill.config.value_types import MAX_NAME as MAX_NAME
-from kubedrill.config.value_types import Argument, Arguments, Gates, Number, Truth, Word, as_number, valid_subnet
+from kubedrill.config.value_types import Arguments, Gates, Number, Truth, Word, as_number, valid_subnet
 from kubedrill.config.value_types import valid_name as valid_name
 from kubedrill.errors import InvalidSpec
 
@@ -54,7 +55,7 @@ PODS, MANY_PODS = "10.244.0.0/16", "10.240.0.0/12"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
 ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys that they lack.
-_NEWER = ("network", "zones", "ip_family", "pod_subnet_v6", "service_subnet_v6")
+_NEWER = ("network", "zones", "ip_family", "pod_subnet_v6", "service_subnet_v6", "extra_volumes", "imported")
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # Validation context of a cluster that exists already.
@@ -63,6 +64,7 @@ _THERE = "a cluster that is there"
 _ANY = "1.0"
 COMPONENTS = ("apiserver", "controllerManager", "scheduler", "etcd", "kubelet", "kubeProxy", "kubeletConfig")
 
+DOMAIN = "cluster.local"
 ROLES = ("control-plane", "worker")
 
 _ROLE = r"(control-plane|worker)(-[1-9][0-9]*)?"
@@ -154,6 +156,10 @@ class ClusterSpec(Frozen):
     pod_subnet_v6: str = Field(default=ipv6.PODS, alias="podSubnetV6")
     service_subnet_v6: str = Field(default=ipv6.SERVICES, alias="serviceSubnetV6")
     nodes: dict[str, NodeSettings] = Field(default_factory=dict)
+    extra_volumes: ExtraVolumes = Field(default_factory=dict, alias="extraVolumes")
+    # A directory of kubeadm's patches beside the file. `load` puts their content into `imported`.
+    patches: str = Field(default="", exclude=True)
+    imported: Imported = Field(default_factory=Imported)
 
     @model_validator(mode="before")
     @classmethod
@@ -226,12 +232,13 @@ class ClusterSpec(Frozen):
             raise ValueError(f"{subnet} and podSubnetV6 {other} overlap")
         return str(subnet)
 
-    @field_validator("extra_args")
+    @field_validator("extra_args", "extra_volumes")
     @classmethod
-    def _components(cls, args: dict[str, dict[str, Argument]]) -> dict[str, dict[str, Argument]]:
-        unknown = [component for component in args if component not in COMPONENTS]
+    def _components(cls, args: dict[str, Any], info: ValidationInfo) -> dict[str, Any]:
+        known = COMPONENTS if info.field_name == "extra_args" else COMPONENTS[:3]
+        unknown = [component for component in args if component not in known]
         if unknown:
-            raise _Problems([(word, f"no component '{word}'{nearest(word, COMPONENTS)}") for word in unknown])
+            raise _Problems([(word, f"no component '{word}'{nearest(word, known)}") for word in unknown])
         return args
 
     @field_validator("nodes")
@@ -264,6 +271,19 @@ class ClusterSpec(Frozen):
     def kind(self) -> Kind:
         """What the nodes are, and what they can."""
         return KINDS[self.provider]
+
+    @property
+    def domain(self) -> str:
+        """The cluster's DNS domain. The kubelets' setting decides it for CoreDNS and the API server, too."""
+        field = self.extra_args.get("kubeletConfig", {}).get("clusterDomain", DOMAIN)
+        return str(self.extra_args.get("kubelet", {}).get("cluster-domain", field)).strip("\"'.")
+
+    def as_settings(self) -> dict[str, Any]:
+        """Return the settings that the user gave, with the content of their files, for `load`."""
+        settings = self.model_dump(by_alias=True, exclude_unset=True)
+        if "imported" in settings:
+            settings["imported"] |= {"contents": self.imported.contents, "lines": self.imported.lines}
+        return settings
 
     def node_keys(self) -> tuple[str, ...]:
         """Return the names of nodes without the cluster's name: control-plane-1, worker-1, worker-2."""
@@ -323,7 +343,8 @@ class ClusterSpec(Frozen):
         """Return the configuration as one line that `from_json` can read."""
         # The cluster itself tells whether it has a load balancer for Services.
         unknown = {"load_balancer"} if self.kind.elsewhere else {"load_balancer", "host_cluster"}
-        unknown |= {name for name in _NEWER if getattr(self, name) == ClusterSpec.model_fields[name].default}
+        given, usual = self.model_dump(), ClusterSpec.model_construct().model_dump()
+        unknown |= {name for name in _NEWER if given[name] == usual[name]}
         return self.model_dump_json(by_alias=True, exclude=unknown)
 
     @classmethod
@@ -363,6 +384,7 @@ class ClusterSpec(Frozen):
             if asked and versions.parse(asked, oldest=_ANY) == there:  # earlier releases stored 1.37.2 as 1.37
                 mine["nodes"][key]["kubernetes"] = there
         mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}
+        mine["imported"] = {**theirs["imported"], "files": mine["imported"]["files"]}
         return list(describe_differences(theirs, mine))
 
     def has_several_zones(self) -> bool:
@@ -373,12 +395,13 @@ class ClusterSpec(Frozen):
     def open_subnets(self) -> dict[str, str]:
         """Return the subnets that the user has not chosen, by key. `up` replaces them if this host uses them."""
         subnets = {"podSubnet": self.pod_subnet, "serviceSubnet": self.service_subnet}
-        given = {key_of(field) for field in self.model_fields_set}
+        # Those in a file of kubeadm were chosen for another network.
+        given = set() if self.imported.is_kubeadms else {key_of(field) for field in self.model_fields_set}
         return {key: subnet for key, subnet in subnets.items() if key not in given or subnet == MANY_PODS}
 
 
 def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], None] = lambda _: None) -> ClusterSpec:
-    """Read a configuration file of kubedrill, kind, k3d or minikube, and let flags override it.
+    """Read a configuration file of kubedrill, kubeadm, kind, k3d or minikube, and let flags override it.
 
     Args:
         flags: values by alias or by name of the field. None means that the flag was not given.
@@ -398,7 +421,17 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
     def line(path: Sequence[object]) -> int | None:
         return file.line(path) if file and path[0] not in flagged else None
 
-    return load_mapping({**given, **flagged}, source=" and ".join(sources), line=line)
+    spec = load_mapping({**given, **flagged}, source=" and ".join(sources), line=line)
+    if not (spec.extra_args or spec.extra_volumes or spec.patches or spec.imported.changes):
+        return spec
+    from kubedrill.config import anonymous_health, component_files  # both import this module
+
+    if file and config:
+        spec = component_files.bring_along(spec, file, config.expanduser().parent)
+    spec = anonymous_health.allow(spec)
+    for change in spec.imported.changes:
+        say(change)
+    return spec
 
 
 def load_mapping(
@@ -452,7 +485,9 @@ def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
     first, *rest = problem["loc"] or ("",)
     path, got = (key_of(str(first)), *rest), problem["input"]
     location = ".".join(str(part) for part in path)
-    if problem["type"] == "extra_forbidden":
+    if problem["type"] == "extra_forbidden" and location in ("controlPlaneEndpoint", "networking", "apiServer"):
+        yield path, f"{location} is a key of kubeadm; give --config its whole file, with apiVersion and kind"
+    elif problem["type"] == "extra_forbidden":
         yield path, f"unknown key '{location}'{nearest(str(path[-1]), _known_keys(path[:-1]))}"
     elif problem["type"] == "value_error":
         error = problem["ctx"]["error"]
@@ -477,8 +512,10 @@ def _known_keys(parents: tuple[Any, ...]) -> list[str]:
             model = PortMapping
         elif "mounts" in parents:
             model = Mount
+    if parents and parents[0] == "extraVolumes":
+        model = ExtraVolume
     if parents and parents[0] == "vm":
         model = VmSettings
     if parents and parents[0] == "hostCluster":
         model = HostSettings
-    return [field.alias or name for name, field in model.model_fields.items()]
+    return [field.alias or name for name, field in model.model_fields.items() if name != "imported"]

@@ -98,6 +98,10 @@ class Kube:
         left_out = "&".join(f"exclude={check}" for check in without)
         return self._get(f"/readyz?{left_out}" if left_out else "/readyz").decode()
 
+    def kubelet_health(self, node: str) -> str:
+        """Return a kubelet's 'ok', fetched by the API server in the way that it fetches logs."""
+        return self._get(f"/api/v1/nodes/{node}/proxy/healthz").decode()
+
     def has_config_map(self, namespace: str, name: str) -> bool:
         """Return whether a ConfigMap exists."""
         return bool(self.items(f"/api/v1/namespaces/{namespace}/configmaps", fieldSelector=f"metadata.name={name}"))

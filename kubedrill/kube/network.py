@@ -23,6 +23,8 @@ else:
 
 API_PORT = 6443
 FLANNEL_NAMESPACE = "kube-flannel"
+# The labels of a namespace whose pods run whatever the cluster's default of Pod Security is.
+PRIVILEGED = {"pod-security.kubernetes.io/enforce": "privileged"}
 # The port of each node at which flanneld reports its health, as in the flannel project's manifest.
 FLANNEL_HEALTH = 8081
 
@@ -153,7 +155,7 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
             "kind": "Namespace",
             "metadata": {
                 "name": FLANNEL_NAMESPACE,
-                "labels": {"pod-security.kubernetes.io/enforce": "privileged"},
+                "labels": dict(PRIVILEGED),
             },
         },
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from kubedrill.kube.network import to_yaml
+from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.kube.rbac import identity, rule
 
 # As in kind and minikube.
@@ -52,7 +52,8 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
     named = {"name": _NAME, "namespace": NAMESPACE}
     return to_yaml(
         [
-            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}},
+            # The helper pod mounts a directory of its node.
+            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": PRIVILEGED}},
             *identity(_NAME, NAMESPACE, rules),
             {
                 "apiVersion": f"{rbac}/v1",

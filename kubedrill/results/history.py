@@ -185,9 +185,11 @@ def _further(spec: ClusterSpec) -> Iterator[str]:
     if given["vm"]["driver"] != "virtualbox":
         given["vm"]["driver"] = "auto"
     given["hostCluster"].pop("image")  # another one with each version
-    if nodes := given.pop("nodes"):
-        # Labels, taints and mounts are too long to read. A hash is enough to tell them apart.
-        given["nodes"] = sha256(json.dumps(nodes, sort_keys=True).encode()).hexdigest()[:8]
+    given["files"] = given.pop("imported")["files"]
+    for key in ("nodes", "extraVolumes", "files"):
+        # These are too long to read. A hash is enough to tell them apart.
+        if long := given.pop(key):
+            given[key] = sha256(json.dumps(long, sort_keys=True).encode()).hexdigest()[:8]
     for key, value in _flat("", given):
         if value != usual.get(key):
             yield f"{key}={value}"

@@ -73,7 +73,7 @@ class Scenario:
     def misfits(self, spec: ClusterSpec) -> list[str]:
         """Return why an existing cluster does not fit: too few nodes, or another setting."""
         wanted = self.spec(spec.name).model_dump(by_alias=True)
-        given = self.needs.keys() | set(COUNTS)
+        given = (self.needs.keys() | set(COUNTS)) & wanted.keys()
         there = spec.model_dump(by_alias=True)
         reasons = []
         for key in sorted(given):

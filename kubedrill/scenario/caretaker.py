@@ -15,7 +15,7 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.client import Kube
 from kubedrill.kube.kubeconfig import PREFIX
-from kubedrill.kube.network import to_yaml
+from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes import in_pod, manifest
 from kubedrill.providers.base import Node
 from kubedrill.providers.nodes import of_role
@@ -69,7 +69,11 @@ class Caretaker:
 
     def settings(self) -> Mapping[str, Any]:
         """Return what the report says about the cluster."""
-        return self.cluster.spec.model_dump(by_alias=True)
+        spec = self.cluster.spec
+        settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported"})
+        if not spec.extra_volumes:
+            del settings["extraVolumes"]
+        return settings | ({"imported": {"files": spec.imported.files}} if spec.imported.files else {})
 
     def unhealthy(self, lab: Lab) -> list[str]:
         """Return why the cluster is not healthy after the drill; empty if it is healthy."""
@@ -95,6 +99,8 @@ class Caretaker:
         Raises:
             KubedrillError: the user has a namespace with the name of the drill's, or the API does not respond.
         """
+        if changes := self.cluster.spec.imported.changes:
+            lab.fact("left out of your settings, or changed", "\n".join(changes))
         said = lab.kubectl_retrying("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
         found = [item["metadata"] for item in json.loads(said)["items"]] if said.strip() else []
         others = [item["name"] for item in found if not manifest.OWNER.items() <= (item.get("labels") or {}).items()]
@@ -114,7 +120,7 @@ class Caretaker:
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: _forget_unanswered(node, self.console), nodes))
         if manifest.NAMESPACE in self._ours:
-            about = {"name": manifest.NAMESPACE, "labels": manifest.OWNER}
+            about = {"name": manifest.NAMESPACE, "labels": manifest.OWNER | PRIVILEGED}
             made = to_yaml([{"apiVersion": "v1", "kind": "Namespace", "metadata": about}])
             # Not `apply`: the next one, which has no label, would remove this one.
             lab.kubectl("create", "-f", "-", stdin=made, check=False)

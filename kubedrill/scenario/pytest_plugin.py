@@ -111,8 +111,11 @@ class DrillItem(pytest.Item):
             self._judge(*self._elsewhere(pool.console))
             return
         self._choose_endpoint()
-        settings = words.parse(self.settings)
-        against = self.drill.conflicts(settings)
+        settings, drill = words.parse(self.settings), self.drill
+        if file := self.config.getoption("--drill-config"):
+            # The cluster is to be the user's twin, so it gets no setting that only shortens the drill.
+            settings, drill = words.merge(words.read_file(Path(file), drill.needs), settings), drill.lenient()
+        against = drill.conflicts(settings)
         if against:
             raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(against)}")
         self._require_name_for_services()
@@ -125,7 +128,7 @@ class DrillItem(pytest.Item):
             service.inside for service in self._watching().services
         )
         try:
-            cluster = pool.cluster((self.drill.lenient() if theirs else self.drill).within(settings))
+            cluster = pool.cluster((drill.lenient() if theirs else drill).within(settings))
         except Unsupported as error:
             if self.drill.name not in self.config.getoption("--drill"):
                 pytest.skip(f"cannot run on this host: {'; '.join(error.evidence)}")
@@ -240,6 +243,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         strict=True,
     ):
         group.addoption(f"--drill-{name}", default="", help=what)
+    group.addoption("--drill-config", default="", help="file with the settings of new clusters")
     group.addoption("--drill-endpoint", default="", help="name or directory of the API's load balancer")
     group.addoption("--drill-watching", default="", help="services of the user's, as `invoke scenario` passes them on")
     group.addoption("--drill", action="append", default=[], help="run only this drill; repeatable")
@@ -305,7 +309,9 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     drills = [item for item in session.items if isinstance(item, DrillItem)]
     is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
     session.stash[_POOL] = Pool(
-        plane_files=audit_log.as_files if is_audited and not option("--drill-keep") else None,
+        plane_files=audit_log.as_files
+        if is_audited and not (option("--drill-keep") or option("--drill-config"))
+        else None,
         name=option("--drill-cluster"),
         fresh=option("--drill-fresh"),
         keep=option("--drill-keep"),

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from kubedrill.config.spec import ClusterSpec, key_of, load, nearest
@@ -18,7 +19,8 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
     Raises:
         InvalidSpec: a word has no '=', its key is unknown, or the key does not allow its value.
     """
-    fields = [field.alias or name for name, field in ClusterSpec.model_fields.items() if name != "name"]
+    only_in_files = ("name", "extra_volumes", "patches", "imported")
+    fields = [field.alias or name for name, field in ClusterSpec.model_fields.items() if name not in only_in_files]
     found: dict[str, Any] = {}
     problems = []
     for pair in pairs:
@@ -37,6 +39,13 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
         raise InvalidSpec("invalid cluster settings", evidence=problems, todo=["docs/configuration.md lists the keys"])
     usual = load(None, found).model_dump(by_alias=True)
     return {key: value if isinstance(usual[key], Mapping) else usual[key] for key, value in found.items()}
+
+
+def read_file(file: Path, needs: Mapping[str, Any], say: Callable[[str], None] = lambda _: None) -> dict[str, Any]:
+    """Return the settings of a configuration file, but for the name and the numbers of nodes that a drill needs."""
+    own = {"name": "drill", "controlPlanes": needs["controlPlanes"], "workers": needs["workers"]}
+    settings = load(file, own, say).as_settings()
+    return {key: value for key, value in settings.items() if key not in own}
 
 
 def path_of(pair: str) -> list[str]:

@@ -11,7 +11,7 @@ from kubedrill.faults.model import Target
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube import checks, metallb
 from kubedrill.kube.client import PodSnapshot
-from kubedrill.kube.network import to_yaml
+from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes.manifest import OWNER
 from kubedrill.remote.objects import own_pods
 from kubedrill.scenario.observer import Observer
@@ -240,7 +240,7 @@ def budget(name: str, at_least: int) -> dict[str, Any]:
 
 def namespace() -> dict[str, Any]:
     """Return the namespace for everything that drills create."""
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": dict(OWNER)}}
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": OWNER | PRIVILEGED}}
 
 
 def manifest(*objects: dict[str, Any]) -> str:

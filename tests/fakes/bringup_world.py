@@ -113,6 +113,12 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
         def readyz(self, *without: str) -> str:
             return made.kubernetes.readyz(*without)
 
+        def items(self, path: str, **query: str) -> list[dict[str, Any]]:
+            return []
+
+        def kubelet_health(self, node: str) -> str:
+            return "ok"
+
         def has_namespace(self, name: str) -> bool:
             return made.kubernetes.readyz(name) == "ok"
 

@@ -78,6 +78,7 @@ _USED_GROUPS = (
     ("network-policy", "partition", "pod-network", "slow-network"),
     ("endpoint-failover", "slow-disk"),
 )
+_HARDENED = "test_hardened_cluster.py*{}"
 _GUARD = "test_endpoints.py*the_guard"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
@@ -126,7 +127,8 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/clusters/upgrades/": ("test_upgrade_drill.py",),
     "kubedrill/clusters/membership/scaling.py": ("test_scale_drill.py", "test_lost_members.py"),
     "kubedrill/clusters/add_ons/hollow_": ("test_many_nodes_drill.py",),
-    "kubedrill/config/": ("test_production_cluster.py",),
+    "kubedrill/config/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
+    "kubedrill/kube/timers.py": (_HARDENED.format("long_election"),),
     "kubedrill/kube/": ("test_applications.py",),
     "kubedrill/host/": ("test_slow_computer.py",),
     "kubedrill/comparison/": ("test_comparison.py",),
@@ -197,6 +199,9 @@ PARTS: dict[str, tuple[str, ...]] = {
     "settings of endpoints": ("test_endpoints.py*one_setting",),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
     "selfhosting": ("test_drills.py*on_itself",),
+    "a hardened ha-failover": (_HARDENED.format("[ha-failover]"), _HARDENED.format("[node-failure]")),
+    "a hardened selfhosting": (_HARDENED.format("[selfhosting]"),),
+    "a long election": (_HARDENED.format("long_election"), _HARDENED.format("misspelt")),
     "selfhosting-single": (_SELFHOSTING,),
     "a rehearsal on a named cluster": ("test_rehearse.py*a_named_cluster",),
     "a rehearsal of planted weaknesses": ("test_rehearse.py*planted",),

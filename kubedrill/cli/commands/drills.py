@@ -155,6 +155,7 @@ def scenario(
     endpoint: str | None = None,
     repeat: str | None = None,
     compare: str | None = None,
+    config: str = "",
 ) -> int:
     """Run drills through pytest, and print a summary.
 
@@ -193,6 +194,9 @@ def scenario(
             todo=["leave out --name or --fresh"],
         )
     arguments = [f"--drill={name}" for name in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
+    if config:
+        chosen = [drill for drill in there if drill.name in names or everything]
+        arguments += _use_config(console, config, chosen, is_existing=bool(name or checkpoint or elsewhere))
     if endpoint is not None:
         endpoints.check(endpoint, [drill for drill in there if drill.name in names], there, settings)
         arguments.append(f"--drill-endpoint={endpoint}")
@@ -215,6 +219,17 @@ def scenario(
     arguments += [f"--drill-compare={compare}"] if compare else []
     arguments += ["--drill-fresh"] if planned.changes_clusters else []
     return run_pytest(console, "drill_series", directories, arguments)
+
+
+def _use_config(console: Console, config: str, drills: Sequence[Scenario], *, is_existing: bool) -> list[str]:
+    """Check the file of `--config`, say what is left out of it, and return pytest's options for it."""
+    if is_existing:
+        raise InvalidSpec("--config is for a cluster that the drill creates", todo=["leave out --name and --context"])
+    file = Path(config).expanduser().absolute()
+    if config == "-" or (file.exists() and not file.is_file()):
+        raise InvalidSpec("drills read their configuration again for each cluster", todo=["give --config a file"])
+    cluster_settings.read_file(file, drills[0].needs, console.say)
+    return [f"--drill-config={file}", "--drill-fresh"]
 
 
 def run_pytest(console: Console, plugin: str, directories: Sequence[Path], arguments: Sequence[str]) -> int:

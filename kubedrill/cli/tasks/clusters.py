@@ -8,6 +8,7 @@ from typing import Any
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
+from kubedrill.cli.dry import print_config_changes
 from kubedrill.cli.task import (
     NAME,
     NO_GUESS,
@@ -30,6 +31,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
     effect="create or repair {cluster}, and make it the current context of your kubeconfig",
     klass=MayNameCluster,
     command_may_follow=True,
+    plan=print_config_changes,
     iterable=["apply"],
     help={
         "name": "name of the cluster (default: $KUBEDRILL_NAME, else lab)",
@@ -42,7 +44,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "image": "with --provider kubernetes: the image of nodes, if it is in a registry of your own",
         "etcd": "stacked (on control planes, the default) or external (on three nodes of its own)",
         "load_balancer": "give Services of type LoadBalancer an address; also for a cluster that exists",
-        "config": "YAML file with these and more settings, or a file of kind, k3d or minikube; flags override the file",
+        "config": "YAML file with these and more settings, or one of kubeadm, kind, k3d or minikube; flags override it",
         "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
         "keep": "keep the nodes if the bring-up fails",
         "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
@@ -95,7 +97,7 @@ def up(
         invoke up  # one control plane and two workers
         invoke up --name ha --control-planes 3
         invoke up --workers 3 --zones 3 --apply k8s/
-        invoke up --config kind-config.yaml
+        invoke up --config kubeadm-config.yaml --control-planes 3
     """
     from kubedrill.cli.commands import clusters
 

@@ -8,6 +8,7 @@ from typing import Any
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
+from kubedrill.cli.dry import print_config_changes
 from kubedrill.cli.task import (
     ANY_CLUSTER,
     ANY_CLUSTER_VALUES,
@@ -41,7 +42,8 @@ def _explain_event() -> str:
     return f"play only this: {', '.join(EVENTS)}, or any drill; repeatable"
 
 
-def _print_endpoint(flags: Mapping[str, Any]) -> None:
+def _print_set_up(flags: Mapping[str, Any]) -> None:
+    print_config_changes(flags)
     if flags["endpoint"] is not None:
         from kubedrill.cli.commands import endpoint
 
@@ -56,17 +58,19 @@ def _print_endpoint(flags: Mapping[str, Any]) -> None:
         context=DefaultCluster.NONE,
         kubeconfig=DefaultCluster.NONE,
         fresh=DefaultCluster.OWN_CHOICE,
+        config=DefaultCluster.OWN_CHOICE,
     ),
     effect=ByFlag(
         "run drills that break a running cluster that fits, or a new one",
         list=READS_ONLY,
+        config="create a cluster with the settings of {config}, and run drills that break it",
         from_checkpoint="restore {cluster} to the checkpoint '{from_checkpoint}', and run drills that break it",
         name=_DRILLED,
         context=_DRILLED,
         kubeconfig=_DRILLED,
     ),
     klass=DrillNames,
-    plan=_print_endpoint,
+    plan=_print_set_up,
     iterable=["drill", "setting", *_REPEATED],
     help={
         "drill": "names of drills",
@@ -78,6 +82,7 @@ def _print_endpoint(flags: Mapping[str, Any]) -> None:
         "keep": "keep the cluster that was created for the drills",
         "slow": "also run slow drills",
         "setting": "cluster setting, as in a configuration file: kubernetes=1.36, proxyMode=nftables; repeatable",
+        "config": "create the cluster with the settings of this file, such as one of kubeadm",
         "show_commands": "print every command run in a node",
         "context": "run on this context of your kubeconfig: hello, drain and dns can run on any cluster",
         "allow": "with --context: api (default), or nodes for node-failure and static-pods, too",
@@ -97,6 +102,7 @@ def _print_endpoint(flags: Mapping[str, Any]) -> None:
         **_WATCHING_VALUES,
         "drill": "NAME",
         "setting": "KEY=VALUE",
+        "config": "FILE",
         "from_checkpoint": "CHECKPOINT",
         "stop_when": "LIMIT",
         "allow": "api|nodes",
@@ -135,6 +141,7 @@ def scenario(
     endpoint: str | None = None,
     repeat: str | None = None,
     compare: str | None = None,
+    config: str = "",
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -143,6 +150,7 @@ def scenario(
     Examples:
         invoke scenario --list
         invoke scenario ha-failover
+        invoke scenario ha-failover --config kubeadm-config.yaml
         invoke scenario endpoint-failover --endpoint ./my-load-balancer
         invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
@@ -170,6 +178,7 @@ def scenario(
         endpoint=endpoint,
         repeat=repeat,
         compare=compare,
+        config=config,
         elsewhere=there if context or kubeconfig else None,
         watching=Watching.of(
             url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target

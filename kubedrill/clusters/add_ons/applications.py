@@ -17,8 +17,10 @@ from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import essentials, metallb, store
+from kubedrill.kube import storage
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.metallb import NAMESPACE, metallb_manifest, pool_manifest
+from kubedrill.kube.missing_pods import MissingPods
 from kubedrill.kube.network import Addresses
 from kubedrill.kube.policies import policies_manifest
 from kubedrill.kube.storage import volumes_manifest
@@ -27,6 +29,7 @@ from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
 from kubedrill.system import paths
+from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
 # Directories on the control plane that applies their manifests.
@@ -88,6 +91,35 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
         console.say(f"volumes are left to {', '.join(classes)}")
         manifests.pop(volumes, None)
     deferred_manifests.apply(first, ALWAYS, [*manifests.values()])
+
+
+def await_running(cluster: Cluster, console: Reporter) -> None:
+    """Wait for the pods of `provide`, which the user's settings may forbid. Raise with the reason if they do."""
+    if cluster.spec.network == "none":
+        return
+    api, nodes = Kube(cluster.admin_conf(), timeout=cluster.limit(5)), names(of_role(cluster.nodes, *KUBERNETES))
+    labels = {parts.VOLUMES: (storage.NAMESPACE, "app"), parts.POLICIES: ("kube-system", "k8s-app")}
+
+    def is_ready(name: str, namespace: str, label: str) -> bool:
+        return any(pod.ready for pod in api.pods(namespace, f"{label}={name}"))
+
+    def list_missing() -> list[str]:
+        return [name for name in labels if parts.find(cluster.parts, name) and not is_ready(name, *labels[name])]
+
+    missing = MissingPods(
+        api, cluster.spec.name, nodes, [storage.NAMESPACE, "kube-system"], starting=cluster.limit(120)
+    )
+
+    with console.step("volumes and network policies work"):
+        until(
+            list_missing,
+            lambda names: (not names, f"no pod of {' and '.join(names)} is ready"),
+            within=cluster.limit(120),
+            every=0.3,
+            what="volumes and network policies",
+            transient=(ApiUnavailable,),
+            because=missing.why,
+        )
 
 
 def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter) -> None:

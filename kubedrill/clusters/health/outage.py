@@ -18,6 +18,11 @@ from kubedrill.providers.metadata import has_file
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
 
+# The second is that of a self-hosted control plane (kubedrill-selfhosted).
+_API_MANIFESTS = (
+    "/etc/kubernetes/manifests/kube-apiserver.yaml",
+    "/etc/kubernetes/selfhosted/checkpoint/kube-apiserver.json",
+)
 # Seconds for one answer of the API.
 _ANSWER = 5
 # Seconds that a node may take for its static pods after its kubelet was started; several times as long if it is slow.
@@ -52,9 +57,9 @@ def require_api(cluster: Cluster) -> None:
 
 
 def has_api_manifest(cluster: Cluster) -> bool:
-    """Return whether any control plane has the static pod of an API server."""
+    """Return whether any control plane has the static pod of an API server, or a checkpoint that starts one."""
     planes = [node for node in cluster.nodes if node.role == "control-plane"]
-    return any(has_file(node, "/etc/kubernetes/manifests/kube-apiserver.yaml") for node in planes)
+    return any(has_file(node, path) for node in planes for path in _API_MANIFESTS)
 
 
 def require_no_reset(cluster: Cluster) -> None:

@@ -1,4 +1,4 @@
-"""Translate configuration files of kind, k3d and minikube."""
+"""Translate configuration files of kubeadm, kind, k3d and minikube."""
 
 from __future__ import annotations
 
@@ -40,12 +40,12 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     if not tool:
         return file
     # The translations are imported late, since most files need none.
-    from kubedrill.config.foreign import k3d, kind, minikube
+    from kubedrill.config.foreign import k3d, kind, kubeadm, minikube
     from kubedrill.config.foreign.translation import Translation
 
     say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
     translation = Translation(file, say)
-    {"kind": kind.translate, "k3d": k3d.translate, "minikube": minikube.translate}[tool](translation)
+    {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}[tool].translate(translation)
     return translation.result()
 
 
@@ -55,6 +55,8 @@ def _tool(file: ConfigFile) -> str:
     Raises:
         InvalidSpec: the tool is not supported.
     """
+    if file.is_kubeadms:
+        return "kubeadm"
     content = file.content
     version = str(content.get("apiVersion") or "")
     group = version.partition("/")[0]
@@ -64,7 +66,7 @@ def _tool(file: ConfigFile) -> str:
         return "k3d"
     if version:
         raise InvalidSpec(
-            f"{file.name} is not a file of kubedrill, kind, k3d or minikube",
+            f"{file.name} is not a file of kubedrill, kubeadm, kind, k3d or minikube",
             evidence=[f"line {file.line(['apiVersion'])}: apiVersion: {version}"],
             todo=["docs/coming-from-kind.md says what such a file contains"],
         )

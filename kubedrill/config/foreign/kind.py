@@ -26,7 +26,7 @@ _REASONS = {
     "kubeProxyMode": "use iptables or nftables",
 }
 # Flags of a kubelet, with the place where each comes from.
-_Flags = dict[str, tuple[Any, Keys]]
+Flags = dict[str, tuple[Any, Keys]]
 # Components in a ClusterConfiguration of kubeadm.
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
 # Fields of a KubeletConfiguration, and the kubelet's flags for them: cmd/kubelet/app/options/options.go.
@@ -61,7 +61,7 @@ def translate(to: Translation) -> None:
     if apis := top.take("runtimeConfig"):
         to.put(("extraArgs", "apiserver", "runtime-config"), joined(apis), ("runtimeConfig",))
     nodes = _nodes(to, top.parts("nodes"))
-    kubelet: dict[str, _Flags] = {key: {} for key in nodes}
+    kubelet: dict[str, Flags] = {key: {} for key in nodes}
     for patch in _newest(top.documents("kubeadmConfigPatches")):
         _patch(to, patch, list(nodes), kubelet)
     for key, node in nodes.items():
@@ -162,7 +162,7 @@ def _newest(patches: list[Part]) -> list[Part]:
     ]
 
 
-def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str, _Flags]) -> None:
+def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str, Flags]) -> None:
     """Translate a patch of kubeadm's configuration for these nodes.
 
     kubeadm reads an InitConfiguration on the first control plane, and a JoinConfiguration on all others. The other
@@ -177,7 +177,7 @@ def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str
         return
     if kind in ("InitConfiguration", "JoinConfiguration"):
         registration = patch.part("nodeRegistration")
-        _register(to, registration, reads, kubelet)
+        register(to, registration, reads, kubelet)
         to.leave_out_rest(registration, {}, {})
     elif kind == "ClusterConfiguration":
         for part, component in _COMPONENTS.items():
@@ -219,7 +219,7 @@ def _component(to: Translation, part: Part, component: str) -> None:
     to.leave_out_rest(part, {}, {})
 
 
-def _register(to: Translation, part: Part, nodes: Sequence[str], kubelet: dict[str, _Flags]) -> None:
+def register(to: Translation, part: Part, nodes: Sequence[str], kubelet: dict[str, Flags]) -> None:
     """Set labels and taints of nodes, and gather the other flags of their kubelets."""
     flags = part.flags("kubeletExtraArgs")
     labels = [label.partition("=") for label in str(flags.pop("node-labels", "")).split(",") if label]
@@ -239,7 +239,7 @@ def _register(to: Translation, part: Part, nodes: Sequence[str], kubelet: dict[s
         kubelet[key] |= {flag: (value, (*part.path, "kubeletExtraArgs", flag)) for flag, value in flags.items()}
 
 
-def _kubelet_flags(to: Translation, nodes: Sequence[_Flags]) -> None:
+def _kubelet_flags(to: Translation, nodes: Sequence[Flags]) -> None:
     """Set the flags that all kubelets have. kubedrill has none for single nodes."""
     for flag, (value, origin) in {name: found for node in nodes for name, found in node.items()}.items():
         if all(flag in node and node[flag][0] == value for node in nodes):

@@ -188,7 +188,8 @@ class Translation:
 
     def leave_out(self, origin: Keys, why: str) -> None:
         """Report a setting that has no counterpart. The same one of several nodes is reported once."""
-        self._differences.setdefault(f"{origin[-1]} {why}", self._at(origin, f"left out {dotted(origin)}: {why}"))
+        key = dotted(origin) if self.file.is_kubeadms else origin[-1]
+        self._differences.setdefault(f"{key} {why}", self._at(origin, f"left out {dotted(origin)}: {why}"))
 
     def leave_out_rest(self, part: Part, reasons: Mapping[str, str], usual: Mapping[str, str]) -> None:
         """Report all keys that nobody took, but for those with their usual value."""
@@ -198,7 +199,10 @@ class Translation:
 
     def result(self) -> ConfigFile:
         """Say how the cluster differs from the file, and return the settings as a file of kubedrill."""
-        for _, difference in sorted(self._differences.values()):
+        differences = [difference for _, difference in sorted(self._differences.values())]
+        if self.file.is_kubeadms:  # `load` says them, with those that concern flags and files
+            self._settings["imported"] = {"kubeadm": True, "changes": differences}
+        for difference in [] if self.file.is_kubeadms else differences:
             self._say(difference)
         return self.file.translated(self._settings, self._origins)
 
@@ -230,7 +234,8 @@ class Translation:
 
     def _at(self, origin: Keys, what: str) -> tuple[int, str]:
         line = self.file.line(origin) or 1
-        return line, f"{self.file.name}, line {line}: {what}"
+        place = self.file.locate(origin) if self.file.is_kubeadms else f"{self.file.name}, line {line}"
+        return line, f"{place}: {what}"
 
 
 def find_version(written: str) -> str:

@@ -29,7 +29,12 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
     )
     # On a shared cluster, a request to each pod of CoreDNS would need permissions in its namespace.
     if not lab.shared and any(not pod.deleting for pod in lab.read(lambda: lab.pods(dns.SERVICE))):
-        lab.expect("every pod of CoreDNS knows the Service of this drill", lambda: _names(lab), dns.right, within=90)
+        lab.expect(
+            "every pod of CoreDNS knows the Service of this drill",
+            lambda: _names(lab, cluster.spec.domain),
+            dns.right,
+            within=90,
+        )
 
 
 def require_probe_pods(lab: Observer) -> None:
@@ -82,6 +87,6 @@ def list_servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
     }
 
 
-def _names(lab: Observer) -> dns.Told:
+def _names(lab: Observer, domain: str) -> dns.Told:
     servers = lab.api.pods("kube-system", "k8s-app=kube-dns")
-    return dns.ask(lab.kubectl, workload.NAMESPACE, lab.pods(dns.SERVICE), servers)
+    return dns.ask(lab.kubectl, workload.NAMESPACE, lab.pods(dns.SERVICE), servers, domain)

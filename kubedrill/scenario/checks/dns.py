@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from kubedrill.config.spec import DOMAIN
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
@@ -31,7 +32,11 @@ class Told:
 
 
 def ask(
-    kubectl: Callable[..., Result], namespace: str, asking: Sequence[PodSnapshot], dns: Sequence[PodSnapshot]
+    kubectl: Callable[..., Result],
+    namespace: str,
+    asking: Sequence[PodSnapshot],
+    dns: Sequence[PodSnapshot],
+    domain: str = DOMAIN,
 ) -> Told:
     """Ask each CoreDNS pod for the address of the Service `hello`.
 
@@ -48,7 +53,7 @@ def ask(
     if not ready:
         return Told("", {})
     read = ("get", "service", SERVICE, "--namespace", namespace, "-o", "jsonpath={.spec.clusterIP}")
-    name, inside = f"{SERVICE}.{namespace}.svc.cluster.local.", ("exec", "--namespace", namespace, ready[0].name, "--")
+    name, inside = f"{SERVICE}.{namespace}.svc.{domain}.", ("exec", "--namespace", namespace, ready[0].name, "--")
     answers = {
         pod.name: kubectl(
             *inside, "dig", "+short", "+time=2", "+tries=1", f"@{pod.ip}", name, record(pod.ip)

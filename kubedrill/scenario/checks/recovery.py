@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Callable, Collection, Sequence
 
-from kubedrill.bootstrap import slow_nodes
 from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
 from kubedrill.faults.model import Target
+from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import CALM
-from kubedrill.kube import checks, etcd
-from kubedrill.kube.client import ApiUnavailable
+from kubedrill.kube import checks, etcd, timers
+from kubedrill.kube.timers import Timers
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
@@ -26,24 +25,31 @@ _OPEN = 1
 # Seconds for which a proxy without checks may skip a server that has failed.
 _SKIPPED = 15
 _LONGEST_ELECTION = 60
-_GRACE = "node-monitor-grace-period"
-_UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
+
+
+def read_timers(lab: Lab) -> Timers:
+    """Return the timers of the running cluster. Call it before a fault. What it hides has Kubernetes' defaults."""
+    return timers.read(lab.api, lab.cluster.spec.extra_args)
 
 
 def node_grace(lab: Lab) -> int:
-    """Return the seconds without a heartbeat after which the cluster marks a node NotReady.
+    """Return the seconds without a heartbeat after which the cluster marks a node NotReady."""
+    return round(read_timers(lab).node_grace)
 
-    If the controller manager cannot be seen, as in a managed cluster, that is Kubernetes' default.
-    """
-    flags = [f"--{key}={value}" for key, value in lab.cluster.spec.extra_args.get("controllerManager", {}).items()]
-    with contextlib.suppress(ApiUnavailable):
-        pods = lab.api.items("/api/v1/namespaces/kube-system/pods", labelSelector="component=kube-controller-manager")
-        flags += [
-            word for pod in pods for container in pod["spec"]["containers"] for word in container.get("command") or ()
-        ]
-    given = [word.partition("=")[2] for word in flags if word.startswith(f"--{_GRACE}=")]
-    parts = re.findall(r"([0-9.]+)(ms|[hms])", given[-1]) if given else []
-    return round(sum(float(number) * _UNITS[unit] for number, unit in parts)) or slow_nodes.NODE_GRACE
+
+def blame_election(lab: Lab, timers: Timers, since: float) -> None:
+    """Let a longer election timeout explain the API's outage from the loss of etcd's leader on."""
+    if (timeout := timers.etcd_timeout) > Timers.etcd_timeout:
+        takes = f"{timeout:g} to {2 * timeout:g} s"
+        reason = f"etcd has --election-timeout={1000 * timeout:g}, so it needs {takes} for a new leader"
+        lab.probe_limits.of_settings.append(Explanation(since, since + timeout, reason))
+
+
+def say_own_toleration(lab: Lab, timers: Timers, seconds: float) -> None:
+    """Note that the drill's pods leave a dead node at another time than the user's would."""
+    if seconds != timers.toleration:
+        usual = f"other pods stay for {timers.toleration:g} s, unless they say otherwise"
+        lab.note(f"the drill's pods tolerate a dead node for {seconds:g} s; {usual}")
 
 
 def silent(lab: Lab) -> Callable[[float], CheckResult]:

@@ -111,7 +111,7 @@ class BuiltInReactions:
         """Return the address that each ready pod of CoreDNS gives a Service; '' for none."""
         pod = self._hello[0]
         container = f"$(crictl ps --quiet --label io.kubernetes.pod.name={pod.name})"
-        host = f"{service}.{self._lab.namespace}.svc.cluster.local."
+        host = f"{service}.{self._lab.namespace}.svc.{self._lab.cluster.spec.domain}."
         answers = {}
         for server in self._lab.api.pods("kube-system", "k8s-app=kube-dns"):
             if server.ready and not server.deleting:

@@ -27,6 +27,8 @@ class ProbeLimits:
         self.member_stops = MemberStops(lab.cluster, is_shared=lab.shared)
         # The limits of `--within` that hold for the whole run, as (probe, kind, limit).
         self.of_user: list[tuple[str, str, float]] = []
+        # The times in which a setting of the cluster made requests to the API fail.
+        self.of_settings: list[Explanation] = []
 
     def take_over(self, probe: str, kind: str, default: float) -> float:
         """Return the user's limit of this kind, if any. The drill must then require it itself."""
@@ -73,7 +75,7 @@ class ProbeLimits:
         if stops and failures.is_of_control_plane(probe):
             outages = self._lab.figures(probe.name).windows
             found += quorum.explain_api_outages(stops, self.member_stops.count_members(), outages)
-        return found
+        return found + (self.of_settings if failures.is_of_control_plane(probe) else [])
 
     def require_recovery(self, probe: str, at_most: float, between: Window | None = None, when: str = "") -> float:
         """Do what `Lab.require_recovery` says."""

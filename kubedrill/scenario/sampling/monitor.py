@@ -420,7 +420,8 @@ class Monitor:
         if not self._inside:
             return []
         of_api = api_from_pod.probes(self.api_servers, self._run, self._interval) if self.api_servers else []
-        return of_api + service_lanes.pod_lanes(self.namespace, self.own, self._interval, self._hello_interval())
+        intervals, domain = (self._interval, self._hello_interval()), self._cluster.spec.domain
+        return of_api + service_lanes.pod_lanes(self.namespace, self.own, *intervals, domain)
 
     def inside_names(self) -> list[str]:
         """Return the names of the probes that pods sample."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kubedrill.config.spec import DOMAIN
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import api_from_pod, in_pod
 from kubedrill.probes.base import Probe
@@ -20,14 +21,16 @@ def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
     return [OwnUrl(_probe(service, interval), service) for service in services if not service.inside]
 
 
-def pod_lanes(namespace: str, services: Sequence[OwnService], interval: float, of_hello: float = 0) -> list[PodLane]:
+def pod_lanes(
+    namespace: str, services: Sequence[OwnService], interval: float, of_hello: float = 0, domain: str = DOMAIN
+) -> list[PodLane]:
     """Return the probes that pods sample: the Service `hello` of a namespace, its name, and services of the user's.
 
     Args:
         of_hello: the interval for `hello`, if it has one of its own.
     """
     hello = Lane("pod-service", "Service from inside a pod", of_hello or interval, "service", "new")
-    host = f"hello.{namespace}.svc.cluster.local"
+    host = f"hello.{namespace}.svc.{domain}"
     return [
         PodLane(hello, f"http://{host}/"),
         PodLane(Lane("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),

@@ -148,7 +148,7 @@ def require_deaf_watches(run: Run) -> None:
         ),
         pytest.param(
             "node-failure",
-            lambda lab: function("node-failure")(lab, grace=20, tolerate=5, replicas=1),
+            lambda lab: function("node-failure")(lab, tolerate=5, replicas=1),
             "no outage longer than 5 s",
             id="node-failure: one replica",
         ),

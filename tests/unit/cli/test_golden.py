@@ -91,7 +91,7 @@ def test_commands_that_lack_a_word(run: Callable[[str], str], golden: Golden) ->
 
 def test_dry_for_each_command_and_flag(capsys: Capture, golden: Golden, monkeypatch: pytest.MonkeyPatch) -> None:
     """A flag has a line if it changes the effect or the cluster."""
-    for name in ("rehearse", "scenario"):
+    for name in ("rehearse", "scenario", "up"):
         monkeypatch.setattr(COMMANDS[name], "plan", None)  # it reads the files
     context = Context(Config(overrides={"run": {"dry": True}}))
     lines = []

@@ -221,6 +221,7 @@ class Dying:
         spec = SimpleNamespace(hollow=count)
         self.cluster = SimpleNamespace(spec=spec)
         self.api = SimpleNamespace(hollow=lambda: {name: name not in self.dead for name in self.nodes})
+        self.api.items, self.cluster.spec.extra_args, self.note = lambda *_, **__: [], {}, lambda _: None
 
     def apply(self, *objects: Any) -> None:
         """The Deployment tells how long pods stay."""

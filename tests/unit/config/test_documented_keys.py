@@ -44,6 +44,8 @@ VALUES: dict[str, dict[str, Any]] = {
     "loadBalancer": {"true": True, "false": False, "yes": True, "'True'": True},
     "featureGates": {"{ContextualLogging: true}": {"ContextualLogging": True}},
     "extraArgs": {f"{{{one}: {{v: 4}}}}": {one: {"v": "4"}} for one in spec.COMPONENTS},
+    "extraVolumes": {"{scheduler: []}": {"scheduler": []}},
+    "patches": {},  # they need files: test_kubeadm_files.py
     "vm": {
         **{f"{{driver: {one}}}": {**VM, "driver": one} for one in ("auto", "kvm", "emulation", "virtualbox")},
         **{f"{{{size}: 2}}": {**VM, size: 2} for size in VM if size != "driver"},
@@ -71,7 +73,7 @@ def table() -> dict[str, str]:
 
 
 def test_the_table_the_spec_and_this_test_have_the_same_keys() -> None:
-    assert set(table()) == set(VALUES) == {spec.key_of(field) for field in spec.ClusterSpec.model_fields}
+    assert set(table()) == set(VALUES) == {spec.key_of(field) for field in spec.ClusterSpec.model_fields} - {"imported"}
 
 
 @pytest.mark.parametrize("key", VALUES)

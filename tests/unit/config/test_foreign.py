@@ -366,9 +366,9 @@ class TestMinikube:
 K3D = "apiVersion: k3d.io/v1alpha5\nkind: Simple\n"
 
 
-@pytest.mark.parametrize("version", ["eksctl.io/v1alpha5", "v1", "kubeadm.k8s.io/v1beta4"])
+@pytest.mark.parametrize("version", ["eksctl.io/v1alpha5", "v1"])
 def test_a_file_of_another_program(version: str, read: Reader) -> None:
-    with pytest.raises(InvalidSpec, match=r"cluster\.yaml is not a file of kubedrill, kind, k3d or minikube") as caught:
+    with pytest.raises(InvalidSpec, match=r"cluster\.yaml is not a file of kubedrill, kubeadm, kind, k3d or") as caught:
         read(f"kind: ClusterConfig\napiVersion: {version}\n")
     assert caught.value.evidence == (f"line 2: apiVersion: {version}",)
 

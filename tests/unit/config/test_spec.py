@@ -319,6 +319,8 @@ FULL: dict[str, Any] = {
         }
     },
     "vm": {"driver": "emulation", "controlPlaneMemory": 4096, "workerCpus": 2},
+    "extraVolumes": {"apiserver": [{"name": "a", "hostPath": "/a", "mountPath": "/b", "readOnly": True}]},
+    "imported": {"kubeadm": True, "files": {"/a": "0badcafe"}, "changes": ["left out b"]},
 }
 VMS = {
     "provider": "vagrant",

@@ -32,14 +32,17 @@ class FakeLab(DrillLab):
         self.recoveries: dict[str, float] = {}
         self.applied: list[dict[str, Any]] = []
         self.aimed = aimed
+        self.notes: list[str] = []
+        self.note = self.notes.append
         self.downtimes: dict[str, float] = {}
 
     def _nodes(self) -> list[NodeSnapshot]:
         return [NodeSnapshot(one.name, True, "", False, False, (), one.address, "") for one in self.cluster.nodes]
 
     def _items(self, path: str, **query: str) -> list[dict[str, Any]]:
-        if path.endswith("pods"):
-            return []
+        if path.endswith(("pods", "leases")):
+            manager = {"command": ["kube-controller-manager", "--node-monitor-grace-period=20s"]}
+            return [{"spec": {"containers": [manager]}}] * path.endswith("pods")
         if path.endswith("/services"):
             assert query == {"fieldSelector": "metadata.name=hello-address"}
             return [{"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}}]
@@ -116,8 +119,16 @@ def test_a_plain_cluster_fits_if_it_is_the_users_and_a_new_one_is_tuned(drill: M
 def test_the_grace_period_is_that_of_the_cluster(flag: str, seconds: int) -> None:
     lab: Any = FakeLab(metallb=False)
     command = ["kube-controller-manager", *([f"--node-monitor-grace-period={flag}"] if flag else [])]
-    lab.api.items = lambda *_, **__: [{"spec": {"containers": [{"command": command}]}}]
+    lab.api.items = lambda path, **_: [{"spec": {"containers": [{"command": command}]}}] * path.endswith("pods")
     assert recovery.node_grace(lab) == seconds
+
+
+def test_the_drill_says_that_its_pods_leave_sooner_than_others(drill: ModuleType) -> None:
+    for scenario, notes in ((drill.node_failure, 1), (drill.node_failure_default, 0)):
+        lab = FakeLab(metallb=False)
+        scenario.body(lab)
+        assert len([note for note in lab.notes if "for 5 s; other pods stay for 300 s" in note]) == notes
+    assert "tolerations" not in lab.applied[0]["spec"]["template"]["spec"]
 
 
 def test_a_cluster_without_load_balancer_has_no_such_lane(drill: ModuleType) -> None:
@@ -131,7 +142,7 @@ def test_a_cluster_without_load_balancer_has_no_such_lane(drill: ModuleType) -> 
 
 def test_the_recovery_is_limited_by_the_grace_period_and_the_last_line_hides_no_failure(drill: ModuleType) -> None:
     lab = FakeLab(metallb=False)
-    drill.run(lab, grace=20, tolerate=5)
+    drill.run(lab, tolerate=5)
     assert lab.recoveries == {"pod-service": 30}
     assert lab.summary.startswith("the dead node's pods were replaced after 0 s, and the drill's Service recovered")
     assert lab.summary.endswith("after 17.2 s, but its node ports failed until the undo (184 of 322 requests)")

@@ -67,7 +67,7 @@ class FakeLab(DrillLab):
         self.monitor = SimpleNamespace(silent_for=lambda lane: 0.1, names=lambda: ["api-read", "cp-1", "cp-2", "cp-3"])
         self.monitor.lane = lambda _: SimpleNamespace(interval=0.1)
         self.recoveries: list[tuple[str, float, object]] = []
-        self.api = SimpleNamespace(nodes=lambda: [])
+        self.api = SimpleNamespace(nodes=lambda: [], items=lambda *_, **__: [])
         self.downtimes: list[tuple[str, float, object]] = []
         self.facts: dict[str, str] = {}
 

@@ -1,0 +1,62 @@
+"""Settings of the control plane beyond its flags: volumes, and what came from the user's files."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from pathlib import PurePosixPath
+from typing import Annotated
+
+from pydantic import Field
+
+from kubedrill.config import node_paths
+from kubedrill.config.node_settings import Frozen
+from kubedrill.config.value_types import OneOrMore, Truth
+
+_Path = Annotated[str, Field(pattern=r"^/[^\x00\n]*$")]
+
+
+class ExtraVolume(Frozen):
+    """A path of a control-plane node that a component's pod mounts, as in kubeadm's configuration."""
+
+    name: str
+    host_path: _Path = Field(alias="hostPath")
+    mount_path: _Path = Field(alias="mountPath")
+    read_only: Truth = Field(default=False, alias="readOnly")
+    path_type: str = Field(default="", alias="pathType")
+
+
+ExtraVolumes = dict[str, Annotated[tuple[ExtraVolume, ...], OneOrMore, Field(strict=False)]]
+
+
+class Imported(Frozen):
+    """What `load` has made of the user's files. The content of files is never stored or reported.
+
+    Args:
+        is_kubeadms: whether the configuration is a file of kubeadm, and so that of a real cluster.
+        files: the digest of each copied file, by its path on control planes.
+        changes: what was left out or changed.
+        lines: where the file has each field of the kubelet and of kube-proxy, for kubeadm's errors.
+    """
+
+    is_kubeadms: bool = Field(default=False, alias="kubeadm")
+    files: dict[str, str] = Field(default_factory=dict)
+    changes: tuple[str, ...] = Field(default=(), strict=False)
+    contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
+    lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
+
+    def with_files(self, contents: Mapping[str, str], changes: Sequence[str]) -> Imported:
+        """Return the same with further files and changes."""
+        contents = {**self.contents, **contents}
+        files = {path: hashlib.sha256(contents[path].encode()).hexdigest()[:8] for path in contents}
+        return self.model_copy(update={"files": files, "contents": contents, "changes": (*self.changes, *changes)})
+
+
+def find_on_node(volumes: Sequence[ExtraVolume], path: str) -> str:
+    """Return where the node has a path of a component's container. kubeadm's own volumes keep theirs."""
+    inside = PurePosixPath(node_paths.normal(path))
+    for volume in sorted(volumes, key=lambda volume: -len(volume.mount_path)):
+        if node_paths.is_within(path, volume.mount_path):
+            below = inside.relative_to(node_paths.normal(volume.mount_path))
+            return node_paths.normal(str(volume.host_path / below))
+    return str(inside)

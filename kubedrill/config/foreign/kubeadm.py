@@ -1,0 +1,159 @@
+"""Translate kubeadm's documents: https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/.
+
+Flags and files are taken as they are here. `component_files.py` then removes what must not run.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+
+from kubedrill.config import production, versions
+from kubedrill.config.foreign import kind
+from kubedrill.config.foreign.translation import Part, Translation, dotted
+from kubedrill.config.spec import ClusterSpec, nearest
+from kubedrill.errors import InvalidSpec
+
+_VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
+_COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
+_OWN_WAY = "kubedrill installs and joins nodes its own way"
+_ADD_ONS = "the cluster gets kube-proxy, CoreDNS and flannel"
+# kubeadm's fields without a counterpart, by the reason.
+_FIELDS = {
+    "controlPlaneEndpoint certSANs serverCertSANs peerCertSANs localAPIEndpoint name": production.ADDRESSES,
+    "imageRepository imageTag imagePullPolicy imagePullSerial": production.IMAGES,
+    "certificatesDir encryptionAlgorithm certificateValidityPeriod": production.CERTIFICATES,
+    "caCertificateValidityPeriod caCertPath bootstrapTokens certificateKey discovery": production.CERTIFICATES,
+    "timeouts timeoutForControlPlane ignorePreflightErrors dryRun featureGates controlPlane": _OWN_WAY,
+    "skipPhases disabled": _ADD_ONS,
+    "criSocket": "nodes run containerd",
+    "dataDir": "nodes keep kubeadm's usual paths",
+    "extraEnvs": "variables may hold proxies and credentials",
+    "clusterName": "--name names the cluster",
+}
+_REASONS = {field: reason for fields, reason in _FIELDS.items() for field in fields.split()}
+_TRANSLATED = "networking podSubnet serviceSubnet dnsDomain kubernetesVersion etcd local external extraArgs"
+_KNOWN = [*_REASONS, *_COMPONENTS, *_TRANSLATED.split(), "extraVolumes", "nodeRegistration", "kubeletExtraArgs"]
+_USUAL = {
+    "certificatesDir": "/etc/kubernetes/pki",
+    "clusterName": "kubernetes",
+    "dataDir": "/var/lib/etcd",
+    "criSocket": "unix:///var/run/containerd/containerd.sock",
+}
+
+
+def translate(to: Translation) -> None:
+    """Translate all documents. The file's content has them by their kinds."""
+    documents = {name: to.top.part(name) for name in list(to.top.left)}
+    for document in documents.values():
+        _require_version(to, document)
+    empty = to.top.part("")
+    registrations: list[kind.Flags] = []
+    for name, role in (("InitConfiguration", "control-plane"), ("JoinConfiguration", "worker")):
+        registrations.append(_translate_node(to, documents.pop(name, empty), role))
+    # Nodes of both roles get the same flags. Those that only one role has are no less the user's.
+    for flag, (value, origin) in {key: item for flags in registrations for key, item in flags.items()}.items():
+        to.put(("extraArgs", "kubelet", flag), value, origin)
+    _translate_fields(to, documents.pop("KubeletConfiguration", empty), "kubeletConfig")
+    _translate_proxy(to, documents.pop("KubeProxyConfiguration", empty))
+    _translate_cluster(to, documents.pop("ClusterConfiguration", empty))
+    for name in documents:
+        to.leave_out((name,), "it is no part of a new cluster")
+
+
+def _require_version(to: Translation, document: Part) -> None:
+    version, origin = document.text("apiVersion"), (*document.path, "apiVersion")
+    document.take("kind"), document.take("metadata")
+    if version.startswith("kubeadm.k8s.io/") and version not in _VERSIONS:
+        raise InvalidSpec(
+            f"{to.file.name} is a file of kubeadm, but kubedrill reads only v1beta3 and v1beta4",
+            evidence=[f"line {to.file.line(origin)}: apiVersion: {version}"],
+            todo=["print your cluster's own: kubectl -n kube-system get configmap kubeadm-config -o yaml"],
+        )
+
+
+def _translate_node(to: Translation, document: Part, role: str) -> kind.Flags:
+    role = "control-plane" if document.has("controlPlane") else role
+    registration, patches = document.part("nodeRegistration"), document.part("patches")
+    flags: dict[str, kind.Flags] = {role: {}}
+    kind.register(to, registration, [role], flags)
+    if directory := patches.text("directory"):
+        to.put(("patches",), directory, patches.path)
+    _finish(to, registration, patches, document)
+    return flags[role]
+
+
+def _translate_cluster(to: Translation, cluster: Part) -> None:
+    _translate_version(to, cluster.text("kubernetesVersion"), (*cluster.path, "kubernetesVersion"))
+    networking, etcd = cluster.part("networking"), cluster.part("etcd")
+    for key in ("podSubnet", "serviceSubnet"):
+        subnets, origin = networking.text(key), (*networking.path, key)
+        if subnets and _is_usable(key, subnets):
+            to.subnets(key, subnets, origin)
+        elif subnets:
+            to.leave_out(origin, "it is no subnet with room for all nodes")
+    if domain := networking.text("dnsDomain"):
+        to.put(("extraArgs", "kubeletConfig", "clusterDomain"), json.dumps(domain), (*networking.path, "dnsDomain"))
+    if etcd.take("external"):
+        to.put(("etcd",), "external", (*etcd.path, "external"))
+        to.tell((*etcd.path, "external"), "three new nodes of this cluster replace the external etcd")
+    parts = {component: cluster.part(key) for key, component in _COMPONENTS.items()} | {"etcd": etcd.part("local")}
+    for component, part in parts.items():
+        for flag, value in part.flags("extraArgs").items():
+            to.put(("extraArgs", component, flag), "" if value is None else value, (*part.path, "extraArgs", flag))
+        if component != "etcd" and (volumes := part.take("extraVolumes")):
+            to.put(("extraVolumes", component), volumes, (*part.path, "extraVolumes"))
+    _finish(to, networking, etcd, *parts.values(), cluster.part("dns"), cluster.part("proxy"), cluster)
+
+
+def _is_usable(key: str, subnets: str) -> bool:
+    try:
+        ClusterSpec.model_validate({key: subnets, "ipFamily": "dual", "controlPlanes": 3})
+    except ValueError:
+        return False
+    return True
+
+
+def _translate_version(to: Translation, written: str, origin: tuple[object, ...]) -> None:
+    found = re.search(r"1\.\d+(\.\d+)?", written)
+    oldest, newest = versions.OLDEST_MINOR, versions.newest_minor()
+    if found and versions.number(oldest) <= versions.number(versions.minor_of(found[0])) <= versions.number(newest):
+        to.kubernetes(found[0], origin)
+    elif written:
+        to.leave_out(origin, f"kubedrill runs {oldest} to {newest}; choose one with --kubernetes")
+
+
+def _translate_proxy(to: Translation, proxy: Part) -> None:
+    mode, origin = proxy.text("mode"), (*proxy.path, "mode")
+    if mode in ("iptables", "nftables"):
+        to.put(("proxyMode",), mode, origin)
+    elif mode:
+        to.leave_out(origin, "kube-proxy runs with iptables or nftables")
+    _translate_fields(to, proxy, "kubeProxy")
+
+
+def _translate_fields(to: Translation, document: Part, component: str) -> None:
+    """kubeadm itself checks these fields, in the first node. Printed ones hold zeros for defaults."""
+    for field, value in document.left.items():
+        if value not in ("", "0s"):
+            to.put(("extraArgs", component, field), json.dumps(value), (*document.path, field))
+
+
+def _finish(to: Translation, *parts: Part) -> None:
+    """Report the fields without a counterpart, and refuse those that kubeadm does not have."""
+    for part in parts:
+        for field in part.left.keys() - _REASONS.keys():
+            origin = (*part.path, field)
+            raise InvalidSpec(
+                f"invalid cluster configuration ({to.file.name})",
+                evidence=[f"line {to.file.line(origin)}: kubeadm has no field {dotted(origin)}{_suggest(field)}"],
+                todo=["nothing was created; correct the file and run the command again"],
+            )
+        to.leave_out_rest(part, _REASONS, _USUAL)
+
+
+def _suggest(field: str) -> str:
+    if field in _KNOWN:
+        return "; it belongs at another place"
+    hint = nearest(field, _KNOWN)
+    return hint if hint.endswith("?") else ""

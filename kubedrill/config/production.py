@@ -1,0 +1,126 @@
+"""Find what in a real cluster's settings would reach its servers, or break in a container. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import yaml
+
+SERVERS = "it names a server outside the cluster"
+ADDRESSES = "kubedrill chooses addresses and ports"
+IMAGES = "nodes run kubedrill's own images"
+CERTIFICATES = "the cluster gets its own keys and certificates"
+_OF_THE_HOST = "nodes share the host's kernel, memory and disk"
+# By a pattern for the name of a flag or a field, in lower case and without dashes.
+_REASONS = {
+    "cloud.*|externalcloud.*|providerid|.*credentialprovider.*": "there is no cloud provider",
+    "oidc.*|.*webhook.+|tracing.*|egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri": SERVERS,
+    ".*address|.*addresses|.*addresstypes|nodeip|(secure|insecure|healthz)?port|.*urls": ADDRESSES,
+    "etcdservers.*|initialcluster.*|discovery.*|name|master|.*hostname.*": ADDRESSES,
+    "clusterdns|.*cidr|serviceclusteriprange|resolvconf|clientconnection": ADDRESSES,
+    ".*(cert|key|ca|crl)file|certdir|tlssni.*|kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,
+    "containerruntime.*|imageserviceendpoint|podinfra.*|networkplugin": "nodes run containerd",
+    "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": "nodes keep kubeadm's usual paths",
+    ".*cgroup.*|.*reserved.*|enforcenodeallocatable|eviction(hard|soft|minimum).*|imagegc.*": _OF_THE_HOST,
+    ".*swap.*|protectkernel.*|(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _OF_THE_HOST,
+}
+# The files that kubeadm creates in each cluster. Those of another cluster are never copied.
+_OF_KUBEADM = re.compile(
+    r"/etc/kubernetes/((super-)?admin|kubelet|scheduler|controller-manager)\.conf"
+    r"|/etc/kubernetes/pki/(ca|sa|front-proxy-(ca|client)|apiserver(-(kubelet|etcd)-client)?"
+    r"|etcd/(ca|peer|server|healthcheck-client))\.(crt|key|pub)"
+)
+_SERVER = re.compile(r"://|\b\d{1,3}(\.\d{1,3}){3}\b|(^|[=,])([\w-]+(\.[\w-]+)*|\[[\w:]+\]):\d+(,|$)")
+_ONLY_LOCAL = re.compile(r"(http://)?(0\.0\.0\.0|127\.0\.0\.1)(:\d+)?")
+# Components may serve their metrics and health on all of their node's addresses.
+_LISTENING = re.compile(r"(metrics|healthz)?bindaddress|listenmetricsurls")
+# These look like URLs, but are only names in tokens.
+_IDENTIFIERS = ("serviceaccountissuer", "apiaudiences")
+# Items of the API server's flags that need a webhook.
+WEBHOOK_ITEMS = {"authorization-mode": "Webhook", "enable-admission-plugins": "ImagePolicyWebhook"}
+# A document is invalid if one of these lists loses all its items.
+_NEEDED_LISTS = ("providers", "resources", "authorizers", "clusters", "egressSelections")
+_SECRET_VARIABLE = re.compile(r"[A-Z_]*(KEY|TOKEN|SECRET|PASSWORD)[A-Z_]*")
+_GONE: Any = object()
+# Says whether a value of a document, given with its key, must go.
+IsUnwanted = Callable[[str, str], bool]
+
+
+def is_created_by_kubeadm(path: str) -> bool:
+    """Return whether a path is that of a key, certificate or kubeconfig that each cluster gets."""
+    return bool(_OF_KUBEADM.fullmatch(path))
+
+
+def why_left_out(component: str, name: str, value: str) -> str:
+    """Return why a component does not get a flag or a field; '' if it does."""
+    plain, value = name.replace("-", "").lower(), value.strip('"')
+    is_local = component != "apiserver" and _LISTENING.fullmatch(plain) and _ONLY_LOCAL.fullmatch(value)
+    if is_local or plain in _IDENTIFIERS or is_created_by_kubeadm(value):
+        return ""
+    for pattern, reason in _REASONS.items():
+        if re.fullmatch(pattern, plain):
+            return reason
+    if plain == "authentication" and not all(map(is_created_by_kubeadm, re.findall(r'"(/[^"]*)"', value))):
+        return CERTIFICATES
+    return SERVERS if _SERVER.search(value) else ""
+
+
+def points_outside(key: str, value: str) -> bool:
+    """Return whether a value in a component's file, or in a patch, leads out of the cluster."""
+    if flag := re.fullmatch(r"--([\w-]+)=(.*)", value):
+        return bool(why_left_out("", flag[1], flag[2]))
+    if key.lower().startswith("kubeconfig"):
+        return bool(value) and not is_created_by_kubeadm(value)
+    is_image = key == "path" and value.endswith("/image")
+    # Reports keep the manifests of static pods, with their variables.
+    is_secret = key == "name" and _SECRET_VARIABLE.fullmatch(value)
+    return bool(is_image or is_secret or _SERVER.search(value))
+
+
+def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
+    """Remove each unwanted value from a file, with the smallest item of a list that holds it.
+
+    Such an item is one webhook, one issuer, one extender or one operation of a patch.
+
+    Returns:
+        The new text, or None if nothing usable is left, and the places of the removed items.
+    """
+    try:
+        documents = list(yaml.safe_load_all(text))
+    except yaml.YAMLError:
+        documents = [text]
+    if not all(isinstance(document, dict | list | None) for document in documents):
+        return None if "://" in text else text, []
+    removed: list[str] = []
+    kept = [_prune(document, (), is_unwanted, removed) for document in documents]
+    if any(document is _GONE for document in kept):
+        return None, []
+    if not removed:
+        return text, []
+    return json.dumps(kept[0]) if text.lstrip()[0] in "[{" else yaml.safe_dump_all(kept), removed
+
+
+def _prune(value: Any, path: tuple[str, ...], is_unwanted: IsUnwanted, removed: list[str]) -> Any:
+    key = path[-1] if path else ""
+    if not isinstance(value, dict | list):
+        return _GONE if isinstance(value, str) and is_unwanted(key, value) else value
+    kept = {}
+    for name, item in _list_children(value):
+        place = (*path, str(name))
+        item = _GONE if name == "image" else _prune(item, place, is_unwanted, removed)
+        if item is not _GONE:
+            kept[name] = item
+        elif isinstance(value, list) or name == "image":
+            removed.append(".".join(place))
+        else:
+            return _GONE
+    if isinstance(value, dict):
+        return kept
+    return _GONE if value and not kept and key in _NEEDED_LISTS else list(kept.values())
+
+
+def _list_children(value: dict[Any, Any] | list[Any]) -> Iterator[tuple[Any, Any]]:
+    return iter(value.items()) if isinstance(value, dict) else enumerate(value)
