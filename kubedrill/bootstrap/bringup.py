@@ -212,7 +212,8 @@ class BringUp:
             if not init_phases.dns_later(self.spec):
                 run.pool.submit(lambda: run.host_name.result().early(start.api, start.init.done))
             ca = start.ca
-        run.discovery = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec))
+        token = self._keys.token if "authentication-config" in self.spec.extra_args.get("apiserver", {}) else ""
+        run.discovery = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec), token)
 
     def _join_control_planes(self, run: _Run) -> None:
         """Begin their joins, which take longest. Until etcd has its second member, they get all processors."""

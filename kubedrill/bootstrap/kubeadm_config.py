@@ -160,17 +160,18 @@ def join_config(spec: ClusterSpec, key: str, addresses: Addresses, machine: Node
     return to_yaml([join])
 
 
-def discovery_file(ca: str, endpoint: str) -> str:
+def discovery_file(ca: str, endpoint: str, token: str = "") -> str:
     """Return a kubeconfig that has only the API endpoint and the CA.
 
     Args:
         endpoint: address of the API, without the port.
+        token: a login for an API that refuses kubeadm's anonymous request for cluster-info.
     """
     cluster = {
         "server": f"https://{endpoint}:{API_PORT}",
         "certificate-authority-data": base64.b64encode(ca.encode()).decode(),
     }
-    config = {
+    config: dict[str, Any] = {
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [{"name": "", "cluster": cluster}],
@@ -178,6 +179,11 @@ def discovery_file(ca: str, endpoint: str) -> str:
         "users": [],
         "current-context": "",
     }
+    if token:
+        config["clusters"] = [{"name": "join", "cluster": cluster}]
+        config["users"] = [{"name": "join", "user": {"token": token}}]
+        config["contexts"] = [{"name": "join", "context": {"cluster": "join", "user": "join"}}]
+        config["current-context"] = "join"
     return to_yaml([config])
 
 

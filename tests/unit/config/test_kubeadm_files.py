@@ -274,6 +274,14 @@ def test_without_anonymous_requests_only_health_stays_open(tmp_path: Path) -> No
     assert not read(tmp_path, flags, login="anonymous: {enabled: true}").imported.changes
 
 
+def test_a_joining_node_can_log_in_to_read_cluster_info() -> None:
+    config = yaml.safe_load(kubeadm_config.discovery_file("CA", "10.0.0.1", "a.b"))
+    ((cluster,), (user,), (context,)) = config["clusters"], config["users"], config["contexts"]
+    assert (context["name"], user["user"]) == (config["current-context"], {"token": "a.b"})
+    assert context["context"] == {"cluster": cluster["name"], "user": user["name"]}
+    assert cluster["name"]
+
+
 def test_a_flag_that_would_kill_the_api_server_is_refused_if_it_cannot_be_replaced() -> None:
     with pytest.raises(InvalidSpec, match="would kill the API server"):
         load(None, {"extraArgs": {"apiserver": {"anonymous-auth": "false", "oidc-client-id": "a"}}})

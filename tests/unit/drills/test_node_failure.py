@@ -42,7 +42,7 @@ class FakeLab(DrillLab):
     def _items(self, path: str, **query: str) -> list[dict[str, Any]]:
         if path.endswith(("pods", "leases")):
             manager = {"command": ["kube-controller-manager", "--node-monitor-grace-period=20s"]}
-            return [{"spec": {"containers": [manager]}}] * path.endswith("pods")
+            return [{"spec": {"containers": [manager]}}] * ("tier" in str(query))
         if path.endswith("/services"):
             assert query == {"fieldSelector": "metadata.name=hello-address"}
             return [{"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}}]
