@@ -64,7 +64,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     controllers.await_watches()
 
     with lab.fault(KillNode(leader), role=leader.role):
-        recovery.blame_election(lab, timers, lab.span()[0])
+        recovery.blame_election(lab, timers)
         responds = "the API responds through the load balancer"
         recovery.await_api(lab, responds, within=30 + election, predicted=max(BALANCER, timers.etcd_election))
         lab.expect(

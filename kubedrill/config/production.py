@@ -20,7 +20,7 @@ _REASONS = {
     "oidc.*|.*webhook.+|tracing.*|egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri": SERVERS,
     ".*address|.*addresses|.*addresstypes|nodeip|(secure|insecure|healthz)?port|.*urls": ADDRESSES,
     "etcdservers.*|initialcluster.*|discovery.*|name|master|.*hostname.*": ADDRESSES,
-    "clusterdns|.*cidr|serviceclusteriprange|resolvconf|clientconnection": ADDRESSES,
+    "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf|clientconnection": ADDRESSES,
     ".*(cert|key|ca|crl)file|certdir|tlssni.*|kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,
     "containerruntime.*|imageserviceendpoint|podinfra.*|networkplugin": "nodes run containerd",
     "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": "nodes keep kubeadm's usual paths",

@@ -37,12 +37,12 @@ def node_grace(lab: Lab) -> int:
     return round(read_timers(lab).node_grace)
 
 
-def blame_election(lab: Lab, timers: Timers, since: float) -> None:
-    """Let a longer election timeout explain the API's outage from the loss of etcd's leader on."""
+def blame_election(lab: Lab, timers: Timers) -> None:
+    """Let a longer election timeout explain the API's outage. Call it once etcd has lost its leader."""
     if (timeout := timers.etcd_timeout) > Timers.etcd_timeout:
         takes = f"{timeout:g} to {2 * timeout:g} s"
         reason = f"etcd has --election-timeout={1000 * timeout:g}, so it needs {takes} for a new leader"
-        lab.probe_limits.of_settings.append(Explanation(since, since + timeout, reason))
+        lab.probe_limits.of_settings.append(Explanation(lab.now(), lab.now() + timeout, reason))
 
 
 def say_own_toleration(lab: Lab, timers: Timers, seconds: float) -> None:

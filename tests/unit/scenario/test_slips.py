@@ -11,7 +11,7 @@ from fake_node import Call
 from lab_world import NO, OK
 from run_world import KUBELET, World
 
-from kubedrill.api import KillNode, checks
+from kubedrill.api import KillNode, Timers, checks, recovery
 from kubedrill.judge.words import sentences
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import check_results
@@ -112,6 +112,26 @@ def test_a_drill_sees_that_a_member_was_not_back(make: lab_world.Make, pidof: Re
     assert requirement.state == state
     haste = "control-plane-2 was shut down before control-plane-1 was back"
     assert requirement.measured.endswith(haste) == (state == "not met")
+
+
+@pytest.mark.parametrize(("timeout", "state"), [(10, "not met"), (1, "undecided")])
+def test_a_long_election_outweighs_the_load_and_is_named(make: lab_world.Make, timeout: int, state: str) -> None:
+    made = make(control_planes=3)
+    made.monitor.gaps, made.monitor.waits.totals = ((0.5, 15),), [(0, 0), (60, 60)]
+    with made.lab.fault(KillNode("control-plane-1")):
+        recovery.blame_election(made.lab, Timers(etcd_timeout=timeout))
+        made.clock.sleep(20)
+    made.lab.verify()
+    made.lab.require_downtime("api-read", 3)
+    (requirement,) = made.lab.requirements
+    assert requirement.state == state
+    assert ("--election-timeout=10000" in requirement.measured) == (state == "not met")
+
+
+def test_the_report_has_the_placement(world: World) -> None:
+    placement = {"shop/cart": {"worker-1": 2}}
+    run, _ = world.run(begin_with(lambda lab: lab.services.watched.placement.update(placement)))
+    assert run.placement == placement
 
 
 def test_sampling_goes_on_until_a_watched_service_serves(make: lab_world.Make) -> None:
