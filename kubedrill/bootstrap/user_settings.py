@@ -45,6 +45,12 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
     return [File(path, text, 0o600) for path, text in contents.items()]
 
 
+def add_lines(stored: ClusterSpec, asked: ClusterSpec) -> ClusterSpec:
+    """Return a cluster's settings with their lines in the user's file, which are not stored."""
+    imported = stored.imported.model_copy(update={"lines": asked.imported.lines})
+    return stored.model_copy(update={"imported": imported}) if imported.lines else stored
+
+
 def validate(up: BringUpContext, node: Node) -> None:
     """Let kubeadm check the user's fields, which `kubeadm init` would drop with a warning.
 

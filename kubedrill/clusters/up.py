@@ -146,7 +146,8 @@ def finish(
             _make_network(place, spec, images, {"install": "by hand"} if bare else {})
         cluster = attach(place.provider, spec.name)
         then_restore = _wake(place, cluster, existing, reset, console, left) if existing else None
-        steps = bring_up(place, cluster, images, console, existing)
+        with_lines = replace(cluster, spec=user_settings.add_lines(cluster.spec, spec))
+        steps = bring_up(place, with_lines, images, console, existing)
         steps.reset = reset
         steps.plane_files = [*user_settings.list_files(spec, existing), *(plane_files(spec) if plane_files else ())]
         steps.suspect = fault_journals.suspect(left, cluster.limit(_SUSPECTED))
