@@ -80,7 +80,10 @@ class _Collector:
         names = sorted(path.name for path in found.iterdir()) if found and found.is_dir() else []
         patches = list(filter(None, map(_PATCH.fullmatch, names)))
         if found and not 0 < len(patches) <= _MOST_PATCHES:
-            self._tell(f"{found} needs 1 to {_MOST_PATCHES} patches such as etcd+merge.yaml", self.problems)
+            needs = f"needs 1 to {_MOST_PATCHES} patches with names such as kube-apiserver+merge.yaml"
+            self._tell(f"{found} {needs}, and has: {', '.join(names[:5]) or 'nothing'}", self.problems)
+        for name in [name for name in names if not _PATCH.fullmatch(name)][:_MOST_PATCHES]:
+            self._tell(f"left out {name}: kubeadm takes no patch of that name")
         for patch in patches[:_MOST_PATCHES] if found else ():
             target, suffix, kind, ending = patch.groups("")
             text = self._read(Path(found or "", patch[0]))

@@ -131,7 +131,8 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
         root = _join_by_kind(spaced) if is_kubeadms else only_document(loader, second)
         content = None if root is None else loader.construct_document(root)
     except (yaml.YAMLError, ValueError, RecursionError) as error:  # the last two: `!!int x`, and thousands of brackets
-        raise InvalidSpec(f"{name} is not YAML", evidence=_explained(error, text)) from error
+        evidence = _explained(error, text, is_secret=is_kubeadms)
+        raise InvalidSpec(f"{name} is not YAML", evidence=evidence) from error
     if content is None:  # an empty file is valid: every key is optional
         return ConfigFile(name, {}, None)
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
@@ -200,7 +201,8 @@ def decoded(data: bytes, name: str) -> str:
         ) from error
 
 
-def _explained(error: Exception, text: str) -> list[str]:
+def _explained(error: Exception, text: str, *, is_secret: bool = False) -> list[str]:
+    """Return where and why a text is no YAML. No line of a secret one is quoted: it may hold a token."""
     if isinstance(error, yaml.reader.ReaderError):
         line = text.count("\n", 0, error.position) + 1
         return [f"line {line}: the character U+{error.character:04X} is not allowed"]
@@ -208,11 +210,11 @@ def _explained(error: Exception, text: str) -> list[str]:
         return str(error).splitlines()
     lines, mark = text.splitlines(), error.problem_mark
     first = error.context_mark.line if error.context_mark else mark.line
-    if hints := [*_without_space(lines[: mark.line + 1], first)]:
+    if not is_secret and (hints := [*_without_space(lines[: mark.line + 1], first)]):
         return hints
     written = lines[mark.line] if mark.line < len(lines) else ""
     problem = "indent with spaces, not with a tab" if written.strip(" ").startswith("\t") else error.problem
-    return [f"line {mark.line + 1}: {problem}" + (f": {written.strip()}" if written.strip() else "")]
+    return [f"line {mark.line + 1}: {problem}" + (f": {written.strip()}" if written.strip() and not is_secret else "")]
 
 
 def _without_space(lines: Sequence[str], first: int = 0) -> Iterator[str]:

@@ -16,14 +16,19 @@ def read(result: object) -> tuple[bool, str]:
     """Return whether a check holds, and why. `(ok, why)` and a bare value mean the same.
 
     Raises:
-        NoTruthValue: the result is a function that was not called, a generator, or a tuple of
-            another length that begins with a truth value.
+        NoTruthValue: the result is a function that was not called, a generator, a collection
+            of truth values, or the text 'False'.
     """
     why = ""
     if isinstance(result, tuple) and len(result) == 2 and _is_pair(*result):
         result, why = result[0], str(result[1])
     if isinstance(result, tuple) and result and isinstance(result[0], bool):
         raise NoTruthValue(f"a tuple of {len(result)} is always true; give ok, or (ok, why)")
+    if isinstance(result, list | tuple | set) and any(isinstance(item, bool) for item in result):
+        kind = type(result).__name__
+        raise NoTruthValue(f"a {kind} with truth values is always true; use all(...), or (ok, why)")
+    if isinstance(result, str) and result.strip().lower() == "false":
+        raise NoTruthValue("the text 'False' is true in Python; compare it with 'True'")
     if callable(result):
         name = getattr(result, "__name__", type(result).__name__)
         raise NoTruthValue(f"the function {name} stands in place of its result; call it")
@@ -34,6 +39,8 @@ def read(result: object) -> tuple[bool, str]:
 
 def describe(result: object, measured: object) -> tuple[bool, str]:
     """Do what `read` does, and add what the drill itself says that it has seen."""
+    if isinstance(result, str) and isinstance(measured, bool):
+        raise NoTruthValue("a text is always true; give the truth value first, then what was seen")
     holds, why = read(result)
     seen = "; ".join(dict.fromkeys(filter(None, [str(measured), why])))
     return holds, seen or ("yes" if holds else "no")

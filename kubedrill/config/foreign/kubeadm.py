@@ -15,6 +15,11 @@ from kubedrill.config.spec import ClusterSpec, nearest
 from kubedrill.errors import InvalidSpec
 
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
+_KINDS = {
+    "kubeadm.k8s.io": " ".join(f"{name}Configuration" for name in ("Cluster", "Init", "Join", "Reset", "Upgrade")),
+    "kubelet.config.k8s.io": "KubeletConfiguration CredentialProviderConfig",
+    "kubeproxy.config.k8s.io": "KubeProxyConfiguration",
+}
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
 _OWN_WAY = "kubedrill installs and joins nodes its own way"
 _ADD_ONS = "the cluster gets kube-proxy, CoreDNS and flannel"
@@ -63,13 +68,16 @@ def translate(to: Translation) -> None:
 
 def _require_version(to: Translation, document: Part) -> None:
     version, origin = document.text("apiVersion"), (*document.path, "apiVersion")
-    document.take("kind"), document.take("metadata")
+    name, known = document.text("kind"), _KINDS.get(version.partition("/")[0], "").split()
+    document.take("metadata")
     if version.startswith("kubeadm.k8s.io/") and version not in _VERSIONS:
         raise InvalidSpec(
             f"{to.file.name} is a file of kubeadm, but kubedrill reads only v1beta3 and v1beta4",
             evidence=[f"line {to.file.line(origin)}: apiVersion: {version}"],
             todo=["print your cluster's own: kubectl -n kube-system get configmap kubeadm-config -o yaml"],
         )
+    if known and name not in known:
+        raise InvalidSpec(f"{to.file.locate(origin)}: {version} has no kind {name}{nearest(name, known)}")
 
 
 def _translate_node(to: Translation, document: Part, role: str) -> kind.Flags:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import textwrap
 from pathlib import Path
@@ -124,6 +125,7 @@ def test_config_maps_as_kubectl_prints_them(tmp_path: Path, *, in_a_list: bool) 
         (f"{CLUSTER}podSubnet: 10.0.0.0/16", "it belongs at another place"),
         (CLUSTER.replace("v1beta3", "v1beta2"), "reads only v1beta3 and v1beta4"),
         (f"{CLUSTER}---\n{CLUSTER}", "'ClusterConfiguration' appears twice"),
+        (f"{CLUSTER}---\napiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfig", "did you mean 'KubeletConf"),
         (f"{CLUSTER}---\nmaxPods: 3", "this document has no kind"),
         ("controlPlaneEndpoint: api:6443", "is a key of kubeadm"),
         (f"{CLUSTER}apiServer: {{extraVolumes: [{{name: a, hostPath: b, mountPath: /b}}]}}", "line 3"),
@@ -131,6 +133,13 @@ def test_config_maps_as_kubectl_prints_them(tmp_path: Path, *, in_a_list: bool) 
 )
 def test_mistakes_are_refused(tmp_path: Path, text: str, expected: str) -> None:
     assert expected in refuse(tmp_path, text)
+
+
+@pytest.mark.parametrize("line", ["   token: abcdef.0123", "\ttoken: abcdef.0123", "token:abcdef.0123\nttl: 1"])
+def test_a_mistake_in_yaml_shows_no_token(tmp_path: Path, line: str) -> None:
+    said = refuse(tmp_path, f"{CLUSTER}{line}\n")
+    assert re.search(r"line [34]: ", said)
+    assert "abcdef" not in said
 
 
 def test_all_missing_files_are_named_and_the_hosts_own_are_never_read(tmp_path: Path) -> None:
