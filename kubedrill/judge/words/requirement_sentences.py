@@ -146,6 +146,8 @@ def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
     who, found = subject(run, item.rule["lane"]), item.found
     limit = f"(allowed: {item.rule['at_most']:g} s)"
     count = f"; {found['failed']} of {found['sent']} requests failed then"
+    if found["measured"] is None and not found["at_least"]:
+        return f"{who} showed no recovery{when(item)} {limit}", count
     if found["measured"] is None:
         failing = f"{seconds(found['at_least'])}{when(item)}"
         return f"{who} kept failing for {failing}, and did not recover {limit}", count
