@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag
@@ -18,16 +18,15 @@ def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
     return template.format_map({**flags, "cluster": _describe_cluster(flags)})
 
 
-def print_config_changes(flags: Mapping[str, Any]) -> None:
+def print_config_changes(flags: Mapping[str, Any], say: Callable[[str], None]) -> None:
     """Print what a cluster would lack of the file of `--config`. Raise InvalidSpec if the file is refused."""
     if flags["config"]:
         from pathlib import Path
 
-        from kubedrill.cli.task import console
         from kubedrill.config import spec
 
         overrides = {key: flags.get(key) for key in ("control_planes", "workers", "kubernetes", "provider", "etcd")}
-        spec.load(Path(flags["config"]), overrides, console().line)
+        spec.load(Path(flags["config"]), overrides, say)
 
 
 def _describe_cluster(flags: Mapping[str, Any]) -> str:

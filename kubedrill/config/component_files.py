@@ -7,6 +7,7 @@ import posixpath
 import re
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING
 
 import yaml
 
@@ -14,8 +15,10 @@ from kubedrill.config import node_paths, production
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.config_file import ConfigFile, decoded
 from kubedrill.config.node_paths import PATCHES
-from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
+
+if TYPE_CHECKING:
+    from kubedrill.config.spec import ClusterSpec
 
 _MOST_BYTES, _MOST_PATCHES = 2**20, 100
 # Flags whose value is a file that the component reads.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import ipaddress
 import json
 import re
@@ -42,6 +41,7 @@ from kubedrill.config.node_settings import (
 )
 from kubedrill.config.value_types import MAX_NAME as MAX_NAME
 from kubedrill.config.value_types import Arguments, Gates, Number, Truth, Word, as_number, valid_subnet
+from kubedrill.config.value_types import nearest as nearest
 from kubedrill.config.value_types import valid_name as valid_name
 from kubedrill.errors import InvalidSpec
 
@@ -424,7 +424,7 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
     spec = load_mapping({**given, **flagged}, source=" and ".join(sources), line=line)
     if not (spec.extra_args or spec.extra_volumes or spec.patches or spec.imported.changes):
         return spec
-    from kubedrill.config import anonymous_health, component_files  # both import this module
+    from kubedrill.config import anonymous_health, component_files  # few configurations need them
 
     if file and config:
         spec = component_files.bring_along(spec, file, config.expanduser().parent)
@@ -466,12 +466,6 @@ def load_mapping(
 def _node_keys(control_planes: int, workers: int) -> tuple[str, ...]:
     counts = {"control-plane": control_planes, "worker": workers}
     return tuple(f"{role}-{number + 1}" for role in ROLES for number in range(counts[role]))
-
-
-def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
-    """Return '; did you mean X?', or the list of known words if none is similar."""
-    close = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
-    return f"; did you mean '{close[0]}'?" if close else f"; known: {', '.join(known)}"
 
 
 def key_of(name: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import ipaddress
 import re
 import unicodedata
@@ -43,6 +44,12 @@ def valid_subnet(text: str) -> str:
     if not 8 <= network.prefixlen <= 22:
         raise ValueError(f"{text!r}: use a prefix from /8 to /22, so that every node gets a part")
     return str(network)
+
+
+def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
+    """Return '; did you mean X?', or the list of known words if none is similar."""
+    close = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
+    return f"; did you mean '{close[0]}'?" if close else f"; known: {', '.join(known)}"
 
 
 def _typed(text: str) -> str:

@@ -31,7 +31,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
     effect="create or repair {cluster}, and make it the current context of your kubeconfig",
     klass=MayNameCluster,
     command_may_follow=True,
-    plan=print_config_changes,
+    plan=lambda flags: print_config_changes(flags, console().line),
     iterable=["apply"],
     help={
         "name": "name of the cluster (default: $KUBEDRILL_NAME, else lab)",

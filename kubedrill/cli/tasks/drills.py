@@ -43,7 +43,7 @@ def _explain_event() -> str:
 
 
 def _print_set_up(flags: Mapping[str, Any]) -> None:
-    print_config_changes(flags)
+    print_config_changes(flags, console().line)
     if flags["endpoint"] is not None:
         from kubedrill.cli.commands import endpoint
 

@@ -11,7 +11,7 @@ import re
 from kubedrill.config import production, versions
 from kubedrill.config.foreign import kind
 from kubedrill.config.foreign.translation import Part, Translation, dotted
-from kubedrill.config.spec import ClusterSpec, nearest
+from kubedrill.config.value_types import nearest, valid_subnet
 from kubedrill.errors import InvalidSpec
 
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
@@ -115,11 +115,13 @@ def _translate_cluster(to: Translation, cluster: Part) -> None:
 
 
 def _is_usable(key: str, subnets: str) -> bool:
+    """Pods need a /24 on each of the five nodes of a drill. kubeadm takes at most a /12 for Services."""
     try:
-        ClusterSpec.model_validate({key: subnets, "ipFamily": "dual", "controlPlanes": 3})
+        of_ipv4 = [valid_subnet(subnet.strip()) for subnet in subnets.split(",") if ":" not in subnet]
     except ValueError:
         return False
-    return True
+    lengths = [int(subnet.partition("/")[2]) for subnet in of_ipv4]
+    return all(length <= 21 if key == "podSubnet" else length >= 12 for length in lengths)
 
 
 def _translate_version(to: Translation, written: str, origin: tuple[object, ...]) -> None:
