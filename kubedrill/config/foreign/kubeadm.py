@@ -5,13 +5,14 @@ Flags and files are taken as they are here. `component_files.py` then removes wh
 
 from __future__ import annotations
 
+import ipaddress
 import json
 import re
 
 from kubedrill.config import production, versions
 from kubedrill.config.foreign import kind
 from kubedrill.config.foreign.translation import Part, Translation, dotted
-from kubedrill.config.value_types import nearest, valid_subnet
+from kubedrill.config.value_types import nearest
 from kubedrill.errors import InvalidSpec
 
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
@@ -21,6 +22,13 @@ _KINDS = {
     "kubeproxy.config.k8s.io": "KubeProxyConfiguration",
 }
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
+# By IP version, the prefixes that spec.py accepts, and that have room for the five nodes of a drill.
+_PREFIXES = {
+    ("podSubnet", 4): range(8, 22),
+    ("podSubnet", 6): range(48, 62),
+    ("serviceSubnet", 4): range(12, 23),
+    ("serviceSubnet", 6): range(108, 121),
+}
 _OWN_WAY = "kubedrill installs and joins nodes its own way"
 _ADD_ONS = "the cluster gets kube-proxy, CoreDNS and flannel"
 # kubeadm's fields without a counterpart, by the reason.
@@ -115,13 +123,11 @@ def _translate_cluster(to: Translation, cluster: Part) -> None:
 
 
 def _is_usable(key: str, subnets: str) -> bool:
-    """Pods need a /24 on each of the five nodes of a drill. kubeadm takes at most a /12 for Services."""
     try:
-        of_ipv4 = [valid_subnet(subnet.strip()) for subnet in subnets.split(",") if ":" not in subnet]
+        networks = [ipaddress.ip_network(subnet.strip()) for subnet in subnets.split(",")]
     except ValueError:
         return False
-    lengths = [int(subnet.partition("/")[2]) for subnet in of_ipv4]
-    return all(length <= 21 if key == "podSubnet" else length >= 12 for length in lengths)
+    return all(network.prefixlen in _PREFIXES[key, network.version] for network in networks)
 
 
 def _translate_version(to: Translation, written: str, origin: tuple[object, ...]) -> None:

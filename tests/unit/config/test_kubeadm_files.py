@@ -240,6 +240,14 @@ def test_what_cannot_run_here_is_mapped_or_left_out(tmp_path: Path) -> None:
     assert read(tmp_path, f"{CLUSTER}kubernetesVersion: v1.34.1").kubernetes == "~1.34.1"
 
 
+@pytest.mark.parametrize(
+    ("subnets", "kept"), [("10.1.0.0/21", True), ("10.1.0.0/16,fd00:8::/61", True), ("10.1.0.0/16,fd00:8::/64", False)]
+)
+def test_subnets_stay_if_they_have_room(tmp_path: Path, subnets: str, *, kept: bool) -> None:
+    spec = read(tmp_path, f"{CLUSTER}networking:\n  podSubnet: {subnets}")
+    assert spec.pod_subnet.startswith("10.1.") is kept
+
+
 def test_our_own_file_brings_volumes_and_patches(tmp_path: Path) -> None:
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine" / "etcd0+merge.yaml").write_text("metadata: {labels: {a: b}}")
