@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 
 from kubedrill.api import (
@@ -10,7 +10,6 @@ from kubedrill.api import (
     ControllerProbes,
     KillNode,
     Lab,
-    PodSnapshot,
     Target,
     Timers,
     checks,
@@ -77,14 +76,15 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
         for name in (name for name, holder in leases.items() if holder.node == leader.node):
             lab.expect(
                 f"another {name} holds the lease",
-                partial(targets.lease_holder, lab.cluster, name),
-                lambda found: (found.node != leader.node, str(found)),
+                partial(lab.api.find_leader, name),
+                lambda holder: (holder not in ("", leader.node), f"the holder is {holder or 'nobody'}"),
                 within=45 + election + timers.election_of(name).takeover,
                 predicted=timers.election_of(name).takeover,
             )
+        _add_a_replica(lab, within=45 + timers.takeover)
         lab.expect(
             "a new pod is scheduled and runs",
-            lambda: _scale(lab, 3),
+            partial(lab.pods, "hello"),
             lambda pods: checks.pods_running(pods, 3),
             within=45 + timers.takeover,
             # Failed requests may cost the scheduler or the controller manager its lease.
@@ -158,9 +158,11 @@ def _make_leader(lab: Lab, holder: str) -> Target:
     )
 
 
-def _scale(lab: Lab, replicas: int) -> Sequence[PodSnapshot]:
-    lab.apply(workload.deployment("hello", replicas))
-    return lab.pods("hello")
+def _add_a_replica(lab: Lab, within: float) -> None:
+    """Scale hello up, once. kubectl in a loop would take the cores that a new controller manager needs."""
+    scale = partial(lab.kubectl, "scale", f"--namespace={lab.namespace}", "deployment/hello", "--replicas=3")
+    with lab.folded(""):
+        lab.expect("the API accepts a third replica", scale, lambda _: True, within=within, every=1)
 
 
 def _whole_again(lab: Lab, timers: Timers) -> None:

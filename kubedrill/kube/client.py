@@ -187,6 +187,12 @@ class Kube:
             if name in leases
         }
 
+    def find_leader(self, component: str) -> str:
+        """Return the node whose controller manager or scheduler holds its Lease; '' if none does."""
+        leases = self.items(f"{_LEASES}/kube-system/leases", fieldSelector=f"metadata.name={component}")
+        identity: str = leases[0]["spec"].get("holderIdentity", "") if leases else ""
+        return identity.rpartition("_")[0]  # client-go writes NODE_UUID
+
     def events(self, namespace: str | None = None) -> tuple[EventSnapshot, ...]:
         """Return the Events of a namespace, or of all namespaces."""
         path = "/api/v1/events" if namespace is None else f"/api/v1/namespaces/{namespace}/events"

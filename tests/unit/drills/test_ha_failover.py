@@ -1,7 +1,8 @@
-"""The limits of `ha-failover` depend on where etcd runs."""
+"""The limits of `ha-failover` depend on where etcd runs, and its waits spare the cores."""
 
 from __future__ import annotations
 
+from types import ModuleType
 from unittest.mock import MagicMock
 
 import loading
@@ -10,10 +11,7 @@ import pytest
 from kubedrill.api import Timers
 
 
-@pytest.mark.parametrize(("is_external", "reads", "writes"), [(False, 3, 6), (True, 13, 16)])
-def test_only_an_external_etcd_gets_time_to_give_up_a_dead_member(
-    is_external: bool, reads: float, writes: float, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def play(monkeypatch: pytest.MonkeyPatch, *, is_external: bool) -> tuple[ModuleType, MagicMock]:
     drill, lab = loading.drill("ha_failover"), MagicMock()
     for name in ("ControllerProbes", "KillNode", "etcd", "recovery", "targets", "workload"):
         monkeypatch.setattr(drill, name, MagicMock())
@@ -23,8 +21,26 @@ def test_only_an_external_etcd_gets_time_to_give_up_a_dead_member(
     drill.ControllerProbes.return_value.require_connections.return_value = None
     lab.monitor.silent_for.return_value = 10
     lab.require_recovery.return_value = 1
-
     drill.ha_failover.body(lab)
+    return drill, lab
 
+
+def test_no_kubectl_is_polled_while_a_controller_manager_takes_over(monkeypatch: pytest.MonkeyPatch) -> None:
+    drill, lab = play(monkeypatch, is_external=False)
+    drill.targets.reset_mock()
+    waits = {call.args[0]: call.args[1:] for call in lab.expect.call_args_list}
+    read_holder, check_holder = waits["another kube-controller-manager holds the lease"]
+    read_pods, _ = waits["a new pod is scheduled and runs"]
+    read_holder()
+    read_pods()
+    assert drill.targets.mock_calls + lab.apply.mock_calls + lab.kubectl.mock_calls == []
+    assert [check_holder(node)[0] for node in ("", lab.target().node, "other")] == [False, False, True]
+
+
+@pytest.mark.parametrize(("is_external", "reads", "writes"), [(False, 3, 6), (True, 13, 16)])
+def test_only_an_external_etcd_gets_time_to_give_up_a_dead_member(
+    is_external: bool, reads: float, writes: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _, lab = play(monkeypatch, is_external=is_external)
     downtimes = dict(call.args for call in lab.require_downtime.call_args_list)
     assert downtimes == {"api-read": reads, "api-write": writes, "service": 2}
