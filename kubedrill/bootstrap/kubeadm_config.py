@@ -271,6 +271,8 @@ def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dic
     names = [addresses.node(key) for key in spec.node_keys() if key.startswith("control-plane")]
     if spec.ip_family != "ipv4":
         names += [ipv6.address(address) for address in names]
+    if spec.control_planes > 1:  # a script of `--endpoint` may verify the certificate
+        names.append(addresses.floating)
     election = _ALONE if spec.control_planes == 1 and machine.slow == 1 else {}
     election = {**election, **slow_nodes.elections(machine.slow, spec.control_planes)}
     grace = slow_nodes.grace(machine.slow)

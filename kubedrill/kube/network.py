@@ -55,6 +55,11 @@ class Addresses:
         """The load balancer's address."""
         return str(self.subnet[2])
 
+    @property
+    def floating(self) -> str:
+        """The floating address of `--endpoint`. Scripts grep for it, so no other address begins with it."""
+        return str(self.subnet[40])
+
     def node(self, key: str) -> str:
         """Return the address of control-plane-N, etcd-N or worker-N."""
         role, _, number = key.rpartition("-")

@@ -46,6 +46,7 @@ apiServer:
   - 172.28.7.12
   - 172.28.7.13
   - 172.28.7.2
+  - 172.28.7.40
   - localhost
   extraArgs: []
 controllerManager:

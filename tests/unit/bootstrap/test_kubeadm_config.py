@@ -204,7 +204,8 @@ class TestInit:
         endpoint = "172.28.7.2" if spec.control_planes > 1 else "172.28.7.11"
         assert cluster["controlPlaneEndpoint"] == f"{endpoint}:6443"
         planes = {f"172.28.7.{10 + number}" for number in range(1, spec.control_planes + 1)}
-        assert {"localhost", "127.0.0.1", endpoint, *planes} == set(cluster["apiServer"]["certSANs"])
+        floating = [ADDRESSES.floating] if len(planes) > 1 else []
+        assert {"localhost", "127.0.0.1", endpoint, *planes, *floating} == set(cluster["apiServer"]["certSANs"])
         assert first["bootstrapTokens"][0]["ttl"] == "1h0m0s"
         assert documents["KubeletConfiguration"]["failCgroupV1"] is False
         assert documents["KubeletConfiguration"]["failSwapOn"] is False
