@@ -19,8 +19,19 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
     workload.run_hello(lab, 1)
     lab.baseline(5, inside=None)
     check = FailoverCheck(lab, within=RECOVERY)
-    layout, has_standby = lab.endpoint.layout, lab.endpoint.floats
+    if lab.endpoint.layout.is_local:
+        lab.note("each worker's proxy is a single point of failure for that worker")
+    elif not lab.endpoint.floats:
+        lab.note("the only load balancer is a single point of failure, so its loss has no limit")
+    if len(harms) < len(Harm):
+        lab.note("not all faults were played")
+    with check.judging():
+        play_faults(lab, check, harms)
 
+
+def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None:
+    """Play each of these faults that the set-up can have."""
+    layout, has_standby = lab.endpoint.layout, lab.endpoint.floats
     if Harm.POWER in harms:
         # A local proxy dies together with its only clients.
         if not layout.is_local:
@@ -33,13 +44,8 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
     if Harm.API_HANGS in harms:
         check.play("an API server hangs", Harm.API_HANGS, check.active_server())
     if Harm.PROXY_DIES in harms and layout.proxy:
-        check.play("the proxy dies", Harm.PROXY_DIES, check.active_node(), is_limited=has_standby)
+        title = "the proxy stays down"
+        check.play(title, Harm.PROXY_DIES, check.active_node(), is_limited=has_standby)
+        lab.note("the drill keeps the proxy down; after a mere crash, systemd or the kubelet may restart it")
     if Harm.CUT_OFF in harms and has_standby:
         check.play("the holder loses its peers", Harm.CUT_OFF, check.active_node())
-
-    if layout.is_local:
-        lab.note("each worker's proxy is a single point of failure for that worker")
-    elif not has_standby:
-        lab.note("the only load balancer is a single point of failure, so its loss has no limit")
-    check.require_recoveries()
-    lab.require_writes()

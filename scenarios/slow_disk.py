@@ -8,9 +8,11 @@ from kubedrill.api import DiskCheck, Lab, recovery, scenario, workload
 
 # Milliseconds: a busy network disk, a throttled one, and a stall beyond etcd's election timeout.
 DELAYS = (100, 500, 3000)
+# Seconds for which the endpoint may lead to no API server, although all of them run.
+UNREACHABLE = 3
 
 
-@scenario(control_planes=3, workers=1, etcd="stacked")
+@scenario(control_planes=3, workers=1, etcd="stacked", endpoint=True)
 def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) -> None:
     """Delay etcd's syncs ever longer, and see what gives way: no acknowledged write may be lost.
 
@@ -20,6 +22,7 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
     workload.run_hello(lab, 1)
     lab.baseline(3, inside=None, every=0.25)
     check = DiskCheck(lab)
+    check.watch_endpoint()
     check.calibrate()
 
     for delay in delays:
@@ -38,5 +41,6 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
 
     lab.verify()
     check.sum_up()
+    check.require_endpoint(UNREACHABLE)
     lab.require_writes()
     lab.require_linearizable()

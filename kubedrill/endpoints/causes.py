@@ -1,22 +1,28 @@
-"""Name the settings that explain a slow failover, each with the change that helps. Pure.
+"""Predict a failover from a set-up's timers, and name the settings that make it slow. Pure.
 
-A setting is named only if the observed failover agrees with it.
+A slow etcd fails the health checks of all nodes at once. So advice that makes a check quicker or
+deeper comes with a weight or a last resort. tests/fakes/endpoint_advice.py applies each piece.
 """
 
 from __future__ import annotations
 
+import math
+import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
 from kubedrill.endpoints.layout import Layout
-from kubedrill.endpoints.proxies import Proxy
+from kubedrill.endpoints.proxies import ASKS_ETCD, Proxy
 from kubedrill.endpoints.syntax import NGINX
-from kubedrill.endpoints.vrrp import Instance
+from kubedrill.endpoints.vrrp import Instance, TrackedScript
 
 UNKNOWN = "kubedrill knows no setting that explains this"
 # A timer explains a delay if it takes at least this share of it.
 _SHARE = 0.6
-_HTTP_CHECK = "`option httpchk GET /readyz`, and `check check-ssl verify none` on each server"
+# Seconds after which the probes give a request up.
+_PATIENCE = 1
+_SENDS_REQUEST = re.compile(r"\b(curl|wget|kubectl)\b")
 
 
 class Harm(Enum):
@@ -27,6 +33,10 @@ class Harm(Enum):
     API_HANGS = auto()
     PROXY_DIES = auto()
     CUT_OFF = auto()
+
+
+# The values of `--fault`.
+FAULTS = dict(zip(("power", "api-stop", "api-hang", "proxy-down", "cut-off"), Harm, strict=True))
 
 
 @dataclass(frozen=True)
@@ -45,87 +55,211 @@ class Observed:
     moved: float | None = None
 
 
+@dataclass(frozen=True)
+class FailoverTime:
+    """The seconds that a program needs at most to get over a fault; None if a script decides.
+
+    `cause` names the setting and its change, and is '' if the set-up is as quick as we advise.
+    """
+
+    seconds: float | None
+    cause: str = ""
+
+
+def list_faults(layout: Layout) -> dict[str, Harm]:
+    """Return those of FAULTS that break a part which the set-up has."""
+    parts = {Harm.PROXY_DIES: layout.proxy, Harm.CUT_OFF: layout.floating}
+    return {name: harm for name, harm in FAULTS.items() if parts.get(harm, True)}
+
+
+def list_causes(layout: Layout) -> list[str]:
+    """Return all weaknesses that the files alone show."""
+    causes = [time.cause for harm in list_faults(layout).values() for time in predict(layout, harm)]
+    causes += [explain_holders(layout)] if layout.floating else []
+    causes += explain_reunion(layout) + explain_stall(layout)
+    return [cause for cause in dict.fromkeys(causes) if cause not in ("", UNKNOWN)]
+
+
+def predict(layout: Layout, harm: Harm) -> list[FailoverTime]:
+    """Return the times of keepalived and of the proxy. They pass side by side."""
+    instances, times = layout.instances, []
+    holder = max(instances, key=lambda node: instances[node].priority, default="")
+    if holder and _must_move(layout, harm):
+        times.append(_predict_move(layout, holder, harm))
+    hits_server = holder in layout.planes if harm is Harm.CUT_OFF else harm is not Harm.PROXY_DIES
+    if layout.proxy and hits_server:
+        times.append(_predict_removal(layout.proxy, harm))
+    return times or [FailoverTime(math.inf)]
+
+
 def explain(layout: Layout, seen: Observed) -> list[str]:
-    """Return the causes of a slow failover, or UNKNOWN."""
-    causes = []
-    # With a proxy, the holder of the address does not need its own API server.
-    must_move = layout.proxy is None or seen.harm not in (Harm.API_STOPS, Harm.API_HANGS)
-    if seen.was_holder and must_move:
-        instances = {host.node: host.instance for host in layout.hosts if host.instance}
-        own = instances.pop(seen.node)
-        causes.append(_of_keepalived(own, list(instances.values()), seen))
+    """Return the causes whose predictions agree with a slow failover, or UNKNOWN."""
+    times = []
+    is_late = seen.moved is None or seen.moved >= _SHARE * seen.failing
+    if seen.was_holder and _must_move(layout, seen.harm) and is_late:
+        move = _predict_move(layout, seen.node, seen.harm)
+        if seen.moved is None or move.seconds != math.inf:
+            times.append(move)
     if layout.proxy and seen.harm is not Harm.PROXY_DIES and seen.node in layout.planes:
-        causes.append(_of_proxy(layout.proxy, seen))
-    return [cause for cause in causes if cause] or [UNKNOWN]
+        times.append(_predict_removal(layout.proxy, seen.harm))
+    causes = [time.cause for time in times if (time.seconds or 0) >= _SHARE * seen.failing]
+    return list(filter(None, causes)) or [UNKNOWN]
 
 
 def explain_holders(layout: Layout) -> str:
     """Return why several nodes hold the address although the network is whole, or UNKNOWN."""
-    first, *others = (host.instance for host in layout.hosts if host.instance)
+    first, *others = layout.instances.values()
     for other in others:
-        places = f"{first.place} and {other.place}"
         for setting, value in first.shared.items():
             if other.shared[setting] != value:
-                return f"{places} differ in {setting}, so they ignore each other; make it equal"
+                places = f"{first.block.locate(setting)} and {other.block.locate(setting)}"
+                return f"{places} differ in {setting}, so they ignore each other"
         if bool(first.peers) != bool(other.peers):
-            return f"only one of {places} has unicast_peer; use it on all nodes, or on none"
+            return f"only one of {first.block.place} and {other.block.place} has unicast_peer"
     for instance in (first, *others):
         if instance.peers and len(set(instance.peers) - {instance.source}) < len(others):
-            return f"{instance.place}: unicast_peer lacks a node; list all others"
+            return f"{instance.block.locate('unicast_peer')}: unicast_peer lacks a node"
     return UNKNOWN
 
 
-def _of_keepalived(own: Instance, others: list[Instance], seen: Observed) -> str:
-    if seen.moved is not None and seen.moved < _SHARE * seen.failing:
-        return ""
-    delay = seen.failing if seen.moved is None else seen.moved
-    if 3 * own.advert >= _SHARE * delay:
+def explain_reunion(layout: Layout) -> list[str]:
+    """Return why clients may lose the address when two holders hear each other again."""
+    silent = [instance for instance in layout.instances.values() if not instance.announces_again]
+    reason = "if one of two holders steps back in silence, clients keep its MAC address"
+    fix = "set `higher_prio_send_advert true`"
+    return [f"{instance.block.place}: {reason}; {fix}" for instance in silent[:1]]
+
+
+def explain_stall(layout: Layout) -> list[str]:
+    """Return the settings by which a slow etcd takes all servers or all holders away."""
+    proxy, causes = layout.proxy, []
+    reason = "a slow etcd fails this check on all nodes"
+    if proxy and proxy.check and proxy.check.asks_etcd and not proxy.has_last_resort:
+        causes.append(f"{proxy.locate('httpchk')}: {reason}{_advise_last_resort(proxy)}")
+    for instance in list(layout.instances.values())[:1]:
+        for script in instance.scripts:
+            if ASKS_ETCD.search(script.text) and not (script.weight or script.is_opaque):
+                fix = f"set {_advise_weight(layout, [])}"
+                causes.append(f"{script.block.place}: {reason}, and none keeps the address; {fix}")
+    return causes
+
+
+def _must_move(layout: Layout, harm: Harm) -> bool:
+    """With a proxy, the holder of the address does not need its own API server."""
+    return layout.proxy is None or harm not in (Harm.API_STOPS, Harm.API_HANGS)
+
+
+def _predict_move(layout: Layout, holder: str, harm: Harm) -> FailoverTime:
+    """Return when another node takes the address."""
+    own, proxy = layout.instances[holder], layout.proxy
+    if harm in (Harm.POWER, Harm.CUT_OFF):
         adverts = f"3 missed adverts, {own.advert:g} s apart, take {3 * own.advert:g} s"
-        return f"{own.place}: {adverts}; lower advert_int"
-    if seen.harm in (Harm.POWER, Harm.CUT_OFF) or own.tracks_more:
+        cause = f"{own.block.locate('advert_int')}: {adverts}; set `advert_int 1`"
+        return FailoverTime(own.takeover, cause if own.advert > 1 else "")
+    if own.tracks_more or any(script.is_opaque for script in own.scripts):
+        return FailoverTime(None)
+    if scripts := [script for script in own.scripts if _notices(script, proxy, harm)]:
+        return _predict_checks(layout, holder, scripts, harm)
+    unseen, command = "the API server", "/usr/bin/curl -skf -m 0.9 https://localhost:6443/readyz"
+    if proxy:
+        unseen, command = f"the proxy on port {proxy.port}", f"/usr/bin/pgrep -x {proxy.program}"
+    elif own.scripts:
+        unseen += " with a request"
+    place = own.scripts[0].block.locate("script") if own.scripts else own.block.place
+    settings = _advise_weight(layout, [f'script "{command}"', "interval 1", "timeout 2", "fall 3"])
+    reason = f"nothing checks {unseen}, so the address stays"
+    return FailoverTime(math.inf, f"{place}: {reason}; track a new vrrp_script with {settings}")
+
+
+def _notices(script: TrackedScript, proxy: Proxy | None, harm: Harm) -> bool:
+    if proxy is None:
+        return harm is Harm.API_STOPS or bool(_SENDS_REQUEST.search(script.text))
+    words = set(re.findall(r"\w+", script.text))
+    return bool(words & {proxy.program, str(proxy.port)}) or str(proxy.server_port) not in words
+
+
+def _predict_checks(
+    layout: Layout, holder: str, scripts: Sequence[TrackedScript], harm: Harm
+) -> FailoverTime:
+    """Return when the holder's failing scripts make another node take the address."""
+    own = layout.instances[holder]
+    script = min(scripts, key=lambda script: script.fall * script.interval)
+    checks = f"{script.fall} failed checks, {script.interval:g} s apart,"
+    seconds = script.fall * script.interval
+    if harm is Harm.API_HANGS:
+        checks += f" that wait {script.patience:g} s each,"
+        seconds = seconds * math.ceil(script.patience / script.interval) + script.patience
+    # A script's timeout defaults to its interval. Without a proxy, it must find a hung server.
+    timeout = script.timeout if layout.proxy else 1
+    quicker = ["interval 1", f"timeout {timeout:g}", "fall 3"] if seconds > 4 else []
+    fix = f"set {_advise_weight(layout, quicker)}"
+    others = [instance for node, instance in layout.instances.items() if node != holder]
+    if reason := _explain_useless_weight(own, others, scripts):
+        return FailoverTime(math.inf, f"{reason}; {fix}")
+    place = script.block.locate("fall" if script.fall > 3 else "interval")
+    cause = f"{place}: {checks} take {seconds:g} s; {fix}" if quicker else ""
+    return FailoverTime(seconds + (own.takeover if script.weight else own.advert), cause)
+
+
+def _explain_useless_weight(
+    own: Instance, others: Sequence[Instance], scripts: Sequence[TrackedScript]
+) -> str:
+    if not others or not all(script.weight for script in scripts):
         return ""
-    broken = "proxy" if seen.harm is Harm.PROXY_DIES else "API server"
-    if not own.scripts:
-        fix = f"add a track_script that requests /readyz from the node's {broken}"
-        return f"{own.place}: nothing checks the {broken}, so the address stays; {fix}"
-    script = min(own.scripts, key=lambda script: script.fall * script.interval)
-    if seen.moved is None and all(script.weight for script in own.scripts):
-        gap = own.priority - max(other.priority for other in others)
-        if not any(other.preempts for other in others):
-            return f"{script.place}: with nopreempt, a weight moves no address; remove the weight"
-        if sum(abs(script.weight) for script in own.scripts) <= gap:
-            enough = gap + 10 if script.weight > 0 else -gap - 10
-            short = f"a weight of {script.weight} cannot close a gap of {gap} between priorities"
-            return f"{script.place}: {short}; set `weight {enough}`"
-    needed = script.fall * script.interval
-    if needed >= _SHARE * (delay - 3 * own.advert) and needed > 2:
-        checks = f"{script.fall} failed checks, {script.interval:g} s apart, take {needed:g} s"
-        return f"{script.place}: {checks}; set `interval 1` and `fall 2`"
-    return ""
+    if not any(other.preempts for other in others):
+        return f"{others[0].block.locate('nopreempt')}: with nopreempt, a weight moves no address"
+    gap = own.priority - max(other.priority for other in others)
+    if sum(abs(script.weight) for script in scripts) > gap:
+        return ""
+    reason = f"a weight of {scripts[0].weight} cannot close a gap of {gap} between priorities"
+    return f"{scripts[0].weight_place}: {reason}"
 
 
-def _of_proxy(proxy: Proxy, seen: Observed) -> str:
-    check = proxy.check
+def _advise_weight(layout: Layout, settings: Sequence[str]) -> str:
+    """Return settings of a script, and a weight that moves the address to any healthy node."""
+    instances = layout.instances.values()
+    priorities = [instance.priority for instance in instances]
+    weight = max(min(priorities) - max(priorities) - 10, -253)
+    removal = "" if all(instance.preempts for instance in instances) else "; remove `nopreempt`"
+    return _quote([*settings, f"weight {weight}"]) + removal
+
+
+def _predict_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
+    """Return when a proxy stops losing requests to a broken API server."""
+    check, hangs = proxy.check, harm is Harm.API_HANGS
     if len(proxy.servers) == 1:
-        return f"{proxy.place}: this is the only server; list each control plane"
+        return FailoverTime(math.inf, f"{proxy.place}: this is the only API server")
+    if proxy.tries_next and not hangs and (harm is Harm.API_STOPS or proxy.connect < _PATIENCE):
+        return FailoverTime(0)
     if proxy.program == NGINX:
-        if seen.harm is Harm.API_HANGS:
-            fix = "only a proxy with checks avoids that, such as HAProxy"
-            return f"{proxy.place}: nginx checks no server, and a hung one still connects; {fix}"
-        if seen.harm is Harm.API_STOPS:
-            return ""
-        waits = "nginx checks no server, so clients wait for proxy_connect_timeout"
-        return f"{proxy.place}: {waits}; set it to 500ms"
-    if check is None:
-        return f"{proxy.place}: the servers have no check; add {_HTTP_CHECK}"
-    if check.depth == "tcp" and seen.harm is Harm.API_HANGS:
-        return f"{proxy.place}: a hung API server passes a check of its port; use {_HTTP_CHECK}"
+        cause = f"{proxy.locate('proxy_connect_timeout')}: nginx checks no server, so clients wait"
+        cause += " for a dead one; set `proxy_connect_timeout 500ms`"
+        of_hang = f"{proxy.place}: nginx checks no server, and a hung one still connects"
+        return FailoverTime(math.inf, of_hang if hangs else cause)
+    if check is None or (check.depth == "tcp" and hangs):
+        reason = "a hung API server passes a check of its port" if check else "no server is checked"
+        fix = "set `option httpchk GET /readyz` in place of any other check, and "
+        fix += f"`check check-ssl verify none inter 1s fall 2`{_advise_last_resort(proxy)}"
+        return FailoverTime(math.inf, f"{proxy.locate('check')}: {reason}; {fix}")
     checks = f"{check.fall} failed checks, {check.interval:g} s apart,"
-    needed = check.interval + (check.fall - 1) * check.retry
-    if seen.harm is not Harm.API_STOPS:
-        checks += f" that wait {check.timeout:g} s each,"
-        needed += check.fall * check.timeout
-    if needed < _SHARE * seen.failing or (check.interval <= 1 and check.fall <= 2):
+    wait = {Harm.API_STOPS: 0, Harm.API_HANGS: check.hang_timeout}.get(harm, check.timeout)
+    checks += f" that wait {wait:g} s each," if wait else ""
+    seconds = check.interval + (check.fall - 1) * check.retry + check.fall * wait
+    place, settings = proxy.locate("fall" if check.fall > 3 else "inter"), ["inter 1s fall 2"]
+    if wait > 2 and wait != check.timeout:
+        place, settings = proxy.locate("timeout check"), [*settings, "timeout check 2s"]
+    fix = f"set {_quote(settings)}{_advise_last_resort(proxy) if check.asks_etcd else ''}"
+    cause = f"{place}: {checks} take up to {seconds:g} s; {fix}"
+    return FailoverTime(seconds, cause if seconds > 6 else "")
+
+
+def _advise_last_resort(proxy: Proxy) -> str:
+    if proxy.has_last_resort:
         return ""
-    fix = "set `inter 1s fall 2 on-marked-down shutdown-sessions`"
-    return f"{proxy.place}: {checks} take up to {needed:g} s; {fix}"
+    fix = "; as a last resort, list each server again under a new name with `backup no-check`"
+    # The user's own backups must stay ahead of the unchecked ones.
+    return fix if proxy.has_backups else f"{fix}, and set `option allbackups`"
+
+
+def _quote(settings: Sequence[str]) -> str:
+    return ", ".join(f"`{setting}`" for setting in settings)

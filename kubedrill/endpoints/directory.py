@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import re
 from dataclasses import dataclass
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
 from kubedrill.config.spec import nearest
-from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, ConfigSource, Files, is_included
+from kubedrill.endpoints.parts import SetUpParts, list_node_words
+from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.errors import InvalidSpec
 
 DEFAULT = "default"
@@ -16,8 +17,6 @@ NAMES = (DEFAULT, "kubeadm", "keepalived", "kubespray")
 SHIPPED = Path(__file__).parent / "setups"
 GUIDE = "see docs/test-your-load-balancer.md"
 _MOST_ENTRIES, _MOST_KIB = 200, 256
-_VRRP = MAIN_FILES[KEEPALIVED]
-_OF_A_NODE = re.compile(r"keepalived[-_.].+\.conf|keepalived\d+\.conf|.+[-_.]keepalived\.conf")
 _PLACEHOLDER = re.compile(r"^[^#!\"']*?(\{\{.*?\}\}|\{%|<[A-Za-z][\w -]*>)")
 
 
@@ -28,7 +27,7 @@ class SetUp:
     Args:
         of_nodes: all files of each node that has a keepalived.conf of its own.
         common: the files of any other node.
-        unused: the paths that no file names. They are not read.
+        unused: the paths that no file names. They stay on the host.
     """
 
     name: str
@@ -63,28 +62,18 @@ def read(name: str) -> SetUp:
 
 def _read(name: str, directory: Path) -> SetUp:
     paths = _list_paths(directory)
-    mains = [path for path in paths if path.endswith(f"/{_VRRP}") or _OF_A_NODE.fullmatch(path)]
-    # A copy of /etc has a directory for each program.
-    shared = {path: path for path in paths if path not in mains}
-    for path in paths:
-        program, _, rest = path.partition("/")
-        if program in MAIN_FILES and rest:
-            shared.pop(path, None)
-            shared.setdefault(rest, path)
-    of_nodes = []
-    for main in mains:
-        if main == shared.get(_VRRP):
-            continue
-        prefix = f"{PurePosixPath(main).parent}/"
-        own = {path.removeprefix(prefix): path for path in paths if path.startswith(prefix)}
-        of_nodes.append(_read_used(directory, {**shared, **own, _VRRP: main}))
-    common = _read_used(directory, shared)
-    if not common and not of_nodes:
+    parts = SetUpParts({path: _peek(directory / path) for path in paths})
+    mains = parts.list_keepalived() or [""]
+    nodes = {main: _read_files(directory, parts.collect(main)) for main in mains}
+    used = {source.path for files in nodes.values() for source in files.values()}
+    parts.require_used(used)
+    if not used:
         names = ", ".join(MAIN_FILES.values())
         raise InvalidSpec(f"{name} has none of these files: {names}", todo=[GUIDE])
-    used = {source.path for files in (common, *of_nodes) for source in files.values()}
+    for_all_nodes = [main for main in mains if not list_node_words(main)]
+    common = nodes.pop(for_all_nodes[0]) if for_all_nodes else {}
     unused = tuple(path for path in paths if path not in used)
-    return SetUp(name, directory, tuple(of_nodes), common, unused)
+    return SetUp(name, directory, tuple(nodes.values()), common, unused)
 
 
 def _list_paths(directory: Path) -> list[str]:
@@ -105,22 +94,18 @@ def _list_paths(directory: Path) -> list[str]:
     return sorted(paths)
 
 
-def _read_used(directory: Path, paths: dict[str, str]) -> Files:
-    """Read the main files, and each file that a read one names. A stray key stays on the host."""
-    files: dict[str, ConfigSource] = {}
-    waiting = [name for name in MAIN_FILES.values() if name in paths]
-    for name in waiting:
-        source = files[name] = _read_file(directory, paths[name])
-        if name in MAIN_FILES.values():
-            _refuse_template(source)
-        text = re.sub(r"(?m)^[ \t]*[#!].*", "", source.text)
-        named = set(re.findall(r"[\w.+@-]+", text)) - set(MAIN_FILES.values())
-        patterns = re.findall(r"\binclude\s+[\"']?([^\s;\"']+)", text)
-        for other in paths:
-            is_named = PurePosixPath(other).name in named
-            is_used = is_named or any(is_included(other, pattern) for pattern in patterns)
-            if is_used and other not in waiting:
-                waiting.append(other)
+def _peek(file: Path) -> str:
+    """Return enough of any file to recognize it, also in UTF-16."""
+    if not os.access(file, os.R_OK):
+        return ""
+    with file.open(encoding="utf-8-sig", errors="ignore") as stream:
+        return stream.read(_MOST_KIB * 1024).replace("\0", "")
+
+
+def _read_files(directory: Path, paths: dict[str, str]) -> Files:
+    files = {name: _read_file(directory, path) for name, path in paths.items()}
+    for name in sorted(files.keys() & MAIN_FILES.values()):
+        _refuse_template(files[name])
     return files
 
 
@@ -136,7 +121,7 @@ def _read_file(directory: Path, path: str) -> ConfigSource:
 
 def _refuse_template(source: ConfigSource) -> None:
     for number, line in enumerate(source.text.split("\n"), 1):
-        if _PLACEHOLDER.match(line) and "log" not in line:
+        if _PLACEHOLDER.match(line) and not re.search("log|auth", line):
             raise InvalidSpec(
                 f"{source.path}:{number} has a placeholder of a template",
                 todo=["use the file as it is on your server"],

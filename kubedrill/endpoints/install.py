@@ -63,7 +63,7 @@ class _Call(FaultStep):
 
 @dataclass(frozen=True)
 class SwapEndpoint:
-    """A set-up that serves the cluster's API address, so that all certificates stay valid.
+    """A set-up that gets the requests for the cluster's API address, so no kubeconfig changes.
 
     Args:
         programs: the result of `programs.fetch`; None if the set-up needs only HAProxy.
@@ -88,8 +88,10 @@ class SwapEndpoint:
         """Return the only plan. Nothing stops before all files have passed their checks."""
         hosts = {cluster.node(host.node).name: host for host in self.layout.hosts}
         balancer = cluster.node(BALANCER).name
+        if balancer not in hosts:  # each node must find the set-up
+            for key in (*self.cluster.spec.node_keys(), BALANCER):
+                hosts.setdefault(cluster.node(key).name, Host(key, {}, None))
         others = [node for node in hosts if node != balancer]
-        hosts.setdefault(balancer, Host(BALANCER, {}, None))
         for node in hosts:
             _require_unused(cluster.node(node), is_balancer=node == balancer)
         start = node_files.start_script()
@@ -97,7 +99,6 @@ class SwapEndpoint:
         # Kubelets would notice only at their next ping that the address has moved.
         api = f"{self.layout.addresses.balancer}:{API_PORT}"
         reconnect = f"ss --kill --tcp dst {api} >/dev/null 2>&1 || true"
-        clients = [node.name for node in self.cluster.nodes if others and node.name != balancer]
         serves = Command(balancer, ("systemctl", "is-active", "haproxy"))
         plan = Plan(
             before=(*(StateIs(node, "running") for node in hosts), serves),
@@ -108,7 +109,7 @@ class SwapEndpoint:
             ),
             undo=(
                 *(Command.shell(node, script) for node, script in undo.items()),
-                *(Command.shell(node, reconnect, until_boot=True) for node in clients),
+                *(Command.shell(node, reconnect, until_boot=True) for node in others),
             ),
             healed=(*(Command(node, ("test", "!", "-e", HOME)) for node in hosts), serves),
             needs=tuple((balancer, need) for need in guard.NEEDS),
@@ -142,7 +143,9 @@ class SwapEndpoint:
             todo = []
             for script in host.instance.scripts if host.instance else ():
                 if f"script {script.name} since not found" in result.output:
-                    todo.append(f"put the script that {script.place} calls into the directory")
+                    todo.append(
+                        f"put the script that {script.block.place} calls into the directory"
+                    )
             raise FaultRefused(what, evidence=lines[:_LINES], todo=todo)
 
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Network
 
-from kubedrill.endpoints import proxies, vrrp
+from kubedrill.endpoints import proxies, syntax, vrrp
 from kubedrill.endpoints.directory import SetUp
 from kubedrill.endpoints.proxies import Proxy
 from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, Files
@@ -23,8 +23,11 @@ CARD = "eth0"
 # For a layout without a cluster.
 EXAMPLE = Addresses(IPv4Network("172.28.0.0/24"))
 # Numbers in the subnet that no node has: for further floating addresses, and for other hosts.
-_SPARE, _NOWHERE = range(40, 60), 9
+_SPARE, _NOWHERE = range(41, 61), 9
 _MOST_NODES = 5
+_SERVER = re.compile(r"(?m)((?:^|[;{])[ \t]*server[ \t]+[^;{\n]+)")
+# Any address, the loopback, multicast, and masks.
+_SPECIAL = re.compile(r"(0|127|224|255)\.")
 _WORD = re.compile(r"(?<![\w.])(\w[\w.-]*)(/\d{1,2}\b(?!/))?")
 
 
@@ -68,6 +71,18 @@ class Layout:
         return self.proxy is not None and self.proxy.is_local and not self.floating
 
     @property
+    def instances(self) -> dict[str, Instance]:
+        """keepalived's instance on each node that has one."""
+        return {host.node: host.instance for host in self.hosts if host.instance}
+
+    @property
+    def target(self) -> str:
+        """The ADDRESS:PORT to which requests for the cluster's own load balancer are led."""
+        if self.is_local:
+            return f"{self.addresses.node(self.hosts[0].node)}:{API_PORT}"
+        return f"{next(iter(self.floating), self.addresses.balancer)}:{self.port}"
+
+    @property
     def needs(self) -> dict[str, int]:
         """The smallest cluster on which the set-up can run."""
         workers = sum(host.node.startswith(WORKER) for host in self.hosts)
@@ -81,19 +96,17 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
     Raises:
         InvalidSpec: the files cannot be mapped.
     """
-    given = list(setup.of_nodes)
-    if not given or MAIN_FILES[KEEPALIVED] in setup.common:
-        given.append(setup.common)
+    given = [files for files in (*setup.of_nodes, setup.common) if files]
     proxy = proxies.find(given[0])
     first = vrrp.find(given[0], proxy.binds if proxy else ())
     if first:
-        hosts, owners = _place_keepalived(given, first, proxy, len(given) > len(setup.of_nodes))
+        hosts, owners = _place_keepalived(given, first, proxy, bool(setup.common))
     elif proxy and proxy.is_local:
         nodes = [f"{WORKER}-{number + 1}" for number in range(workers)]
         hosts, owners = [Host(node, given[0], None) for node in nodes], {}
     else:
         hosts, owners = [Host(BALANCER, given[0], None)], {}
-    servers = proxy.servers if proxy else ()
+    servers = proxy.servers if proxy else {}
     if len(servers) > _MOST_NODES or (first and len(hosts) > _MOST_NODES):
         raise InvalidSpec(f"{setup.name} names more than {_MOST_NODES} API servers or peers")
     planes = {server: f"{PLANE}-{number}" for number, server in enumerate(servers, 1)}
@@ -102,6 +115,8 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
     port = mapper.ports.get(str(proxy.port), proxy.port) if proxy else API_PORT
     lines = [*_describe_hosts(hosts), *mapper.lines]
     lines += _describe_missing(hosts)
+    if mapper.unmapped:
+        lines.append(f"not mapped, so nothing is there: {', '.join(sorted(mapper.unmapped))}")
     if setup.unused:
         lines.append(f"not used, since no file names them: {', '.join(setup.unused)}")
     served = tuple(planes.values()) or tuple(host.node for host in hosts)
@@ -114,6 +129,13 @@ def _place_keepalived(
 ) -> tuple[list[Host], dict[str, str]]:
     """Return the nodes that run keepalived, and the node of each peer's address."""
     instances = [vrrp.find(files, first.addresses[:1]) or first for files in given]
+    for instance in instances:
+        if instance.addresses[0] != first.addresses[0]:
+            places = f"{first.block.place} and {instance.block.place}"
+            todo = ["keep only the files of one load balancer in the directory"]
+            raise InvalidSpec(f"{places} have different floating addresses", todo=todo)
+    if proxy and (place := proxy.servers.get(first.addresses[0])):
+        raise InvalidSpec(f"{place}: this server has the floating address, and no node's own")
     named = [address for instance in instances for address in (instance.source, *instance.peers)]
     peers = list(filter(None, dict.fromkeys(named)))
     servers = list(proxy.servers) if proxy else []
@@ -128,6 +150,7 @@ def _place_keepalived(
         likely = [peer for peer in free if peer not in instance.peers]
         if len(instance.peers) >= 3:  # such a list has the node itself
             likely += free
+        likely += [bind for bind in proxies.list_hosts(files)[0] if bind in set(servers) - {*hosts}]
         source = instance.source or next(iter(likely), str(index))
         if source in hosts:
             paths = [both[MAIN_FILES[KEEPALIVED]].path for both in (hosts[source].files, files)]
@@ -157,11 +180,9 @@ def _describe_hosts(hosts: Sequence[Host]) -> list[str]:
 
 
 def _describe_missing(hosts: Sequence[Host]) -> list[str]:
-    missing = set()
+    missing: set[str] = set()
     for host in hosts:
-        names = {name.rpartition("/")[2] for name in host.files}
-        called = vrrp.list_called(host.files)
-        missing |= {path for path in called if path.rpartition("/")[2] not in names}
+        missing |= set(vrrp.list_missing(syntax.parse(KEEPALIVED, host.files), host.files))
     return [f"missing from the directory: {path}" for path in sorted(missing)]
 
 
@@ -176,6 +197,9 @@ class _Mapper:
         owners: Mapping[str, str],
     ) -> None:
         self._addresses, self._planes, self._owners = addresses, planes, owners
+        self._api = (addresses.floating, "the API's address")
+        self._dead = proxy.dead if proxy else ()
+        self.unmapped: set[str] = set()
         self.floating: dict[str, str] = {}
         self.lines: dict[str, None] = {}
         self.ports = {}
@@ -187,46 +211,60 @@ class _Mapper:
     def map_host(self, host: Host) -> Host:
         binds, remote = proxies.list_hosts(host.files)
         # A proxy does not start with a name that it cannot resolve.
-        nowhere = (str(self._addresses.subnet[_NOWHERE]), "nothing is there")
-        targets = {name: nowhere for name in remote if not IPV4.fullmatch(name)}
+        nowhere = str(self._addresses.subnet[_NOWHERE])
+        targets = {name: (nowhere, "nothing is there") for name in remote if not IPV4.match(name)}
+        targets |= dict.fromkeys(self._dead, (nowhere, "no control plane, so it stays dead"))
         for name in binds:
             is_floating = host.instance and not IPV4.fullmatch(name)
-            targets[name] = self._target(BALANCER if is_floating else host.node)
-        peers = {name: node for name, node in self._owners.items() if IPV4.fullmatch(name)}
-        targets |= {name: self._target(node) for name, node in {**peers, **self._planes}.items()}
+            targets[name] = self._api if is_floating else self._target(host.node)
+        nodes = {name: node for name, node in self._owners.items() if IPV4.fullmatch(name)}
+        nodes |= self._planes
+        targets |= {name: self._target(node) for name, node in nodes.items()}
         words = dict(self.ports)
-        of_peers = {}
         if host.instance:
             targets |= self._map_floating(host.instance)
             words |= {card: CARD for card in host.instance.cards if card != CARD}
             self.lines |= {f"{card} -> {CARD}": None for card in words if card not in self.ports}
-            # On another node than its own, a file trades the addresses of the two.
-            home = self._owners[host.instance.source]
-            for name, node in peers.items():
-                traded = {home: host.node, host.node: home}.get(node, node)
-                of_peers[name] = self._addresses.node(traded)
         for name, (address, what) in targets.items():
             self.lines[f"{name} -> {address} ({what})"] = None
         hosts = {name: address for name, (address, _) in targets.items()}
+        own_view = hosts | self._trade_addresses(host, nodes, binds)
         files = {}
         for name, source in host.files.items():
-            own = hosts | of_peers if name == MAIN_FILES[KEEPALIVED] else hosts
-            files[name] = replace(source, text=self._rewrite(source.text, own, words))
+            # A list of servers means the same machines on each node.
+            pieces = _SERVER.split(source.text)
+            pieces[::2] = [self._rewrite(piece, own_view, words) for piece in pieces[::2]]
+            pieces[1::2] = [self._rewrite(piece, hosts, words) for piece in pieces[1::2]]
+            files[name] = replace(source, text="".join(pieces))
+            unknown = set(IPV4.findall(syntax.drop_comments(source.text))) - hosts.keys()
+            self.unmapped |= {address for address in unknown if not _SPECIAL.match(address)}
         return replace(host, files=files)
 
+    def _trade_addresses(
+        self, host: Host, nodes: Mapping[str, str], binds: Sequence[str]
+    ) -> dict[str, str]:
+        """Return the addresses that differ because a node runs the files of another one."""
+        home = self._owners[host.instance.source] if host.instance else host.node
+        is_known = host.instance and host.instance.source in nodes
+        trade = {home: host.node, host.node: home} if is_known else {}
+        traded = {name: trade[node] for name, node in nodes.items() if node in trade}
+        traded |= {name: host.node for name in binds if name in nodes}
+        for name, node in traded.items():
+            if node == host.node != nodes[name]:
+                self.lines[f"{name} is each node's own address, except in lists of servers"] = None
+        return {name: self._target(node)[0] for name, node in traded.items()}
+
     def _target(self, node: str) -> tuple[str, str]:
-        if node == BALANCER:
-            return self._addresses.balancer, "the API's address"
-        return self._addresses.node(node), node
+        return self._addresses.balancer if node == BALANCER else self._addresses.node(node), node
 
     def _map_floating(self, instance: Instance) -> dict[str, tuple[str, str]]:
-        free = [self._addresses.balancer, *(str(self._addresses.subnet[n]) for n in _SPARE)]
+        free = [self._addresses.floating, *(str(self._addresses.subnet[n]) for n in _SPARE)]
         for address in instance.addresses:
             if len(self.floating) == len(free):
-                raise InvalidSpec(f"{instance.place}: more than {len(_SPARE)} floating addresses")
+                raise InvalidSpec(f"{instance.block.place}: over {len(_SPARE)} floating addresses")
             self.floating.setdefault(address, free[len(self.floating)])
         targets = {name: (address, "not measured") for name, address in self.floating.items()}
-        return targets | {next(iter(targets)): self._target(BALANCER)}
+        return targets | {next(iter(targets)): self._api}
 
     def _rewrite(self, text: str, hosts: Mapping[str, str], words: Mapping[str, str]) -> str:
         """Replace whole words in one pass, so that no replacement is replaced again."""

@@ -10,8 +10,8 @@ import re
 import shlex
 from pathlib import PurePosixPath
 
-from kubedrill.endpoints import guard, syntax
-from kubedrill.endpoints.layout import BALANCER, CARD, Host, Layout
+from kubedrill.endpoints import guard, syntax, vrrp
+from kubedrill.endpoints.layout import BALANCER, Host, Layout
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.base import File
@@ -27,7 +27,6 @@ _UNITS = "/etc/systemd/system"
 _DROP_IN = f"{_UNITS}/haproxy.service.d/{_MAIN}.conf"
 _ENABLED = f"{_UNITS}/multi-user.target.wants/{_MAIN}.service"
 _NAT = "ip kubedrill_endpoint"
-_NONLOCAL = "/proc/sys/net/ipv4/ip_nonlocal_bind"
 _STREAM = "ngx_stream_module.so"
 _PROVIDED = {
     _STREAM: f"{HOME}/nginx/modules/{_STREAM}",
@@ -45,6 +44,7 @@ directory() {{
 output() {{ [ -e "$1" ] || {{ directory "$(dirname "$1")"; later rm -f "$1"; }}; }}
 link() {{ [ -e "$2" ] || [ -L "$2" ] || {{ output "$2"; ln -s "$1" "$2"; }}; }}
 group() {{ getent group "$1" >/dev/null || {{ later groupdel "$1"; groupadd --system "$1"; }}; }}
+enable() {{ file=/proc/sys/net/ipv4/$1; later "echo $(cat $file) >$file"; echo 1 >$file; }}
 user() {{
     ! getent passwd "$1" >/dev/null || return 0
     group "$1"; later userdel "$1"; useradd --system --gid "$1" "$1"
@@ -67,7 +67,8 @@ def command_of(program: str, host: Host, *, only_check: bool = False) -> list[st
     file = f"{FILES}/{MAIN_FILES[program]}"
     if program == HAPROXY:
         mode = ["-c"] if only_check else ["-Ws", "-p", "/run/haproxy.pid"]
-        return ["/usr/sbin/haproxy", *mode, "-f", f"{HOME}/limits.cfg", "-f", file]
+        files = [f"{FILES}/{name}" for name in syntax.list_haproxy_files(host.files)]
+        return ["/usr/sbin/haproxy", *mode, "-f", f"{HOME}/limits.cfg", "--", *files]
     if program == KEEPALIVED:
         mode = ["--config-test"] if only_check else ["--dont-fork", "--log-console", "--no-syslog"]
         return [f"{HOME}/bin/keepalived", *mode, "--use-file", file]
@@ -83,7 +84,7 @@ def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
     """Return all files of a node."""
     commands = {program: command_of(program, host) for program in host.programs}
     if _is_relay(layout, host):
-        listen = f"TCP-LISTEN:{API_PORT},bind={layout.addresses.balancer},fork,reuseaddr"
+        listen = f"TCP-LISTEN:{API_PORT},bind={layout.addresses.node(host.node)},fork,reuseaddr"
         connect = f"TCP:127.0.0.1:{layout.port},nodelay"
         commands[_RELAY] = ["/usr/bin/socat", f"{listen},nodelay,backlog=128", connect]
     main = [
@@ -124,7 +125,6 @@ def start_script() -> str:
 
 def undo_script(layout: Layout, host: Host) -> str:
     """Return the script that removes everything. The firewall goes once nothing of it runs."""
-    address = layout.addresses.balancer
     names = [KEEPALIVED, NGINX, _RELAY, _MAIN]
     units = [f"{_UNITS}/{name}.service" for name in names]
     lines = [
@@ -140,22 +140,17 @@ def undo_script(layout: Layout, host: Host) -> str:
         f"[ ! -e {HOME}/undo ] || tac {HOME}/undo | sh || true",
         *(f"nft 'add table {table}; delete table {table}'" for table in (_NAT, guard.TABLE)),
     ]
+    lines += [f"ip address flush to {address}/32" for address in layout.floating]
+    # Connections keep their translation, and so would new ones from the same ports.
+    lines.append(f"conntrack --delete --orig-dst {layout.addresses.balancer} >/dev/null || true")
     if host.node == BALANCER:
-        lines += [f"ip link set {CARD} arp on", "systemctl start haproxy", _announce(address)]
-    else:
-        lines += [f"ip address flush to {own}/32" for own in layout.floating or [address]]
+        lines.append("systemctl start haproxy")
     return "\n".join([*lines, f"rm -rf {HOME}"])
 
 
 def _is_relay(layout: Layout, host: Host) -> bool:
-    """Return whether a node holds the API's address, and passes its clients on to localhost."""
+    """Return whether a node passes the requests of other hosts on to its localhost."""
     return layout.is_local and host is layout.hosts[0]
-
-
-def _announce(address: str) -> str:
-    """Return the command that tells all neighbours who has an address now."""
-    frame = f"--dest-mac ff:ff:ff:ff:ff:ff --arp-sender-ip {address} --arp-target-ip {address}"
-    return f"nping --arp --interface {CARD} {frame} --count 1 --no-capture {address} >/dev/null"
 
 
 def _unit(name: str, command: list[str]) -> str:
@@ -180,12 +175,16 @@ StandardError=inherit
 def _prepare_script(layout: Layout, host: Host) -> str:
     """Return the script that loads the firewall, and adds what the files expect of their server."""
     if not host.files:
-        return ""
-    calls: list[tuple[str, ...]] = []
-    known = {**_PROVIDED, **{PurePosixPath(name).name: f"{FILES}/{name}" for name in host.files}}
-    known |= {name: f"{FILES}/{name}" for name in host.files}
+        return f"{_FUNCTIONS}enable ip_forward\n"
+    user = vrrp.find_script_user(syntax.parse(KEEPALIVED, host.files))
+    calls: list[tuple[str, ...]] = [("user", user)]
+    if layout.floating:  # a proxy may listen on an address that its node does not hold yet
+        calls.append(("enable", "ip_nonlocal_bind"))
+    known = dict(_PROVIDED)
+    for name, source in host.files.items():
+        known[name] = known[PurePosixPath(source.path).name] = f"{FILES}/{name}"
     for source in host.files.values():
-        for path in _PATH.findall(re.sub(r"(?m)^[ \t]*[#!].*", "", source.text)):
+        for path in _PATH.findall(syntax.drop_comments(source.text)):
             if target := known.get(PurePosixPath(path).name):
                 calls.append(("link", target, path))
     for program in host.programs:
@@ -199,8 +198,6 @@ def _prepare_script(layout: Layout, host: Host) -> str:
         # The undo has these words unquoted. The program will say if it lacks another one.
         if all(re.fullmatch(r"[\w/][\w/.+@-]*", word) for word in call):
             lines.append(" ".join(call))
-    if layout.floating:  # a proxy may listen on an address that its node does not hold yet
-        lines.append(f'later "echo $(cat {_NONLOCAL}) >{_NONLOCAL}"; echo 1 >{_NONLOCAL}')
     return "\n".join([*lines, ""])
 
 
@@ -223,20 +220,22 @@ def _list_needs(line: syntax.Directive, host: Host) -> list[tuple[str, ...]]:
 
 
 def _network_script(layout: Layout, host: Host) -> str:
-    """Return the script that leads the cluster's API address and port to the set-up."""
+    """Return the script that leads the clients of the cluster's own load balancer to the set-up.
+
+    No script has that address, so none of their requests is redirected. For clients outside the
+    nodes, the cluster's load balancer acts as a router.
+    """
+    target = f"127.0.0.1:{layout.port}" if layout.is_local and host.files else layout.target
     address = layout.addresses.balancer
-    if not host.files:  # the cluster's own load balancer keeps its address, but tells nobody
-        return f"ip link set {CARD} arp off\n"
-    hooks, target = ["prerouting", "output"], address
-    if layout.is_local:
-        hooks, target = ["output"], "127.0.0.1"
-    elif layout.port == API_PORT:
-        return ""
+    redirect = f"ip daddr {address} tcp dport {API_PORT} dnat to {target}"
+    rules = {"output": redirect}
+    if host.node == BALANCER:
+        rules |= {
+            "prerouting": redirect,
+            "postrouting": f"ct original ip daddr {address} masquerade",
+        }
     lines = [f"nft 'add table {_NAT}'"]
-    for hook in hooks:
-        rule = f"ip daddr {address} tcp dport {API_PORT} dnat to {target}:{layout.port}"
+    for hook, rule in rules.items():
         chain = f"add chain {_NAT} {hook} {{ type nat hook {hook} priority -110; }}"
         lines.append(f"nft '{chain}; add rule {_NAT} {hook} {rule}'")
-    if _is_relay(layout, host):
-        lines += [f"ip address replace {address}/32 dev {CARD}", _announce(address)]
     return "\n".join([*lines, ""])

@@ -13,6 +13,7 @@ from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import paths
 
 # Checks commonly call killall, nc, netstat and wget. apt verifies all packages.
+# Debian's keepalived 2.3 exits without its keepalived.config-opts.
 _FETCH = """\
 set -eu
 mkdir -p /build/debs/partial /build/tree /build/out/bin /build/out/lib /build/out/nginx/logs
@@ -25,6 +26,7 @@ for package in debs/*.deb; do dpkg-deb --extract "$package" tree; done
 for name in keepalived nginx killall nc.openbsd netstat wget; do
     find tree -type f -path "*bin/$name" -exec cp {} "out/bin/${name%.*}" ';'
 done
+find tree -name keepalived.config-opts -exec cp {} out/bin ';'
 find tree -name 'lib*.so.*' -exec cp -P {} out/lib ';'
 cp -r tree/usr/lib/nginx/modules tree/etc/nginx/mime.types out/nginx
 LD_LIBRARY_PATH=out/lib out/bin/keepalived --version

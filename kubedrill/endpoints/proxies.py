@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import math
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from kubedrill.endpoints import syntax
 from kubedrill.endpoints.directory import GUIDE
@@ -11,6 +12,9 @@ from kubedrill.endpoints.syntax import HAPROXY, MAIN_FILES, NGINX, Directive, Fi
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT
 
+# The health checks of an API server that include etcd.
+ASKS_ETCD = re.compile(r"/(healthz|livez|readyz)(?!/ping|\S*exclude=etcd)")
+_NO_CONTROL_PLANE = re.compile(r"(?i)bootstrap|worker|compute")
 _API_NAME = re.compile(r"(?i)apiserver|kube|k[38]s|master|control")
 
 
@@ -20,7 +24,7 @@ class HealthCheck:
 
     Args:
         retry: the pause after a failed check.
-        timeout: how long a check waits for a silent server.
+        timeout: how long a check waits for a silent node; `hang_timeout`, for a hung server.
         depth: 'tcp', 'tls' or 'http'.
     """
 
@@ -29,7 +33,9 @@ class HealthCheck:
     fall: int
     rise: int
     timeout: float
+    hang_timeout: float
     depth: str
+    asks_etcd: bool
 
 
 @dataclass(frozen=True)
@@ -37,18 +43,37 @@ class Proxy:
     """The part of a proxy's configuration that serves the API.
 
     Args:
-        place: the file and line of the first server.
+        lines: the settings that hold for the first server, and last its own line.
+        servers: the file and line of each control plane, by its host.
+        dead: the hosts of servers that are no control planes.
+        connect: the seconds after which a connection to a server is given up.
+        tries_next: whether the client then gets another server.
         binds: the hosts on which the proxy listens for the API; '' is any.
     """
 
     program: str
     name: str
-    place: str
-    servers: tuple[str, ...]
+    lines: list[Directive] = field(repr=False)
+    servers: dict[str, str]
+    dead: tuple[str, ...]
     server_port: int
     binds: tuple[str, ...]
     port: int
     check: HealthCheck | None = None
+    connect: float = math.inf
+    tries_next: bool = False
+    has_backups: bool = False
+    has_last_resort: bool = False
+
+    @property
+    def place(self) -> str:
+        """The file and line of the first server."""
+        return self.lines[-1].place
+
+    def locate(self, setting: str) -> str:
+        """Return the file and line of a setting. A default counts as the first server's."""
+        found = [line for line in self.lines if {*setting.split()} <= {line.name, *line.words}]
+        return found[-1].place if found else self.place
 
     @property
     def is_local(self) -> bool:
@@ -68,7 +93,8 @@ def find(files: Files) -> Proxy | None:
     found = _of_haproxy(syntax.parse(HAPROXY, files)) + _of_nginx(syntax.parse(NGINX, files))
     usual = [proxy for proxy in found if API_PORT in (proxy.server_port, proxy.port)]
     usual.sort(key=lambda proxy: proxy.server_port != API_PORT)
-    likely = usual[:1] or [proxy for proxy in found if _API_NAME.search(proxy.name)] or found
+    first_of_each = list({proxy.program: proxy for proxy in reversed(usual)}.values())
+    likely = first_of_each or [proxy for proxy in found if _API_NAME.search(proxy.name)] or found
     if len(likely) > 1:
         raise InvalidSpec(
             "several backends may be that of the API servers",
@@ -76,6 +102,9 @@ def find(files: Files) -> Proxy | None:
             todo=["in a copy of the file, remove the others"],
         )
     if not likely:
+        for front in syntax.parse(HAPROXY, files).all("frontend", "listen"):
+            if ":" in "".join(front.words[1:]):
+                raise InvalidSpec(f"{front.place}: since HAProxy 1.6, this address needs a `bind`")
         raise InvalidSpec(
             f"found no listener in {' or '.join(given)} that leads to API servers",
             evidence=[
@@ -85,9 +114,9 @@ def find(files: Files) -> Proxy | None:
             ],
             todo=[GUIDE],
         )
-    for server in likely[0].servers:
+    for server, place in likely[0].servers.items():
         if not re.fullmatch(r"[\w.-]+", server) or is_loopback(server):
-            what = f"{likely[0].place}: cannot map the server '{server}' to a control plane"
+            what = f"{place}: cannot map the server '{server}' to a control plane"
             raise InvalidSpec(what, todo=["name each by its IPv4 address or its host name"])
     return likely[0]
 
@@ -133,13 +162,27 @@ def _split(address: str) -> tuple[str, int]:
     return ("" if host in ("*", "0.0.0.0", "::") else host), int(port)
 
 
-def _proxy(program: str, name: str, place: str, servers: list[str], binds: list[str]) -> Proxy:
+def _proxy(program: str, backend: Directive, settings: list[Directive], binds: list[str]) -> Proxy:
     listeners = [_split(bind) for bind in binds]
     ports = [port for _, port in listeners]
     port = API_PORT if API_PORT in ports else max(ports)
-    hosts = dict.fromkeys(_split(server)[0] for server in servers)
     on_port = tuple(host for host, its_port in listeners if its_port == port)
-    return Proxy(program, name, place, tuple(hosts), _split(servers[0])[1] or port, on_port, port)
+    position = 1 if program == HAPROXY else 0  # HAProxy's servers have names
+    servers: dict[str, Directive] = {}
+    for line in backend.all("server"):
+        servers.setdefault(_split("".join(line.words[position : position + 1]))[0], line)
+    planes = {host: line for host, line in servers.items() if _is_plane(host, line)} or servers
+    first = next(iter(planes.values()))
+    places = {host: line.place for host, line in planes.items()}
+    dead = tuple(host for host in servers if host not in planes)
+    server_port = _split("".join(first.words[position : position + 1]))[1] or port
+    name = "".join(backend.words[:1])
+    return Proxy(program, name, [*settings, first], places, dead, server_port, on_port, port)
+
+
+def _is_plane(host: str, server: Directive) -> bool:
+    names = " ".join(name.partition(".")[0] for name in (host, *server.words[:1]))
+    return not _NO_CONTROL_PLANE.search(names) and not {"disabled", "down"} & {*server.words[1:]}
 
 
 def _of_haproxy(root: Directive) -> list[Proxy]:
@@ -148,53 +191,61 @@ def _of_haproxy(root: Directive) -> list[Proxy]:
     for section in root.block:
         if section.name == "defaults":
             defaults = section.block
-        servers = [server for server in section.all("server") if len(server.words) > 1]
-        name = "".join(section.words[:1])
-        binds = []
+        binds, has_fallback = [], False
         for front in root.all("frontend", "listen"):
-            targets = [line.words[:1] for line in front.all("default_backend", "use_backend")]
-            if front is section or [name] in targets:
+            rules = front.all("default_backend", "use_backend")
+            if front is section or section.words[:1] in [rule.words[:1] for rule in rules]:
+                has_fallback |= any("nbsrv" in "".join(rule.words) for rule in rules)
                 for line in front.all("bind"):
                     binds += "".join(line.words[:1]).split(",")
-        if servers and binds:
-            addresses = [server.words[1] for server in servers]
-            proxy = _proxy(HAPROXY, name, servers[0].place, addresses, binds)
-            settings = Directive("", block=[*defaults, *section.block])
-            found.append(replace(proxy, check=_health_check(settings, servers[0])))
+        if section.all("server") and binds:
+            settings = [line for line in (*defaults, *section.block) if line.name != "server"]
+            proxy = _add_timers(_proxy(HAPROXY, section, settings, binds))
+            backups = [line.words for line in section.all("server") if "backup" in line.words]
+            has_fallback |= any("no-check" in words for words in backups)
+            found.append(replace(proxy, has_backups=bool(backups), has_last_resort=has_fallback))
     return found
 
 
-def _health_check(settings: Directive, server: Directive) -> HealthCheck | None:
+def _add_timers(proxy: Proxy) -> Proxy:
     """The defaults are HAProxy's: https://docs.haproxy.org/2.6/configuration.html#5.2"""
 
-    def words_of(keyword: str) -> list[str]:
-        return [word for line in settings.all(keyword) for word in line.words]
+    def words_of(*keywords: str) -> list[str]:
+        return [word for line in proxy.lines if line.name in keywords for word in line.words]
 
-    words = words_of("default-server") + server.words
+    connect = number(after(words_of("timeout"), "connect"), math.inf, "ms")
+    proxy = replace(proxy, connect=connect, tries_next="redispatch" in words_of("option"))
+    words = words_of("default-server", "server")
     if "check" not in words:
-        return None
-    timeout = interval = number(after(words, "inter"), 2, "ms")
-    if after(words_of("timeout"), "check"):
-        timeout = min(interval, number(after(words_of("timeout"), "connect"), interval, "ms"))
-    depth = shallow = "tls" if "check-ssl" in words else "tcp"
+        return proxy
+    uses_tls = bool({"check-ssl", "ssl"} & {*words, *words_of("http-check", "tcp-check")})
+    timeout = hang_timeout = interval = number(after(words, "inter"), 2, "ms")
+    if read_timeout := after(words_of("timeout"), "check"):
+        timeout = min(interval, connect)
+        # A TLS handshake counts as a part of connecting, but the hello of ssl-hello-chk does not.
+        hang_timeout = timeout if uses_tls else number(read_timeout, interval, "ms")
+    depth = shallow = "tls" if uses_tls else "tcp"
     for option in words_of("option"):  # the last one replaces the others
         depth = {"httpchk": "http", "ssl-hello-chk": "tls", "tcp-check": shallow}.get(option, depth)
+    asks_etcd = depth == "http" and any(map(ASKS_ETCD.search, words_of("option", "http-check")))
     retry = number(after(words, "fastinter"), interval, "ms")
     fall, rise = int(number(after(words, "fall"), 3)), int(number(after(words, "rise"), 2))
-    return HealthCheck(interval, retry, fall, rise, timeout, depth)
+    check = HealthCheck(interval, retry, fall, rise, timeout, hang_timeout, depth, asks_etcd)
+    return replace(proxy, check=check)
 
 
 def _of_nginx(root: Directive) -> list[Proxy]:
     stream = Directive("", block=root.entries("stream"))
     found = []
     for upstream in stream.all("upstream"):
-        name = "".join(upstream.words)
-        servers = [server for server in upstream.all("server") if server.words]
-        binds = []
+        settings = Directive("", block=list(stream.block))
         for front in stream.all("server"):
-            if front.value("proxy_pass") == name:
-                binds += [line.words[0] for line in front.all("listen") if line.words]
-        if servers and binds:
-            addresses = [server.words[0] for server in servers]
-            found.append(_proxy(NGINX, name, servers[0].place, addresses, binds))
+            if front.value("proxy_pass") == "".join(upstream.words):
+                settings.block += front.block
+        binds = [line.words[0] for line in settings.all("listen") if line.words]
+        if upstream.all("server") and binds:
+            proxy = _proxy(NGINX, upstream, settings.block, binds)
+            connect = number(settings.value("proxy_connect_timeout"), 60)
+            tries_next = settings.value("proxy_next_upstream") != "off"
+            found.append(replace(proxy, connect=connect, tries_next=tries_next))
     return found

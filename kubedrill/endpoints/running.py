@@ -10,7 +10,7 @@ from functools import cached_property
 from ipaddress import IPv4Network
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.endpoints import install, node_files, proxies
+from kubedrill.endpoints import install, node_files, proxies, vrrp
 from kubedrill.endpoints.directory import DEFAULT
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.layout import BALANCER, PLANE, Host, Layout
@@ -76,7 +76,7 @@ class ApiEndpoint:
         """Return the nodes that hold the API's address now."""
         if not self.floats:
             return self.list_nodes()[:1]
-        show = ("ip", "-oneline", "address", "show", "to", f"{self.addresses.balancer}/32")
+        show = ("ip", "-oneline", "address", "show", "to", f"{self.addresses.floating}/32")
         return [node for node in self.list_nodes() if self._run(node, *show)]
 
     def list_servers(self) -> list[str]:
@@ -146,8 +146,23 @@ class ApiEndpoint:
                 if result and result[2] == "succeeded":
                     sound.add(script.name)
                 elif result:
-                    failing[script.name] = f"{script.place}: {result[0]}"
+                    failing[script.name] = f"{script.block.place}: {result[0]}"
         return [line for name, line in failing.items() if name not in sound]
+
+    def run_checks(self, host: Host) -> list[str]:
+        """Run a node's tracked scripts once, and return their output, which keepalived discards."""
+        instance, lines = vrrp.find(host.files, self.layout.floating[:1]), []
+        for script in instance.scripts if instance else ():
+            shell = ["env", *node_files.ENVIRONMENT, "timeout", "10", "sh"]
+            argv, command = (
+                ["runuser", "-u", script.user, "--", *shell],
+                script.block.value("script"),
+            )
+            result = self._cluster.node(host.node).run(argv, stdin=command, check=False, show=False)
+            output = " | ".join(install.quote(result.output, KEEPALIVED, host)[-3:])[-300:]
+            ending = f"ends with {result.status}, and prints: {output or 'nothing'}"
+            lines.append(f"{script.block.locate('script')}: as {script.user}, the script {ending}")
+        return lines
 
     def read_holders(self, faults: Sequence[FaultSpan]) -> list[Holder]:
         """Return who has held the floating address so far, and keep that for the report."""
@@ -155,7 +170,7 @@ class ApiEndpoint:
         for node in self.list_nodes() if self.floats else ():
             output = self._run(node, "sh", "-c", f"cat {node_files.ADDRESS_LOG}; date +%s.%N")
             hits = [fault.injected for fault in faults if node in fault.target.split(", ")]
-            found += parse_holder(node, output, self.addresses.balancer, self._now(), hits)
+            found += parse_holder(node, output, self.addresses.floating, self._now(), hits)
         self.holders = sorted(found, key=lambda holder: holder.start)
         return self.holders
 

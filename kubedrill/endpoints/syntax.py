@@ -12,6 +12,8 @@ from pathlib import PurePosixPath
 
 HAPROXY, KEEPALIVED, NGINX = "haproxy", "keepalived", "nginx"
 MAIN_FILES = {HAPROXY: "haproxy.cfg", NGINX: "nginx.conf", KEEPALIVED: "keepalived.conf"}
+# HAProxy has no `include`. Its units load these files after the main one.
+HAPROXY_DROP_INS = ("conf.d/*.cfg", "haproxy.d/*.cfg")
 
 _SECTIONS = ("global", "defaults", "frontend", "backend", "listen", "peers", "resolvers", "ring")
 _TOKEN = r""""[^"\n]*"|'[^'\n]*'|[{comment}].*|[{{}};\n]|(?:\$\{{\w+\}}|[^\s{{}};#])+"""
@@ -48,6 +50,10 @@ class Directive:
         values = [directive.words[0] for directive in self.all(name) if directive.words]
         return values[-1] if values else default
 
+    def locate(self, name: str) -> str:
+        """Return the file and line of the last directive with this keyword, or the block's."""
+        return [self, *(line for line in self.walk() if line.name == name)][-1].place
+
     def entries(self, *names: str) -> list[Directive]:
         """Return the content of all inner blocks with one of these keywords."""
         return [entry for directive in self.all(*names) for entry in directive.block]
@@ -67,16 +73,32 @@ def parse(program: str, files: Files) -> Directive:
     if name not in files:
         return Directive("")
     if program == HAPROXY:
-        return _parse_sections(files[name])
+        roots = [_parse_sections(files[name]) for name in list_haproxy_files(files)]
+        return Directive("", block=[section for root in roots for section in root.block])
     return _parse_blocks(program, name, dict(files))
+
+
+def list_haproxy_files(files: Files) -> list[str]:
+    """Return the names of HAProxy's files, in the order in which it loads them."""
+    drop_ins = [name for glob in HAPROXY_DROP_INS for name in files if is_included(name, glob)]
+    return [MAIN_FILES[HAPROXY], *sorted(drop_ins)]
 
 
 def is_included(name: str, pattern: str) -> bool:
     """Return whether a pattern of `include`, such as /etc/nginx/conf.d/*.conf, means a file."""
-    tail = PurePosixPath(pattern).parts[-len(PurePosixPath(name).parts) :]
-    if name in MAIN_FILES.values() or not tail:
+    file, glob = PurePosixPath(name), PurePosixPath(pattern)
+    tail = glob.parts[-len(file.parts) :]
+    if name in MAIN_FILES.values() or len(tail) != len(file.parts):
         return False
-    return PurePosixPath(name).match("/".join(tail))
+    is_beside_main = glob.parent.name in ("", "conf", *MAIN_FILES)
+    if "/" not in name and name != glob.name and not is_beside_main:
+        return False
+    return file.match("/".join(tail))
+
+
+def drop_comments(text: str) -> str:
+    """Return a configuration or a script without its lines of comment."""
+    return re.sub(r"(?m)^[ \t]*[#!].*", "", text)
 
 
 def after(words: list[str], keyword: str, default: str = "") -> str:

@@ -15,18 +15,32 @@ from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, Directive, Files,
 from kubedrill.errors import InvalidSpec
 
 IPV4 = re.compile(r"\d{1,3}(?:\.\d{1,3}){3}")
+# A script that waits, or that starts or stops a program, has timers that we cannot read.
+_ACTS = re.compile(r"\b(sleep|stop|start|restart|p?kill(all)?(?! -0))\b|bin/(nginx|haproxy)")
 
 
 @dataclass(frozen=True)
 class TrackedScript:
-    """A check of a node. With a weight of 0, a node whose check fails gives the address up."""
+    """A check of a node. With a weight of 0, a node whose check fails gives the address up.
+
+    Args:
+        text: its command, and the files that the command names.
+        is_opaque: whether its effect cannot be predicted, or its file is missing.
+        patience: seconds for which it waits for a hung server.
+    """
 
     name: str
-    place: str
+    block: Directive = field(repr=False)
+    text: str = field(repr=False)
+    is_opaque: bool
+    user: str
     interval: float
+    timeout: float
+    patience: float
     fall: int
     rise: int
     weight: int
+    weight_place: str
 
 
 @dataclass(frozen=True)
@@ -38,10 +52,11 @@ class Instance:
         source: the node's own address; '' if the file does not name it.
         cards: the network cards that the file names.
         tracks_more: whether the instance also tracks a process or a file.
+        announces_again: whether clients hear of the one holder that remains of two.
         shared: the settings that must be equal for peers to hear each other.
     """
 
-    place: str
+    block: Directive = field(repr=False)
     addresses: tuple[str, ...]
     source: str
     peers: tuple[str, ...]
@@ -53,7 +68,13 @@ class Instance:
     scripts: tuple[TrackedScript, ...]
     tracks_more: bool
     is_strict: bool
+    announces_again: bool
     shared: dict[str, str] = field(repr=False)
+
+    @property
+    def takeover(self) -> float:
+        """The seconds without a better advert after which a peer takes over (RFC 5798, 6.1)."""
+        return self.advert * (3 + (256 - self.priority) / 256)
 
 
 def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
@@ -76,6 +97,10 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
             if IPV4.fullmatch(address := entry.name.partition("/")[0]):
                 owners.setdefault(address, block)
     if not owners:
+        for entry in Directive("", block=root.entries("vrrp_instance")).entries(
+            "virtual_ipaddress"
+        ):
+            raise InvalidSpec(f"{entry.place}: '{entry.name}' is no IPv4 address", todo=[GUIDE])
         path = files[MAIN_FILES[KEEPALIVED]].path
         what = f"{path} has no vrrp_instance with an IPv4 address in virtual_ipaddress"
         raise InvalidSpec(what, todo=[GUIDE])
@@ -89,8 +114,11 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
     tracking = Directive("", block=[line for part in (block, *groups) for line in part.block])
     login = Directive("", block=block.entries("authentication"))
     advert = number(block.value("advert_int"), 1)
+    switches = [*root.entries("global_defs"), *block.block]
+    enabled = [line.name for line in switches if not {"0", "false", "off", "no"} & {*line.words}]
+    announcing = ("higher_prio_send_advert", "garp_master_refresh")
     return Instance(
-        place=block.place,
+        block=block,
         addresses=tuple(addresses),
         source=block.value("unicast_src_ip") or block.value("mcast_src_ip"),
         peers=tuple(peer.name for peer in block.entries("unicast_peer")),
@@ -99,9 +127,10 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
         advert=advert,
         preempts=not block.all("nopreempt") or block.value("state") == "MASTER",
         preempt_delay=number(block.value("preempt_delay"), 0),
-        scripts=_list_scripts(root, tracking),
+        scripts=_list_scripts(root, tracking, files),
         tracks_more=bool(tracking.entries("track_process", "track_file")),
-        is_strict=any(line.name == "vrrp_strict" for line in root.entries("global_defs")),
+        is_strict="vrrp_strict" in enabled,
+        announces_again=any(name.endswith(announcing) for name in enabled),
         shared={
             "virtual_router_id": block.value("virtual_router_id"),
             "auth_pass": login.value("auth_pass")[:8],
@@ -110,13 +139,20 @@ def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
     )
 
 
-def list_called(files: Files) -> list[str]:
-    """Return the paths of the scripts that keepalived calls, without the system's own binaries."""
+def list_missing(block: Directive, files: Files) -> list[str]:
+    """Return the scripts that a block calls, and that are neither in the files nor the system's."""
     paths = []
-    for line in syntax.parse(KEEPALIVED, files).walk():
+    for line in block.walk():
         if line.name == "script" or line.name.startswith("notify"):
             paths += re.findall(r"^(?!(?:/usr)?/s?bin/)/\S+", " ".join(line.words))
-    return paths
+    return [path for path in paths if path.rpartition("/")[2] not in files]
+
+
+def find_script_user(root: Directive) -> str:
+    """Return who runs the scripts that name no user."""
+    settings = Directive("", block=root.entries("global_defs"))
+    default = "keepalived_script" if settings.all("enable_script_security") else "root"
+    return settings.value("script_user", default)
 
 
 def _list_cards(root: Directive) -> tuple[str, ...]:
@@ -129,13 +165,32 @@ def _list_cards(root: Directive) -> tuple[str, ...]:
     return tuple(card for card in dict.fromkeys(cards) if card not in ("", "lo"))
 
 
-def _list_scripts(root: Directive, tracking: Directive) -> tuple[TrackedScript, ...]:
+def _list_scripts(root: Directive, tracking: Directive, files: Files) -> tuple[TrackedScript, ...]:
     declared = {"".join(script.words): script for script in root.all("vrrp_script")}
-    scripts = []
-    for entry in tracking.entries("track_script"):
-        if script := declared.get(entry.name):
-            weight = int(number(after(entry.words, "weight", script.value("weight")), 0))
-            fall, rise = (int(number(script.value(name), 1)) for name in ("fall", "rise"))
-            interval = number(script.value("interval"), 1)
-            scripts.append(TrackedScript(entry.name, script.place, interval, fall, rise, weight))
-    return tuple(scripts)
+    entries = [entry for entry in tracking.entries("track_script") if entry.name in declared]
+    user = find_script_user(root)
+    return tuple(_read_script(entry, declared[entry.name], files, user) for entry in entries)
+
+
+def _read_script(entry: Directive, block: Directive, files: Files, user: str) -> TrackedScript:
+    """Return the script of an entry of track_script, which may override its weight."""
+    text = block.value("script")
+    for name in sorted(files.keys() & re.findall(r"[\w.+@-]+", text)):
+        text += f"\n{syntax.drop_comments(files[name].text)}"
+    interval = number(block.value("interval"), 1) or 1
+    timeout = number(block.value("timeout"), interval)
+    own_limits = re.findall(r"curl.*?\s(?:--max-time|-[a-zA-Z]*m)\s*(\d*\.?\d+)", text)
+    return TrackedScript(
+        name=entry.name,
+        block=block,
+        text=text,
+        is_opaque=bool(_ACTS.search(text) or list_missing(block, files)),
+        user=block.value("user", user),
+        interval=interval,
+        timeout=timeout,
+        patience=min([timeout, *map(float, own_limits)]),
+        fall=int(number(block.value("fall"), 1)),
+        rise=int(number(block.value("rise"), 1)),
+        weight=int(number(after(entry.words, "weight", block.value("weight")), 0)),
+        weight_place=entry.place if "weight" in entry.words else block.locate("weight"),
+    )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from itertools import combinations, zip_longest
 
@@ -25,7 +25,8 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
         open_end = "after undo" if is_back else "never"
         name = f"  {failover.title}" if failover.is_return else failover.title
         figures = [open_end if took is None else f"{took:.1f} s" for took in failover.recoveries]
-        rows.append((name, *figures, _describe_state(run, failover)))
+        states = [limit.state for limit in list_limits(run.requirements, failover.when)]
+        rows.append((name, *figures, describe_states(states)))
     return [(("fault", *PROBES.values(), "verdict"), rows)] if rows else []
 
 
@@ -76,7 +77,7 @@ def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list
     return conflicts
 
 
-def _describe_state(run: Run, failover: Failover) -> str:
-    states = {requirement.state for requirement in list_limits(run.requirements, failover.when)}
+def describe_states(states: Collection[str]) -> str:
+    """Return the verdict of a row, given the states of its limits."""
     words = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
     return next((words[state] for state in words if state in states), "no limit")

@@ -24,6 +24,10 @@ class Inconclusive(Exception):
         self.overload: Overload = excuse.overload if excuse else ""
 
 
+class InterruptedWithResults(KeyboardInterrupt):
+    """Ctrl-C in a drill that has judged its finished faults. The run gets its report."""
+
+
 @dataclass(frozen=True)
 class Ending:
     """How the drill's function ended.
@@ -38,6 +42,7 @@ class Ending:
     late: bool = False
     cause: Cause = "other"
     overload: Overload = ""
+    is_interrupted: bool = False
 
     @classmethod
     def of(cls, error: Inconclusive, *, late: bool = False) -> Ending:

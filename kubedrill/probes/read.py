@@ -85,6 +85,21 @@ class ApiRead(Probe):
             self._turn.release()
 
 
+class ApiPing(Probe):
+    """A probe whose request needs an API server, but not etcd. Each has a new connection."""
+
+    def __init__(self, lane: Lane, endpoint: Endpoint) -> None:
+        self.lane, self._endpoint = lane, endpoint
+
+    def ask(self, timeout: float) -> Answered:
+        """Any response shows that the request has reached a server. See `Probe.ask`."""
+        try:
+            ask_once(self._endpoint, "GET", "/livez/ping", timeout)
+        except Unanswered as error:
+            return unanswered_read(error)
+        return "ok", ""
+
+
 class HttpService(Probe):
     """A probe that calls a Service of `hello` pods from outside the cluster.
 

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial, wraps
+from itertools import compress
 
-from kubedrill.endpoints import directory, guard, install, layout, programs
+from kubedrill.endpoints import causes, directory, guard, install, layout, programs
 from kubedrill.endpoints.directory import SetUp
 from kubedrill.endpoints.syntax import HAPROXY
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
@@ -33,6 +36,12 @@ def require_takers(drills: Sequence[Scenario], known: Sequence[Scenario]) -> Non
         takers = ", ".join(drill.name for drill in known if drill.endpoint)
         what = f"--endpoint does not work with {', '.join(others)}"
         raise InvalidSpec(what, todo=[f"name one of these drills: {takers}"])
+
+
+def with_fault(drill: Scenario, name: str) -> Scenario:
+    """Return `endpoint-failover` with only the fault of `--fault`."""
+    body: Callable[..., None] = drill.body
+    return replace(drill, body=wraps(body)(partial(body, harms=[causes.FAULTS[name]])))
 
 
 def behind(drill: Scenario, name: str) -> Scenario:
@@ -95,7 +104,8 @@ def _await_service(lab: Lab) -> None:
     for host, program in endpoint.list_stopped():
         log = endpoint.read_log(host, program)
         alerts = [line for line in log if "ALERT" in line or "emerg" in line]
-        raise _unusable(f"{program} stopped on {host.node}", alerts[:3] or log[-5:])
+        evidence = alerts[:3] or [*log[-5:], *endpoint.run_checks(host)]
+        raise _unusable(f"{program} stopped on {host.node}", evidence)
     try:
         lab.expect_quietly(lab.api.readyz, lambda said: (said == "ok", said), within=_START)
     except TimedOut as error:
@@ -104,7 +114,7 @@ def _await_service(lab: Lab) -> None:
     try:
         lab.expect_quietly(endpoint.list_failing_checks, lambda bad: (not bad, ""), within=_START)
     except TimedOut as error:
-        raise _unusable("a check fails on every node", endpoint.list_failing_checks()) from error
+        raise _unusable("a check fails on every node", _explain_checks(lab)) from error
 
 
 def _restart_clients(lab: Lab) -> None:
@@ -113,17 +123,22 @@ def _restart_clients(lab: Lab) -> None:
     The swap was an outage for them. Their watches would pause for up to a minute, within the drill.
     """
     lab.say("restarting kubelets and kube-proxy, so that they connect through it at once")
-    proxies = []
-    for node in [*lab.control_planes(), *lab.workers()]:
-        if node.run(["pkill", "--exact", "kube-proxy"], check=False, timeout=30).status == 0:
-            proxies.append(node)
-        node.run(["systemctl", "restart", "kubelet"], timeout=60)
+    nodes = [*lab.control_planes(), *lab.workers()]
+    with ThreadPoolExecutor() as pool:
+        proxies = list(compress(nodes, pool.map(_restart_on, nodes)))
 
     def list_behind() -> list[str]:
         return [node.name for node in proxies if not _has_synced(node)]
 
     what = "every kube-proxy to read its Services"
-    lab.expect_quietly(list_behind, lambda bad: (not bad, ", ".join(bad)), within=90, what=what, every=2)
+    lab.expect_quietly(list_behind, lambda bad: (not bad, ", ".join(bad)), within=90, what=what, every=1)
+
+
+def _restart_on(node: Node) -> bool:
+    """Restart a node's clients of the API. Return whether kube-proxy is among them."""
+    has_proxy = node.run(["pkill", "--exact", "kube-proxy"], check=False, timeout=30).status == 0
+    node.run(["systemctl", "restart", "kubelet"], timeout=60)
+    return has_proxy
 
 
 def _restart_unready_kubelets(lab: Lab) -> None:
@@ -140,10 +155,15 @@ def _has_synced(node: Node) -> bool:
     return bool(_SYNCED.search(response))
 
 
+def _explain_checks(lab: Lab) -> list[str]:
+    failing = lab.endpoint.list_failing_checks()
+    return failing + (lab.endpoint.run_checks(lab.endpoint.layout.hosts[0]) if failing else [])
+
+
 def _explain_silence(lab: Lab) -> list[str]:
     endpoint = lab.endpoint
     first, proxy = endpoint.layout.hosts[0], endpoint.layout.proxy
-    lines = endpoint.list_failing_checks()
+    lines = _explain_checks(lab)
     if not endpoint.list_active():
         lines.append("no node holds the floating address")
     if first.instance and first.instance.is_strict:

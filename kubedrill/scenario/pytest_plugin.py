@@ -245,6 +245,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         group.addoption(f"--drill-{name}", default="", help=what)
     group.addoption("--drill-config", default="", help="file with the settings of new clusters")
     group.addoption("--drill-endpoint", default="", help="name or directory of the API's load balancer")
+    group.addoption("--drill-fault", default="", help="the only fault that endpoint-failover plays")
     group.addoption("--drill-watching", default="", help="services of the user's, as `invoke scenario` passes them on")
     group.addoption("--drill", action="append", default=[], help="run only this drill; repeatable")
 
@@ -277,6 +278,10 @@ def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) 
     wanted = collector.config.getoption("--drill")
     if wanted and obj.name not in wanted:
         return []
+    if fault := collector.config.getoption("--drill-fault"):
+        from kubedrill.scenario.endpoint_swap import with_fault
+
+        obj = with_fault(obj, fault)
     return [DrillItem.from_parent(collector, name=obj.name, drill=obj)]
 
 

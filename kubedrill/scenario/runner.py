@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import secrets
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -21,7 +21,7 @@ from kubedrill.faults.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
-from kubedrill.judge.verdict import Ending, Inconclusive, Unmet, judge
+from kubedrill.judge.verdict import Ending, Inconclusive, InterruptedWithResults, Unmet, judge
 from kubedrill.judge.words import notes
 from kubedrill.kube.static_manifest import SettingsClash
 from kubedrill.results import live
@@ -173,6 +173,8 @@ def measure(
             finally:  # a full disk must not leave the drill's objects in the cluster
                 with live_line.running("the removal of the drill's objects"):
                     caretaker.clear(lab)
+    if measured.ending.is_interrupted:
+        raise KeyboardInterrupt
 
 
 def _doing(drill: Scenario) -> str:
@@ -202,7 +204,7 @@ def _sample_and_judge(
         _abandon(error, caretaker, lab, journal)
         raise
     monitor.stop()
-    stopped = lab.now()
+    stopped, is_interrupted = lab.now(), ending.is_interrupted
     with live_line.running("the cluster to be healthy again"):
         not_undone = _healed(lab, journal, console)
         left = [*not_undone, *caretaker.unhealthy(lab)]
@@ -262,7 +264,9 @@ def _sample_and_judge(
     )
 
     keep = partial(_keep, caretaker, lab, directory, taken)
-    return Measured(done, directory, monitor.samples(), ending, tuple(doubts), keep)
+    return Measured(
+        done, directory, monitor.samples(), replace(ending, is_interrupted=is_interrupted), tuple(doubts), keep
+    )
 
 
 def _keep(caretaker: Caretaker, lab: Lab, directory: Path, taken: cpu.Taken, final: Run) -> None:
@@ -328,6 +332,8 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         for service in watching.services:
             lab.add_service(service)
         drill.body(lab)
+    except InterruptedWithResults:
+        return Ending(is_interrupted=True)
     except Unmet as error:
         return Ending(str(error))
     except Inconclusive as error:

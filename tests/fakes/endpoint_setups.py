@@ -7,6 +7,8 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
+import endpoint_advice
+
 from kubedrill.endpoints.directory import SHIPPED
 
 _QUICK = [("**/keepalived.conf", "interval 3", "interval 1"), ("**/keepalived.conf", "fall 10", "fall 2")]
@@ -22,10 +24,21 @@ VARIANTS = {
         ],
     ),
     "no-check": ("keepalived", [("*.conf", r"(track|vrrp)_script [^}]*\}", "")]),
-    "advised": (
+    "guide": ("kubeadm", []),
+    "old-guide": ("kubeadm", [("*.cfg", "httpchk .*", "ssl-hello-chk"), ("*.cfg", " check-ssl verify none", "")]),
+    "port-check": (
         "kubeadm",
-        [*_QUICK, ("*.cfg", "inter 2s fall 3", "inter 1s fall 2 on-marked-down shutdown-sessions")],
+        [
+            ("*.cfg", "option httpchk .*| check-ssl verify none", ""),
+            ("*.sh", "localhost:8443/healthz", "192.0.2.10:6443/version"),
+        ],
     ),
+    "no-weight": ("keepalived", [("*.conf", "weight -10", "")]),
+    "nopreempt": (
+        "keepalived",
+        [("*.conf", "advert_int 0.5", "advert_int 5\n    nopreempt"), ("*.conf", "fall 3", "fall 10")],
+    ),
+    "wrong-port": ("keepalived", [("*.sh", "6443/readyz", "9345 --show-error"), ("*.conf", "script_user .*", "")]),
     "small-weight": ("kubeadm", [*_QUICK, _GAP]),
     "large-weight": ("kubeadm", [*_QUICK, _GAP, ("**/keepalived.conf", "weight -2", "weight -60")]),
     "deaf-peers": ("kubeadm", [*_QUICK, ("first/*", "router_id 51", "router_id 52")]),
@@ -37,7 +50,14 @@ VARIANTS = {
 
 
 def variant(name: str, parent: Path) -> str:
-    """Return the value of `--endpoint` for one of VARIANTS. Any other name is its own value."""
+    """Return the value of `--endpoint` for one of VARIANTS. Any other name is its own value.
+
+    'advised-NAME' is a variant after all the advice on it.
+    """
+    if name.startswith("advised-"):
+        advised = variant(name.removeprefix("advised-"), parent)
+        endpoint_advice.follow_all(advised)
+        return advised
     if name not in VARIANTS:
         return name
     shipped, changes = VARIANTS[name]

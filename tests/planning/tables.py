@@ -196,6 +196,7 @@ PARTS: dict[str, tuple[str, ...]] = {
     "a slow load balancer": ("test_drills.py*slow_load_balancer",),
     "the guard of endpoints": (_GUARD,),
     "endpoint-failover": ("test_endpoints.py*the_drill_passes",),
+    "advice on endpoints": ("test_endpoints.py*advice_leads", "test_endpoints.py*a_stall"),
     "settings of endpoints": ("test_endpoints.py*one_setting",),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
     "selfhosting": ("test_drills.py*on_itself",),

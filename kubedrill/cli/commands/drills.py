@@ -156,6 +156,7 @@ def scenario(
     repeat: str | None = None,
     compare: str | None = None,
     config: str = "",
+    fault: str | None = None,
 ) -> int:
     """Run drills through pytest, and print a summary.
 
@@ -170,19 +171,7 @@ def scenario(
     cluster_settings.parse(settings)
     directories = discovery.folders()
     there = found_in(directories)
-    known = [drill.name for drill in there]
-    if compare:
-        series_flags.require_commas(compare, names, known)
-    unknown = [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]
-    if unknown or (not names and not everything):
-        what, evidence = (
-            ("there is no such drill", unknown) if unknown else ("name at least one drill", ["none was named"])
-        )
-        raise InvalidSpec(
-            what,
-            evidence=evidence,
-            todo=["see all drills: invoke scenario --list", "or run all: invoke scenario --all"],
-        )
+    _require_known(names, [drill.name for drill in there], compare, everything=everything)
     if elsewhere:
         if name or checkpoint or settings or endpoint or compare or flags.get("fresh"):
             raise InvalidSpec("--context names a cluster that exists", todo=["leave out the flags for new clusters"])
@@ -200,6 +189,10 @@ def scenario(
     if endpoint is not None:
         endpoints.check(endpoint, [drill for drill in there if drill.name in names], there, settings)
         arguments.append(f"--drill-endpoint={endpoint}")
+    if fault is not None:
+        variants = series.plan(repeat, compare, settings, endpoint or "").variants if compare else ()
+        endpoints.check_fault(fault, names, [variant.endpoint for variant in variants] or [endpoint or ""])
+        arguments.append(f"--drill-fault={fault}")
     if checkpoint:
         operations.require_checkpoint(console, checkpoint, name)
         arguments.append(f"--drill-from-checkpoint={checkpoint}")
@@ -219,6 +212,17 @@ def scenario(
     arguments += [f"--drill-compare={compare}"] if compare else []
     arguments += ["--drill-fresh"] if planned.changes_clusters else []
     return run_pytest(console, "drill_series", directories, arguments)
+
+
+def _require_known(names: Sequence[str], known: list[str], compare: str | None, *, everything: bool) -> None:
+    """Raise InvalidSpec if a drill does not exist, or none was named."""
+    if compare:
+        series_flags.require_commas(compare, names, known)
+    todo = ["see all drills: invoke scenario --list", "or run all: invoke scenario --all"]
+    if unknown := [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]:
+        raise InvalidSpec("there is no such drill", evidence=unknown, todo=todo)
+    if not names and not everything:
+        raise InvalidSpec("name at least one drill", evidence=["none was named"], todo=todo)
 
 
 def _use_config(console: Console, config: str, drills: Sequence[Scenario], *, is_existing: bool) -> list[str]:

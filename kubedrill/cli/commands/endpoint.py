@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 
+from kubedrill.clusters import cluster
 from kubedrill.config import spec
-from kubedrill.endpoints import directory, install, layout, passwords
+from kubedrill.endpoints import causes, directory, install, layout, passwords
+from kubedrill.endpoints.layout import Layout
+from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario, endpoint_swap
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
+
+_DRILL = "endpoint-failover"
 
 
 def check(name: str, drills: Sequence[Scenario], known: Sequence[Scenario], settings: Sequence[str]) -> None:
@@ -20,12 +26,24 @@ def check(name: str, drills: Sequence[Scenario], known: Sequence[Scenario], sett
         install.require_possible(spec.load(None, cluster_settings.parse(settings)))
 
 
-def show(console: Console, name: str) -> None:
-    """Print the mapping of a set-up, and the files that nodes would get, without passwords."""
+def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> None:
+    """Raise InvalidSpec unless the drills can play the fault of `--fault` on each set-up."""
+    if set(drills) != {_DRILL}:
+        raise InvalidSpec(f"--fault works only with {_DRILL}", todo=["name that drill alone"])
+    for name in setups:
+        arranged = layout.arrange(directory.read(name or directory.DEFAULT))
+        if fault not in (faults := causes.list_faults(arranged)):
+            what = f"the set-up {arranged.name} has no fault '{fault}'"
+            raise InvalidSpec(what, todo=[f"name one of these: {', '.join(faults)}"])
+
+
+def show(console: Console, name: str, cluster_name: str = "") -> None:
+    """Print the files that nodes would get, without passwords, the mapping, and the predictions."""
     setup = directory.read(name)
     arranged = layout.arrange(setup)
+    if cluster_name:
+        _require_nodes(cluster.attach(cluster.lab(console).provider, cluster_name).spec, arranged)
     lines = [f"the files in {setup.directory}, as they would be in a new cluster in {arranged.addresses.subnet}:"]
-    lines += [f"  {line}" for line in arranged.mapping]
     nodes: dict[tuple[str, str], list[str]] = {}
     for host in arranged.hosts:
         for source in host.files.values():
@@ -33,5 +51,40 @@ def show(console: Console, name: str) -> None:
     for (path, text), names in nodes.items():
         lines += ["", f"--- {path} on {', '.join(names)}"]
         lines += passwords.hide_in_file(text).expandtabs().splitlines()
-    for line in lines:
+    lines += ["", "the mapping:", *(f"  {line}" for line in arranged.mapping)]
+    for line in [*lines, "", *_describe_predictions(arranged)]:
         console.line(printable(line))
+
+
+def _require_nodes(existing: spec.ClusterSpec, arranged: Layout) -> None:
+    """Raise if a cluster lacks nodes for a set-up, or cannot get one at all."""
+    if arranged.name != directory.DEFAULT:
+        install.require_possible(existing)
+    planes, workers = arranged.needs["controlPlanes"], max(arranged.needs["workers"], 1)
+    if existing.control_planes < planes or existing.workers < workers:
+        raise InvalidSpec(
+            f"the cluster '{existing.name}' has too few nodes for {arranged.name}",
+            evidence=[
+                f"control planes: {existing.control_planes}, at least {planes} needed",
+                f"workers: {existing.workers}, at least {workers} needed",
+            ],
+            todo=["add them: invoke add-node --help", "or leave out --name, to get a new cluster"],
+        )
+
+
+def _describe_predictions(arranged: Layout) -> list[str]:
+    """Return how long new connections would fail after each fault, and the advice."""
+    lines = ["a prediction from the timers, not a measurement; new connections would fail:"]
+    for fault, harm in causes.list_faults(arranged).items():
+        times = causes.predict(arranged, harm)
+        seconds = max(time.seconds or 0 for time in times)
+        words = {0: "not at all", math.inf: "until the fault ends"}
+        duration = words.get(seconds, f"for up to {seconds:.1f} s")
+        if any(time.seconds is None for time in times):
+            duration = "unknown: that depends on what your script does"
+        lines.append(f"  {fault:12}{duration}")
+    if not arranged.floating:
+        lines.append("  'power' means a control plane's. The proxy has no standby, so its own loss is not judged")
+    if advice := causes.list_causes(arranged):
+        lines += ["", "causes, and what to change on each node:"]
+    return lines + [f"  {cause}" for cause in advice]

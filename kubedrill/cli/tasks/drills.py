@@ -44,10 +44,13 @@ def _explain_event() -> str:
 
 def _print_set_up(flags: Mapping[str, Any]) -> None:
     print_config_changes(flags, console().line)
-    if flags["endpoint"] is not None:
+    if flags["endpoint"] is not None or flags["fault"] is not None:
         from kubedrill.cli.commands import endpoint
 
-        endpoint.show(console(), flags["endpoint"])
+        name = "default" if flags["endpoint"] is None else flags["endpoint"]
+        if flags["fault"] is not None:
+            endpoint.check_fault(flags["fault"], flags["drill"], [name])
+        endpoint.show(console(), name, flags["name"])
 
 
 @task(
@@ -92,6 +95,7 @@ def _print_set_up(flags: Mapping[str, Any]) -> None:
         "stop_when": "with --context: undo the fault after this much downtime: 'service 10s'",
         "target": "break a worker of this zone, or with this label: zone-b, disk=fast",
         "endpoint": "the API's load balancer: default, kubeadm, keepalived, kubespray, or a directory with your files",
+        "fault": "with endpoint-failover, play only this: power, api-stop, api-hang, proxy-down or cut-off",
         "repeat": "run the drill so many times, and show medians and ranges (default with --compare: 5)",
         "compare": "run variants in turn, and say which is better: endpoint=kubeadm,keepalived, or a key of --setting",
         "verbose": VERBOSE,
@@ -108,6 +112,7 @@ def _print_set_up(flags: Mapping[str, Any]) -> None:
         "allow": "api|nodes",
         "target": "ZONE|LABEL",
         "endpoint": "NAME|DIR",
+        "fault": "NAME",
         "repeat": "N",
         "compare": "KEY=A,B",
     },
@@ -142,6 +147,7 @@ def scenario(
     repeat: str | None = None,
     compare: str | None = None,
     config: str = "",
+    fault: str | None = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -179,6 +185,7 @@ def scenario(
         repeat=repeat,
         compare=compare,
         config=config,
+        fault=fault,
         elsewhere=there if context or kubeconfig else None,
         watching=Watching.of(
             url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target

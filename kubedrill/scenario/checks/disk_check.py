@@ -7,6 +7,7 @@ import itertools
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+from kubedrill.endpoints import causes
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
 from kubedrill.faults.model import Fault, LeftOut
@@ -25,6 +26,7 @@ _WRITTEN = "slow-disk"
 _SECONDS, _SYNCS = 3, 4
 # Seconds for which a write is awaited. The probes give up after 1 s.
 _PATIENCE = 15
+_PING = "api-ping"
 
 
 class DiskCheck:
@@ -41,6 +43,18 @@ class DiskCheck:
         self.members = list(self._urls)
         self.steps: list[DiskStep] = []
         lab.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": self._name_written()})
+
+    def watch_endpoint(self) -> None:
+        """Send requests that need no etcd, which tell a slow cluster from a dead endpoint."""
+        self._lab.monitor.add_ping(_PING, "the API's endpoint")
+
+    def require_endpoint(self, at_most: float) -> None:
+        """Limit the seconds for which the endpoint led to no API server, and name the causes."""
+        lab = self._lab
+        lab.require_downtime(_PING, at_most)
+        if lab.requirements[-1].state == "not met":
+            for cause in causes.explain_stall(lab.endpoint.layout) or [causes.UNKNOWN]:
+                lab.note(f"cause: {cause}")
 
     def calibrate(self) -> None:
         """Measure a sync with strace, but without a delay."""

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import math
+from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 
 from kubedrill.endpoints import causes
 from kubedrill.endpoints.causes import Harm, Observed
 from kubedrill.endpoints.faults import CutLinks, StopApiServer
-from kubedrill.errors import TimedOut
+from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.model import Fault
 from kubedrill.faults.nodes import KillNode
 from kubedrill.faults.pods import FreezePod
@@ -17,11 +19,12 @@ from kubedrill.faults.processes import StopUnit
 from kubedrill.judge import failovers, recoveries
 from kubedrill.judge.failovers import PROBES
 from kubedrill.judge.limits import RECOVERY_TIME, Doubt, RequestLimit
-from kubedrill.judge.verdict import Unmet
-from kubedrill.results.run import Failover, Window
+from kubedrill.judge.verdict import InterruptedWithResults, Unmet
+from kubedrill.results.run import Failover, Requirement, Window
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
+from kubedrill.terminal.console import several
 
 # Seconds that a fault lasts at least, and at most unless the limit is longer. The kubelet restarts
 # a hung API server after 80 s. A fault from which nothing can recover is brief.
@@ -53,6 +56,9 @@ class FailoverCheck:
         self._limits = dict.fromkeys(PROBES, api)
         self._limits["watch"] = lab.probe_limits.take_over("watch", RECOVERY_TIME, api)
         self._played: list[_Played] = []
+        # For each undo that was awaited, whether its recovery has a limit. An outage that only the
+        # undo ends lasts as long as the node's start, but it must end.
+        self._returns: list[bool] = []
         self._is_sound = True
         self._began = lab.now()
 
@@ -88,7 +94,10 @@ class FailoverCheck:
             lab.hold(shortest)
             if is_limited:
                 self._await_calm(max(_LONGEST - shortest, *self._limits.values()))
-        self._played.append(_Played(title, harm, node, was_holder, is_limited, lab.span()))
+        played = _Played(title, harm, node, was_holder, is_limited, lab.span())
+        lab.hold(1)  # the last requests of the fault are still open
+        self._played.append(played)
+        has_recovered = self._print_row(title, is_limited=is_limited, of_undo=False)
         with lab.folded(""):
             recovery.await_apis(lab, within=180)
             recovery.await_members(lab, within=120)
@@ -97,6 +106,39 @@ class FailoverCheck:
             lab.node(host.node).run(["systemctl", "start", program], timeout=60)
         recovery.await_endpoint(lab, servers)
         self._is_sound = self._await_calm(_LONGEST)
+        self._returns.append(has_recovered or not self._is_sound)
+        self._print_row("it comes back", is_limited=self._returns[-1], of_undo=True)
+
+    @contextlib.contextmanager
+    def judging(self) -> Iterator[None]:
+        """Judge the faults of the block at its end. After Ctrl-C, judge the finished ones."""
+        try:
+            yield
+        except KeyboardInterrupt as interrupt:
+            if not self._played:
+                raise
+            self._lab.say("interrupted: judging the finished faults; to skip that, press Ctrl-C again")
+            seen = f"it was interrupted after {several(len(self._played), 'fault')}"
+            unfinished = Requirement("the drill runs to its end", seen, False, undecided="other")
+            self._lab.add_requirement(unfinished)
+            with contextlib.suppress(KubedrillError):  # no error may let the next drill begin
+                self.require_recoveries()
+            raise InterruptedWithResults from interrupt
+        self.require_recoveries()
+        if self._is_sound:  # nothing can be read back through a broken endpoint
+            self._lab.require_writes()
+
+    def _print_row(self, title: str, *, is_limited: bool, of_undo: bool) -> bool:
+        """Print the recoveries from the newest fault or its undo. Return whether all have come."""
+        preview = partial(self._lab.probe_limits.preview_recovery, of_undo=of_undo)
+        results = {PROBES[probe]: preview(probe, limit) for probe, limit in self._limits.items()}
+        figures = []
+        for column, result in results.items():
+            took = result.figure.value
+            figures.append(f"{column} {took:.1f} s" if took < math.inf else f"{column} kept failing")
+        states = [result.state for result in results.values() if is_limited]
+        self._lab.say(f"{title}: {', '.join(figures)}: {failovers.describe_states(states)}")
+        return all(result.figure.value < math.inf for result in results.values())
 
     def _choose_duration(self, harm: Harm) -> float:
         """Return the seconds before which good requests do not show that failures have stopped."""
@@ -106,7 +148,8 @@ class FailoverCheck:
         check = proxy.check
         if check is None or (check.depth == "tcp" and harm is not Harm.POWER):
             return _UNCHECKED
-        return min(max(_SHORTEST, check.fall * (check.retry + check.timeout)), _UNCHECKED)
+        wait = check.hang_timeout if harm is Harm.API_HANGS else check.timeout
+        return min(max(_SHORTEST, check.fall * (check.retry + wait)), _UNCHECKED)
 
     def _fault(self, harm: Harm, node: str) -> Fault:
         proxy = self._endpoint.layout.proxy
@@ -157,7 +200,9 @@ class FailoverCheck:
         slowest = (0.0, "")
         for number, played in enumerate(self._played, 1):
             failover = self._judge_fault(number, played)
-            endpoint.failovers += [failover, self._judge_return(number, played, failover)]
+            endpoint.failovers.append(failover)
+            if number <= len(self._returns):
+                endpoint.failovers.append(self._judge_return(number, played))
             if played.is_limited:
                 slowest = max(slowest, *((took or 0, failover.when) for took in failover.recoveries))
         if not self._is_sound and all(requirement.ok for requirement in lab.requirements):
@@ -169,6 +214,9 @@ class FailoverCheck:
         for played in self._played:
             if played.harm is Harm.CUT_OFF:
                 excused.append((played.span[0], played.span[1] + self._limits["api-read"]))
+        last_end = self._played[-1].span[1] if self._played else self._began
+        # Ctrl-C may have ended a cut.
+        excused += [(start, math.inf) for start, _ in self._lab.windows() if start > last_end]
         holders = self._endpoint.holders
         if not holders:
             self._lab.doubts.append("the nodes have not logged who held the address")
@@ -198,19 +246,19 @@ class FailoverCheck:
         failover = Failover(played.title, when, (), tuple(explained))
         return failovers.with_recoveries(failover, list(map(recoveries.as_measurement, found)))
 
-    def _judge_return(self, number: int, played: _Played, fault: Failover) -> Failover:
+    def _judge_return(self, number: int, played: _Played) -> Failover:
         """A node takes its time to come back, so this recovery counts from a failed request."""
         lab, when = self._lab, f'after the undo of "{played.title}"'
         found = []
         for probe, limit in self._limits.items():
             undo = [item for item in lab.figures(probe).recoveries if item.fault == number][-1]
             window = (undo.start, undo.end)
-            # An outage that only the undo ends lasts as long as the node's start.
-            if None not in fault.recoveries:
+            if self._returns[number - 1]:
                 lab.probe_limits.require(probe, RequestLimit(RECOVERY_TIME, limit, window), when)
             description, samples = lab.monitor.lane(probe), lab.monitor.samples()[probe]
             found.append(failovers.measure_return(description, samples, window))
-        explained = (causes.UNKNOWN,) if self._was_slow(when) else ()
+        known = causes.explain_reunion(self._endpoint.layout) if played.harm is Harm.CUT_OFF else []
+        explained = tuple(known or [causes.UNKNOWN]) if self._was_slow(when) else ()
         failover = Failover("it comes back", when, (), explained, is_return=True)
         return failovers.with_recoveries(failover, found)
 

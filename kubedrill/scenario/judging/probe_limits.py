@@ -65,6 +65,15 @@ class ProbeLimits:
         lab.add_requirement(requirement)
         return from_stored(requirement.found["measured"])
 
+    def preview_recovery(self, probe: str, at_most: float, *, of_undo: bool) -> limits.LimitResult:
+        """Judge the recovery from the newest fault or from its undo, while sampling goes on."""
+        lab = self._lab
+        period = self._list_periods()[-1 if of_undo else -2]
+        window = (period.start, min(period.end, lab.now()))
+        limit = RequestLimit(RECOVERY_TIME, at_most, window, None if of_undo else period.in_place)
+        sampling = limits.Sampling(lab.monitor.lane(probe), lab.now(), load=lab.host_load())
+        return limits.judge_limit(limit, lab.monitor.samples_so_far(probe), sampling)
+
     def _list_explanations(self, probe: Lane) -> list[Explanation]:
         """Return the times in which the state of the cluster made a probe's requests fail."""
         stops, without_pod = self.member_stops.stops, self._lab.services.times_without_pod(probe.name)

@@ -26,7 +26,7 @@ from kubedrill.probes.cpu import Cores
 from kubedrill.probes.http import Link
 from kubedrill.probes.operations import Operations
 from kubedrill.probes.own_service import OwnService
-from kubedrill.probes.read import ApiRead, HttpService
+from kubedrill.probes.read import ApiPing, ApiRead, HttpService
 from kubedrill.probes.sampler import Recording, RunPace, Sampler, stop_all
 from kubedrill.probes.watch import Watch
 from kubedrill.probes.write import ApiWrite, ledger, save_found
@@ -209,6 +209,11 @@ class Monitor:
         lists = self._writer.lists() if self._writer else ()
         self._sampler(ApiRead(probe, way.endpoint(server), lists, self._history)).start()
 
+    def add_ping(self, name: str, title: str) -> None:
+        """Start to sample whether the API's endpoint leads to any API server."""
+        probe = Lane(name, title, self._interval, "read", "new")
+        self._sampler(ApiPing(probe, access(self._cluster.admin_conf()).endpoint())).start()
+
     def end(self, name: str) -> None:
         """End a probe before the others, because its target is about to disappear.
 
@@ -331,6 +336,10 @@ class Monitor:
     def samples(self) -> dict[str, Sequence[Sample]]:
         """Return all samples, by probe."""
         return {name: recording.samples for name, recording in self._recordings.items()}
+
+    def samples_so_far(self, name: str) -> Sequence[Sample]:
+        """Return the finished requests of a probe while sampling goes on."""
+        return self._samplers[name].samples()
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> LaneFigures:
         """Return the figures of a probe, calculated from its samples.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import signal
 import sys
@@ -16,10 +17,12 @@ from verdicts import demand
 
 from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status, until
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.endpoints import causes, layout
+from kubedrill.endpoints.directory import read as read_setup
 from kubedrill.faults.journal import Journal
 from kubedrill.judge.words import sentences
 from kubedrill.results import run as history
-from kubedrill.results.run import Run
+from kubedrill.results.run import Run, Verdict
 from kubedrill.scenario import endpoint_swap, runner
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
@@ -31,7 +34,7 @@ Play = Callable[[str, Callable[[Lab], None]], tuple[Run, Path]]
 
 _STATE = """
 find /etc/systemd/system /etc/keepalived /etc/nginx /var/lib/kubedrill-* /var/*/nginx 2>/dev/null | sort
-cat /etc/passwd /etc/group /etc/haproxy/haproxy.cfg /proc/sys/net/ipv4/ip_nonlocal_bind /sys/class/net/eth0/flags
+cat /etc/passwd /etc/group /etc/haproxy/haproxy.cfg /proc/sys/net/ipv4/ip_nonlocal_bind /proc/sys/net/ipv4/ip_forward
 nft list tables | grep kubedrill; ip -4 -oneline address show eth0 | awk '{ print $4 }'
 systemctl is-active haproxy keepalived nginx
 """
@@ -166,6 +169,7 @@ def test_the_guard_is_back_after_a_boot(play: Play) -> None:
         ("typo-keepalived", "first/keepalived.conf:17: Unknown keyword 'prority'"),
         ("typo-nginx", '"least_con" in nginx.conf:9'),
         ("wrong-check", "Layer7 wrong status"),
+        ("wrong-port", "as keepalived_script, the script ends with 7, and prints: curl: (7)"),
     ],
 )
 def test_a_mistake_is_shown_and_is_no_fail(play: Play, name: str, said: str) -> None:
@@ -193,13 +197,13 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "faults"), [("default", 5), ("keepalived", 4)])
+@pytest.mark.parametrize(("name", "faults"), [("default", 5), ("keepalived", 4), ("advised-guide", 5)])
 def test_the_drill_passes(play: Play, name: str, faults: int) -> None:
     run, directory = play(name, DRILLS[DRILL].body)
     demand(run, "passed")
     assert len(run.failovers) == 2 * faults
     assert ("single point of failure" in run.reason) == (name == "default")
-    assert (len({holder.node for holder in run.holders}) > 1) == (name == "keepalived")
+    assert (len({holder.node for holder in run.holders}) > 1) == (name != "default")
     assert run.events, "they are read after the address has moved back"
     assert history.load(directory) == run
 
@@ -211,7 +215,8 @@ def test_the_drill_passes(play: Play, name: str, faults: int) -> None:
         ("no-check", Harm.API_STOPS, "nothing checks the API server"),
         ("slow-checks", Harm.POWER, "2 failed checks, 15 s apart"),
         ("kubeadm", Harm.PROXY_DIES, "10 failed checks, 3 s apart, take 30 s"),
-        ("advised", Harm.PROXY_DIES, ""),
+        ("old-guide", Harm.API_HANGS, "that wait 10 s each"),
+        ("port-check", Harm.PROXY_DIES, "nothing checks the proxy on port 8443"),
         ("small-weight", Harm.PROXY_DIES, "a weight of -2 cannot close a gap of 50"),
         ("large-weight", Harm.PROXY_DIES, ""),
         ("deaf-peers", Harm.PROXY_DIES, "differ in virtual_router_id"),
@@ -219,7 +224,31 @@ def test_the_drill_passes(play: Play, name: str, faults: int) -> None:
     ],
     ids=lambda value: value if isinstance(value, str) and " " not in value else "",
 )
-def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str) -> None:
-    run, _ = play(name, partial(function(DRILL), harms=[harm]))
+def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str, tmp_path: Path) -> None:
+    setup = variant(name, tmp_path)
+    run, _ = play(setup, partial(function(DRILL), harms=[harm]))
     demand(run, "failed" if cause else "passed")
     assert cause in " ".join([sentences.headline(run), *sentences.details(run)])
+    if cause and run.failovers:
+        predicted = max(time.seconds for time in causes.predict(layout.arrange(read_setup(setup)), harm))
+        measured = run.failovers[-2]
+        # The timers are those of HAProxy and keepalived, and a fault may come at any point of an interval.
+        assert predicted / 2 <= (measured.at_most[0] or math.inf)
+        assert measured.at_least[0] <= predicted * 1.3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["port-check", "nopreempt"])
+def test_advice_leads_to_a_pass(play: Play, name: str) -> None:
+    run, _ = play(f"advised-{name}", partial(function(DRILL), harms=[Harm.API_HANGS, Harm.PROXY_DIES]))
+    demand(run, "passed")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "verdict"), [("no-weight", "failed"), ("keepalived", "passed"), ("advised-guide", "passed")]
+)
+def test_a_stall_of_etcd(play: Play, name: str, verdict: Verdict) -> None:
+    run, _ = play(name, partial(function("slow-disk"), delays=[3000]))
+    demand(run, verdict)
+    assert ("a slow etcd fails this check" in run.reason) == (verdict == "failed")

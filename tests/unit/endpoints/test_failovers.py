@@ -19,7 +19,7 @@ from kubedrill.endpoints.install import SwapEndpoint
 from kubedrill.endpoints.running import ApiEndpoint, parse_holder
 from kubedrill.judge import failovers
 from kubedrill.judge.limits import RECOVERY_TIME
-from kubedrill.judge.verdict import Ending, judge
+from kubedrill.judge.verdict import Ending, InterruptedWithResults, judge
 from kubedrill.judge.words import sentences
 from kubedrill.report.timeline import timeline
 from kubedrill.results import history
@@ -52,6 +52,7 @@ def lab(make: lab_world.Make, monkeypatch: pytest.MonkeyPatch) -> Lab:
     monitor = lab.monitor
     monitor.count, monitor.failure = 1000, "refused"
     monitor.names = lambda: list(failovers.PROBES)
+    monitor.samples_so_far = lambda name: [item for item in monitor.samples()[name] if item.end <= lab.now()]
     monitor.is_calm = lambda _: not any(start < lab.now() < end + 3 for start, end in monitor.gaps)
     for wait in ("await_apis", "await_members"):
         monkeypatch.setattr(recovery, wait, lambda *_, **__: None)
@@ -65,8 +66,8 @@ def play(lab: Lab, outages: Sequence[tuple[float, float]], *, overlap: float = 0
     lab.endpoint.holders = [Holder(FIRST, 0, moved + overlap), Holder(SECOND, moved, 100)]
     lab.hold(5)
     check = FailoverCheck(lab, within=10)
-    check.play("the proxy dies", Harm.PROXY_DIES, FIRST, is_limited=is_limited)
-    check.require_recoveries()
+    with check.judging():
+        check.play("the proxy dies", Harm.PROXY_DIES, FIRST, is_limited=is_limited)
     judged = judge(Ending(), lab.requirements, lab.doubts)
     return Run(
         *("endpoint-failover", "", judged.verdict, judged.reason, "", 100, {}, "v1.34.3", ""),
@@ -130,6 +131,29 @@ def test_a_return_counts_from_its_first_failed_request(lab: Lab, end: float, ver
     assert verdicts(play(lab, [(6, 10), (35, end)])) == ["PASS", verdict]
 
 
+def test_an_outage_that_outlasts_the_undo_fails(lab: Lab) -> None:
+    lab.monitor.writes_check = lambda _: pytest.fail("nothing can be read back")
+    run = play(lab, [(6, 1000)], is_limited=False)
+    assert (run.verdict, verdicts(run)) == ("failed", ["no limit", "FAIL"])
+
+
+@pytest.mark.parametrize(
+    ("end", "row", "verdict"), [(10, "4.0 s: PASS", "inconclusive"), (38, "32.0 s: FAIL", "failed")]
+)
+def test_a_row_is_printed_at_once_and_survives_ctrl_c(lab: Lab, end: float, row: str, verdict: str) -> None:
+    lab.monitor.gaps, lab.endpoint.holders = ((6, end),), [Holder(FIRST, 0, 100)]
+    said: list[str] = []
+    lab.say = said.append
+    lab.hold(5)
+    check = FailoverCheck(lab, within=10)
+    check.play("it dies", Harm.PROXY_DIES, FIRST)
+    assert said[1].endswith(f"watches {row}")
+    with pytest.raises(InterruptedWithResults), check.judging():
+        raise KeyboardInterrupt
+    assert len(lab.endpoint.failovers) == 2
+    assert judge(Ending(is_interrupted=True), lab.requirements, lab.doubts).verdict == verdict
+
+
 def test_a_single_point_of_failure_is_not_failed(lab: Lab) -> None:
     assert verdicts(play(lab, [(6, 25)], is_limited=False)) == ["no limit", "no limit"]
 
@@ -181,7 +205,7 @@ def test_heal_reaches_each_node_wherever_the_swap_was_killed(tmp_path: Path) -> 
         changed = {line.partition(":")[0] for line in place.lines() if f"mkdir {node_files.HOME}" in line}
         heal(place.cluster, place.later())
         assert changed <= {line.partition(":")[0] for line in place.lines() if f"rm -rf {node_files.HOME}" in line}
-    assert len(changed) == 4
+    assert len(changed) == len(place.cluster.nodes)
 
 
 def test_nothing_starts_or_stops_if_a_file_is_rejected(world: faulty_world.World) -> None:
@@ -209,8 +233,8 @@ def test_the_guard_drops_whatever_no_rule_accepts() -> None:
     assert "hook output priority filter; policy drop;" in rules
 
 
-def test_the_load_balancer_responds_to_arp_again_after_the_undo() -> None:
+def test_the_load_balancer_serves_again_after_the_undo() -> None:
     balancer = layout.Host(layout.BALANCER, {}, None)
-    assert any("arp off" in str(file) for file in node_files.list_files(KUBEADM, balancer, ""))
+    assert any("dnat to 172.28.0.40:8443" in str(file) for file in node_files.list_files(KUBEADM, balancer, ""))
     undo = node_files.undo_script(KUBEADM, balancer)
-    assert undo.index("ip link set eth0 arp on") < undo.index("nping --arp")
+    assert undo.index("delete table ip kubedrill_endpoint") < undo.index("conntrack") < undo.index("start haproxy")

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 from endpoint_setups import written
 
 from kubedrill.cli.commands import drills, endpoint
+from kubedrill.config import spec
 from kubedrill.endpoints import directory, install, layout, node_files, passwords, proxies
 from kubedrill.endpoints.layout import Layout
 from kubedrill.endpoints.syntax import ConfigSource
@@ -66,7 +68,7 @@ def test_only_addresses_and_cards_change(tmp_path: Path) -> None:
         }
 
     host = arrange(tmp_path, files("bond0.7", "192.0.2.200", 26, "192.0.2.1")).hosts[0]
-    assert {name: source.text for name, source in host.files.items()} == files("eth0", "172.28.0.2", 24, "172.28.0.11")
+    assert {name: source.text for name, source in host.files.items()} == files("eth0", "172.28.0.40", 24, "172.28.0.11")
 
 
 def test_a_short_host_name_changes_only_where_it_is_an_address(tmp_path: Path) -> None:
@@ -85,6 +87,62 @@ def test_one_file_with_peers_serves_each_node(tmp_path: Path) -> None:
     for number, text in enumerate(texts(arrange(tmp_path, files), "keepalived.conf"), 11):
         assert f"unicast_src_ip 172.28.0.{number}\n" in text
         assert [text.count(f"172.28.0.{last}\n") for last in (11, 12, 13)] == [1, 1, 1]
+
+
+@pytest.mark.parametrize("vrrp", [unicast("192.0.2.1", "192.0.2.11", "192.0.2.111"), keepalived()])
+def test_a_nodes_own_address_is_its_own_in_all_files(tmp_path: Path, vrrp: str) -> None:
+    files = {"haproxy.cfg": haproxy("192.0.2.1:8443"), "keepalived.conf": f"{vrrp}notify /a.sh", "a.sh": "192.0.2.1"}
+    arranged = arrange(tmp_path, files)
+    assert texts(arranged, "a.sh") == ["172.28.0.11\n", "172.28.0.12\n", "172.28.0.13\n"]
+    for number, text in enumerate(texts(arranged, "haproxy.cfg"), 11):
+        assert f"bind 172.28.0.{number}:8443" in text
+        assert "server 1 172.28.0.11:6443" in text
+
+
+def test_a_script_finds_the_floating_address_only_where_it_is() -> None:
+    arranged = layout.arrange(directory.read("kubeadm"))
+    (floating,) = arranged.floating
+    assert [str(address) for address in arranged.addresses.subnet if floating in str(address)] == [floating]
+    for file in node_files.list_files(arranged, arranged.hosts[0], ""):
+        assert f"daddr {floating}" not in file.content, "no request to it is redirected"
+
+
+def test_a_leftover_bootstrap_stays_dead(tmp_path: Path) -> None:
+    text = haproxy().replace("backend out\n  s", "backend out\n  server bootstrap 192.0.2.9:6443 check\n  s")
+    arranged = arrange(tmp_path, {"haproxy.cfg": text})
+    assert list(arranged.planes) == PLANES
+    assert "192.0.2.9 -> 172.28.0.9 (no control plane, so it stays dead)" in arranged.mapping
+
+
+@pytest.mark.parametrize(("setting", "is_needed"), [("enable_script_security", True), ("", False)])
+def test_only_script_security_gets_its_default_user(tmp_path: Path, setting: str, is_needed: bool) -> None:
+    arranged = arrange(tmp_path, {"keepalived.conf": f"global_defs {{\n{setting}\n}}\n{keepalived()}"})
+    files = node_files.list_files(arranged, arranged.hosts[0], "")
+    assert any("user keepalived_script" in file.content for file in files) == is_needed
+
+
+def test_dry_predicts_and_advises(capsys: pytest.CaptureFixture[str]) -> None:
+    endpoint.show(Console(), "kubeadm")
+    prediction = capsys.readouterr().out.partition("a prediction")[2]
+    assert "proxy-down  for up to 33.6 s" in prediction
+    assert "first/keepalived.conf:10: 10 failed checks" in prediction
+
+
+def test_dry_notices_a_missing_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(endpoint, "cluster", MagicMock())
+    endpoint.cluster.attach.return_value.spec = spec.load(None, {"controlPlanes": 3, "workers": 1})
+    setup = written(tmp_path, {"haproxy.cfg": haproxy(":6443"), "keepalived.conf": keepalived()})
+    with pytest.raises(InvalidSpec, match="workers: 1, at least 2 needed"):
+        endpoint.show(Console(), setup, "lab")
+
+
+@pytest.mark.parametrize(
+    ("drill", "fault", "said"),
+    [("drain", "power", "only with"), ("endpoint-failover", "cut-off", "no fault"), ("endpoint-failover", "", "no f")],
+)
+def test_a_fault_that_cannot_be_played_is_refused(drill: str, fault: str, said: str) -> None:
+    with pytest.raises(InvalidSpec, match=said):
+        drills.scenario(Console(), [drill], everything=False, name="", flags={}, fault=fault)
 
 
 def test_a_nodes_file_goes_where_its_api_server_goes(tmp_path: Path) -> None:
@@ -110,7 +168,7 @@ def test_nginx_with_an_included_file_and_five_servers(tmp_path: Path) -> None:
 
 def test_the_instance_that_is_named_for_the_api_is_measured(tmp_path: Path) -> None:
     text = keepalived(address="192.0.2.80") + keepalived().replace("instance a", "instance VI_API")
-    assert "192.0.2.200 -> 172.28.0.2 (the API's address)" in arrange(tmp_path, {"keepalived.conf": text}).mapping
+    assert "192.0.2.200 -> 172.28.0.40 (the API's address)" in arrange(tmp_path, {"keepalived.conf": text}).mapping
 
 
 def test_a_missing_script_is_named(tmp_path: Path) -> None:

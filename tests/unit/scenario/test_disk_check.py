@@ -9,6 +9,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from kubedrill.api import DiskCheck
+from kubedrill.endpoints import directory, layout
 from kubedrill.errors import TimedOut
 from kubedrill.kube.etcd_metrics import EtcdMetrics
 from kubedrill.scenario.checks import disk_check
@@ -51,6 +52,17 @@ def begin(lab: DiskLab) -> DiskCheck:
     check.calibrate()
     check.choose_leader()
     return check
+
+
+@pytest.mark.parametrize(("state", "causes"), [("not met", 1), ("undecided", 0), ("met", 0)])
+def test_only_a_dead_endpoint_gets_a_cause(lab: DiskLab, state: str, causes: int) -> None:
+    lab.endpoint.layout = layout.arrange(directory.read("kubeadm"))
+    lab.requirements = [SimpleNamespace(state=state)]
+    check = DiskCheck(lab)
+    check.watch_endpoint()
+    check.require_endpoint(3)
+    lab.require_downtime.assert_called_once_with(lab.monitor.add_ping.call_args.args[0], 3)
+    assert str(lab.note.mock_calls).count("haproxy.cfg:17: a slow etcd") == causes
 
 
 def test_one_stalled_write_among_quick_ones_is_the_figure(lab: DiskLab) -> None:

@@ -1,0 +1,140 @@
+"""Tell which files of a directory are parts of a set-up, and which belong to one node. Pure.
+
+A file is known by its content, since people name and arrange their copies in many ways.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from posixpath import basename, commonpath, dirname
+
+from kubedrill.endpoints import syntax
+from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
+from kubedrill.errors import InvalidSpec
+
+_SIGNS = {
+    KEEPALIVED: r"(?m)^[ \t]*(vrrp_instance|vrrp_script|global_defs)\b",
+    NGINX: r"(?m)^[ \t]*(events|stream|upstream[ \t]+\S+)\s*\{",
+    HAPROXY: r"(?m)^[ \t]*(defaults\s*$|default_backend\s|server[ \t]+\S+[ \t]+\S+:\d)",
+}
+_SIGNS_OF_MAIN = {KEEPALIVED: r"\b(vrrp_instance|include)\b", NGINX: r"\bevents\b", HAPROXY: ""}
+_CONFIG = re.compile(r"\.(cfg|conf)[^/]*$")
+_NO_CONFIG = re.compile(r"(~|[.-](bak|old|orig|dist|rpm\w+|default|j2|tm?pl|template|erb|md|sh))$")
+# Words of a path that do not tell one node from another.
+_GENERIC = {*MAIN_FILES, "etc", "usr", "local", "conf", "cfg"}
+
+
+class SetUpParts:
+    """The files of a directory, given as their texts by their paths."""
+
+    def __init__(self, texts: Mapping[str, str]) -> None:
+        self._texts = {path: syntax.drop_comments(text) for path, text in texts.items()}
+        self._programs = {path: _recognize(path, text) for path, text in self._texts.items()}
+        self._configs = [path for path in texts if self._programs[path] and _is_config(path)]
+        included = {path for main in self._configs for path in self._find_included(main, main)}
+        self._mains = [path for path in self._configs if path not in included]
+        self._mains = list(filter(self._can_start, self._mains))
+
+    def list_keepalived(self) -> list[str]:
+        """Return the main files of keepalived. Each stands for a node."""
+        return [path for path in self._mains if self._programs[path] == KEEPALIVED]
+
+    def collect(self, keepalived: str) -> dict[str, str]:
+        """Return the paths of all files of a node, by the names that they get there.
+
+        Args:
+            keepalived: the node's main file of keepalived; '' if the set-up has none.
+        """
+        files: dict[str, str] = {}
+        for program, name in MAIN_FILES.items():
+            if mains := [path for path in self._mains if self._programs[path] == program]:
+                main = keepalived if keepalived in mains else self._find_nearest(mains, keepalived)
+                files |= {**self._follow_references(main), name: main}
+        return files
+
+    def require_used(self, used: Collection[str]) -> None:
+        """Raise InvalidSpec if another file looks like a part of the set-up."""
+        used_texts = [self._texts[path].split() for path in used]
+        running = {self._programs[path] for path in used if path in self._mains}
+        if running - {KEEPALIVED}:
+            running |= {HAPROXY, NGINX}  # a guide may show the other proxy
+        for path, program in self._programs.items():
+            is_part = path in self._configs or (program and program not in running)
+            if is_part and self._texts[path].split() not in used_texts:
+                loaded = "conf.d" if program == HAPROXY else "a directory that an `include` names"
+                todo = [
+                    f"if it is a node's whole file, save that text as NODE/{MAIN_FILES[program]}",
+                    f"if it adds to {MAIN_FILES[program]}, move it to {loaded}, beside that file",
+                    "if your servers do not have it, move it out of the directory",
+                ]
+                why = "nothing loads it" if path in self._configs else "is no plain .cfg or .conf"
+                raise InvalidSpec(f"{path} configures {program}, but {why}", todo=todo)
+
+    def _can_start(self, path: str) -> bool:
+        program = self._programs[path]
+        is_whole = bool(re.search(_SIGNS_OF_MAIN[program], self._texts[path]))
+        is_drop_in = dirname(path).endswith(".d")
+        return not is_drop_in and (is_whole or basename(path) == MAIN_FILES[program])
+
+    def _follow_references(self, main: str) -> dict[str, str]:
+        """Return each file that a main file includes or names, also through others."""
+        files: dict[str, str] = {}
+        others = [path for path in self._texts if path not in self._configs]
+        waiting = [main]
+        for path in waiting:
+            found = {_name_beside(other, main): other for other in self._find_included(path, main)}
+            words = set(re.findall(r"[\w.+@-]+", self._texts[path]))
+            for name in sorted(words & set(map(basename, others)) - set(map(basename, found))):
+                namesakes = [other for other in others if basename(other) == name]
+                found[name] = self._find_nearest(namesakes, main)
+            waiting += [other for other in found.values() if other not in waiting]
+            files |= found
+        return files
+
+    def _find_included(self, path: str, main: str) -> list[str]:
+        program = self._programs[main]
+        patterns = re.findall(r"\binclude\s+[\"']?([^\s;\"']+)", self._texts[path])
+        found = []
+        for pattern in syntax.HAPROXY_DROP_INS if program == HAPROXY else patterns:
+            for other, its_program in self._programs.items():
+                is_meant = syntax.is_included(_name_beside(other, main), pattern)
+                if is_meant and other != path and its_program in (program, ""):
+                    found.append(other)
+        return found
+
+    def _find_nearest(self, paths: Sequence[str], main: str) -> str:
+        """Return the path that shares the most directories with a main file, and then words."""
+
+        def measure_distance(path: str) -> tuple[int, int]:
+            shared = commonpath([dirname(path), dirname(main)])
+            return -len(shared), len(list_node_words(path) ^ list_node_words(main))
+
+        first, *others = sorted(paths, key=measure_distance)
+        for other in others:
+            is_same = self._texts[other].split() == self._texts[first].split()
+            if measure_distance(other) == measure_distance(first) and not is_same:
+                todo = ["keep one, or give each node a directory with its keepalived.conf"]
+                raise InvalidSpec(f"cannot tell whether to use {first} or {other}", todo=todo)
+        return first
+
+
+def list_node_words(path: str) -> set[str]:
+    """Return the words of a path that may name a node. A file for all nodes has none."""
+    return set(re.findall(r"[^\W\d_]+|\d+", path.lower())) - _GENERIC
+
+
+def _recognize(path: str, text: str) -> str:
+    """Return the program that a file configures; '' if none."""
+    programs = [program for program, name in MAIN_FILES.items() if name == basename(path)]
+    programs += [program for program, sign in _SIGNS.items() if re.search(sign, text)]
+    return next(iter(programs), "")
+
+
+def _is_config(path: str) -> bool:
+    """Return whether a file is named like a configuration, and is no template or old copy."""
+    return bool(_CONFIG.search(path)) and not _NO_CONFIG.search(path)
+
+
+def _name_beside(path: str, main: str) -> str:
+    return path.removeprefix(commonpath([dirname(path), dirname(main)])).lstrip("/")
