@@ -8,7 +8,7 @@ from kubedrill.api import DiskCheck, Lab, recovery, scenario, workload
 
 # Milliseconds: a busy network disk, a throttled one, and a stall beyond etcd's election timeout.
 DELAYS = (100, 500, 3000)
-# Seconds for which the endpoint may lead to no API server, although all of them run.
+# Seconds for which the set-up of `--endpoint` may lead to no API server, although all of them run.
 UNREACHABLE = 3
 
 
@@ -20,9 +20,10 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
         healed: whether the last delay ends; False is a negative control.
     """
     workload.run_hello(lab, 1)
-    lab.baseline(3, inside=None, every=0.25)
+    lab.baseline(3, inside=None, every=0.5 if lab.endpoint.swapped else 0.25)
     check = DiskCheck(lab)
-    check.watch_endpoint()
+    if lab.endpoint.swapped:
+        check.watch_endpoint()
     check.calibrate()
 
     for delay in delays:
@@ -41,6 +42,7 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
 
     lab.verify()
     check.sum_up()
-    check.require_endpoint(UNREACHABLE)
+    if lab.endpoint.swapped:
+        check.require_endpoint(UNREACHABLE)
     lab.require_writes()
     lab.require_linearizable()

@@ -86,15 +86,15 @@ class ApiRead(Probe):
 
 
 class ApiPing(Probe):
-    """A probe whose request needs an API server, but not etcd. Each has a new connection."""
+    """A probe whose request needs an API server, but not etcd. It connects to each endpoint in turn."""
 
-    def __init__(self, lane: Lane, endpoint: Endpoint) -> None:
-        self.lane, self._endpoint = lane, endpoint
+    def __init__(self, lane: Lane, endpoints: Sequence[Endpoint]) -> None:
+        self.lane, self._endpoints = lane, itertools.cycle(endpoints)
 
     def ask(self, timeout: float) -> Answered:
         """Any response shows that the request has reached a server. See `Probe.ask`."""
         try:
-            ask_once(self._endpoint, "GET", "/livez/ping", timeout)
+            ask_once(next(self._endpoints), "GET", "/livez/ping", timeout)
         except Unanswered as error:
             return unanswered_read(error)
         return "ok", ""

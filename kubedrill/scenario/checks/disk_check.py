@@ -15,6 +15,7 @@ from kubedrill.faults.slow_disk import SlowDisk
 from kubedrill.kube import client, etcd, etcd_metrics
 from kubedrill.kube.client import Kube
 from kubedrill.kube.etcd_metrics import EtcdMetrics
+from kubedrill.kube.network import API_PORT
 from kubedrill.scenario.checks import baseline, disk_steps
 from kubedrill.scenario.checks.disk_steps import DiskStep
 from kubedrill.scenario.lab import Lab
@@ -26,7 +27,7 @@ _WRITTEN = "slow-disk"
 _SECONDS, _SYNCS = 3, 4
 # Seconds for which a write is awaited. The probes give up after 1 s.
 _PATIENCE = 15
-_PING = "api-ping"
+_PING, _DIRECT_PING = "api-ping", "api-ping-direct"
 
 
 class DiskCheck:
@@ -46,11 +47,15 @@ class DiskCheck:
 
     def watch_endpoint(self) -> None:
         """Send requests that need no etcd, which tell a slow cluster from a dead endpoint."""
+        servers = [f"https://{node.address}:{API_PORT}" for node in self._lab.control_planes()]
         self._lab.monitor.add_ping(_PING, "the API's endpoint")
+        self._lab.monitor.add_ping(_DIRECT_PING, "each API server in turn", servers)
 
     def require_endpoint(self, at_most: float) -> None:
         """Limit the seconds for which the endpoint led to no API server, and name the causes."""
         lab = self._lab
+        explained = disk_steps.list_reachable(lab.monitor.samples()[_DIRECT_PING], len(self.members))
+        lab.probe_limits.of_probes[_PING] = explained
         lab.require_downtime(_PING, at_most)
         if lab.requirements[-1].state == "not met":
             for cause in causes.explain_stall(lab.endpoint.layout) or [causes.UNKNOWN]:

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import groupby
 
+from kubedrill.judge import outages
+from kubedrill.judge.quorum import Explanation
 from kubedrill.kube.etcd_metrics import SYNCS, EtcdMetrics
-from kubedrill.results.run import DrillFigure
+from kubedrill.results.run import DrillFigure, Sample
 
 # Seconds: Kubernetes' objective for a write (API call latency, in the SLOs of SIG Scalability).
 SLOW_WRITE = 1.0
@@ -65,6 +68,14 @@ def doubt_delay(delay: int, usual: float, first: EtcdMetrics, last: EtcdMetrics)
     if not delay * (1 - TOLERANCE) <= mean <= usual + delay * (1 + TOLERANCE):
         return f"measured {mean:.0f} ms for a sync, and {usual:.0f} ms without the delay"
     return ""
+
+
+def list_reachable(pings: Sequence[Sample], servers: int) -> list[Explanation]:
+    """Return the times in which all API servers responded in turn. No load excuses their endpoint then."""
+    series = groupby(outages.in_order(pings), lambda ping: ping.outcome == "ok")
+    good = [list(group) for is_good, group in series if is_good]
+    reason = "each API server responded at its own address"
+    return [Explanation(group[0].start, group[-1].end, reason) for group in good if len(group) >= servers]
 
 
 def summarize(steps: Sequence[DiskStep]) -> str:

@@ -29,6 +29,8 @@ class ProbeLimits:
         self.of_user: list[tuple[str, str, float]] = []
         # The times in which a setting of the cluster made requests to the API fail.
         self.of_settings: list[Explanation] = []
+        # By probe, further times in which the drill has seen that no load made requests fail.
+        self.of_probes: dict[str, list[Explanation]] = {}
 
     def take_over(self, probe: str, kind: str, default: float) -> float:
         """Return the user's limit of this kind, if any. The drill must then require it itself."""
@@ -78,6 +80,7 @@ class ProbeLimits:
         """Return the times in which the state of the cluster made a probe's requests fail."""
         stops, without_pod = self.member_stops.stops, self._lab.services.times_without_pod(probe.name)
         found = [Explanation(*time, "the fault hit every pod") for time in without_pod]
+        found += self.of_probes.get(probe.name, [])
         for stop in stops:
             if probe.name == stop.member.replace("control-plane", "cp"):
                 found.append(Explanation(*stop.down, f"{stop.member} was down"))

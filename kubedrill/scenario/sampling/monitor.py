@@ -209,10 +209,11 @@ class Monitor:
         lists = self._writer.lists() if self._writer else ()
         self._sampler(ApiRead(probe, way.endpoint(server), lists, self._history)).start()
 
-    def add_ping(self, name: str, title: str) -> None:
-        """Start to sample whether the API's endpoint leads to any API server."""
-        probe = Lane(name, title, self._interval, "read", "new")
-        self._sampler(ApiPing(probe, access(self._cluster.admin_conf()).endpoint())).start()
+    def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
+        """Start to sample whether these URLs, or else the API's endpoint, lead to an API server."""
+        way = access(self._cluster.admin_conf())
+        endpoints = [way.endpoint(server) for server in servers] or [way.endpoint()]
+        self._sampler(ApiPing(Lane(name, title, self._interval, "read", "new"), endpoints)).start()
 
     def end(self, name: str) -> None:
         """End a probe before the others, because its target is about to disappear.

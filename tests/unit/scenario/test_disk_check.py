@@ -6,14 +6,17 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 
+import lab_world
 import pytest
 
 from kubedrill.api import DiskCheck
 from kubedrill.endpoints import directory, layout
 from kubedrill.errors import TimedOut
 from kubedrill.kube.etcd_metrics import EtcdMetrics
-from kubedrill.scenario.checks import disk_check
+from kubedrill.results.run import Sample
+from kubedrill.scenario.checks import disk_check, disk_steps
 
+make = lab_world.make  # a fixture
 NODE = "control-plane-1"
 
 
@@ -41,7 +44,7 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> DiskLab:
     disk_check.baseline.list_servers.return_value = {NODE: None}
     lab = DiskLab(readings=[], node=MagicMock())
     lab.cluster.slow, lab.cluster.limit = 1, float
-    lab.control_planes = lambda: [SimpleNamespace(name=NODE)]
+    lab.control_planes = lambda: [SimpleNamespace(name=NODE, address="192.0.2.11")]
     lab.expect_quietly.side_effect = TimedOut("it stays ready")
     lab.node.return_value.run.return_value.stdout = "100"
     return lab
@@ -61,8 +64,19 @@ def test_only_a_dead_endpoint_gets_a_cause(lab: DiskLab, state: str, causes: int
     check = DiskCheck(lab)
     check.watch_endpoint()
     check.require_endpoint(3)
-    lab.require_downtime.assert_called_once_with(lab.monitor.add_ping.call_args.args[0], 3)
+    lab.require_downtime.assert_called_once_with(lab.monitor.add_ping.call_args_list[0].args[0], 3)
     assert str(lab.note.mock_calls).count("haproxy.cfg:17: a slow etcd") == causes
+
+
+@pytest.mark.parametrize(("third", "state"), [("ok", "not met"), ("failed", "undecided")])
+def test_no_load_excuses_an_endpoint_whose_servers_all_respond(make: lab_world.Make, third: str, state: str) -> None:
+    lab = make().lab
+    lab.monitor.gaps = ((10, 30),)
+    lab.monitor.starve(0, 40)
+    pings = [Sample(second, second, "ok" if second % 3 else third) for second in range(40)]
+    lab.probe_limits.of_probes["api-read"] = disk_steps.list_reachable(pings, 3)
+    lab.require_downtime("api-read", 3)
+    assert lab.requirements[-1].state == state
 
 
 def test_one_stalled_write_among_quick_ones_is_the_figure(lab: DiskLab) -> None:
