@@ -231,6 +231,8 @@ def _predict_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
         return FailoverTime(math.inf, f"{proxy.place}: this is the only API server")
     if proxy.tries_next and not hangs and (harm is Harm.API_STOPS or proxy.connect < _PATIENCE):
         return FailoverTime(0)
+    if proxy.program == NGINX and not proxy.tries_next:
+        return FailoverTime(math.inf, f"{proxy.locate('proxy_next_upstream')}: nginx never retries")
     if proxy.program == NGINX:
         cause = f"{proxy.locate('proxy_connect_timeout')}: nginx checks no server, so clients wait"
         cause += " for a dead one; set `proxy_connect_timeout 500ms`"

@@ -5,10 +5,11 @@ Safety does not rest on this module: guard.py stops the packets to any address t
 
 from __future__ import annotations
 
+import contextlib
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
 
 from kubedrill.endpoints import proxies, syntax, vrrp
 from kubedrill.endpoints.directory import SetUp
@@ -28,7 +29,7 @@ _MOST_NODES = 5
 _SERVER = re.compile(r"(?m)((?:^|[;{])[ \t]*server[ \t]+[^;{\n]+)")
 # Any address, the loopback, multicast, and masks.
 _SPECIAL = re.compile(r"(0|127|224|255)\.")
-_WORD = re.compile(r"(?<![\w.])(\w[\w.-]*)(/\d{1,2}\b(?!/))?")
+_WORD = re.compile(r"(?<![\w.])(\w(?:[\w.-]|(?<=\d)\\\.(?=\d))*)(/\d{1,2}\b(?!/))?")
 
 
 @dataclass(frozen=True)
@@ -115,6 +116,9 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
     port = mapper.ports.get(str(proxy.port), proxy.port) if proxy else API_PORT
     lines = [*_describe_hosts(hosts), *mapper.lines]
     lines += _describe_missing(hosts)
+    for other in filter(None, map(proxies.find, given[1:])):
+        if proxy and (other.check, other.servers.keys()) != (proxy.check, servers.keys()):
+            lines.append(f"{other.place} has other servers or checks; advice is for {proxy.place}")
     if mapper.unmapped:
         lines.append(f"not mapped, so nothing is there: {', '.join(sorted(mapper.unmapped))}")
     if setup.unused:
@@ -186,6 +190,15 @@ def _describe_missing(hosts: Sequence[Host]) -> list[str]:
     return [f"missing from the directory: {path}" for path in sorted(missing)]
 
 
+def _has_host(subnet: str, hosts: Iterable[str]) -> bool:
+    """Return whether a word is a subnet, as in a rule of access, with one of these hosts."""
+    if "/" in subnet and not _SPECIAL.match(subnet):
+        with contextlib.suppress(ValueError):
+            addresses = map(IPv4Address, filter(IPV4.fullmatch, hosts))
+            return any(address in IPv4Network(subnet) for address in addresses)
+    return False
+
+
 class _Mapper:
     """Rewrites the files of one node after the other, and keeps a line for each replacement."""
 
@@ -236,8 +249,6 @@ class _Mapper:
             pieces[::2] = [self._rewrite(piece, own_view, words) for piece in pieces[::2]]
             pieces[1::2] = [self._rewrite(piece, hosts, words) for piece in pieces[1::2]]
             files[name] = replace(source, text="".join(pieces))
-            unknown = set(IPV4.findall(syntax.drop_comments(source.text))) - hosts.keys()
-            self.unmapped |= {address for address in unknown if not _SPECIAL.match(address)}
         return replace(host, files=files)
 
     def _trade_addresses(
@@ -270,11 +281,17 @@ class _Mapper:
         """Replace whole words in one pass, so that no replacement is replaced again."""
 
         def substitute(match: re.Match[str]) -> str:
-            word, prefix = match[1], match[2] or ""
+            # A pattern of grep may escape the dots.
+            word, prefix = match[1].replace("\\", ""), match[2] or ""
+            if word not in hosts and _has_host(word + prefix, hosts):
+                self.lines[f"{word}{prefix} -> {self._addresses.subnet}"] = None
+                return str(self._addresses.subnet)
+            if word not in hosts and IPV4.fullmatch(word) and not _SPECIAL.match(word):
+                self.unmapped.add(word + prefix)
             # A short host name may also be the name of a server or a backend.
             has_port = re.match(r":[\d$]", text[match.end() : match.end() + 2])
             if word not in hosts or not ("." in word or has_port):
-                return words.get(word, word) + prefix
+                return words.get(word, match[1]) + prefix
             if word in self.floating and prefix not in ("", "/32"):
                 prefix = f"/{self._addresses.subnet.prefixlen}"
             return hosts[word] + prefix

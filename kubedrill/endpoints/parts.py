@@ -20,7 +20,8 @@ _SIGNS = {
 }
 _SIGNS_OF_MAIN = {KEEPALIVED: r"\b(vrrp_instance|include)\b", NGINX: r"\bevents\b", HAPROXY: ""}
 _CONFIG = re.compile(r"\.(cfg|conf)[^/]*$")
-_NO_CONFIG = re.compile(r"(~|[.-](bak|old|orig|dist|rpm\w+|default|j2|tm?pl|template|erb|md|sh))$")
+_OLD_COPY = r"bak|old|orig|dist|rpm\w+|default|disabled|20\d\d-?\d\d-?\d\d"
+_NO_CONFIG = re.compile(rf"(~|[._-]({_OLD_COPY}|j2|tm?pl|template|erb|md|sh))$")
 # Words of a path that do not tell one node from another.
 _GENERIC = {*MAIN_FILES, "etc", "usr", "local", "conf", "cfg"}
 
@@ -80,17 +81,27 @@ class SetUpParts:
     def _follow_references(self, main: str) -> dict[str, str]:
         """Return each file that a main file includes or names, also through others."""
         files: dict[str, str] = {}
-        others = [path for path in self._texts if path not in self._configs]
+        others = [path for path in self._list_visible(main) if path not in self._configs]
         waiting = [main]
         for path in waiting:
             found = {_name_beside(other, main): other for other in self._find_included(path, main)}
-            words = set(re.findall(r"[\w.+@-]+", self._texts[path]))
+            words = set(re.findall(r"[\w.+@-]+", self._texts[path])) - MAIN_FILES.keys()
             for name in sorted(words & set(map(basename, others)) - set(map(basename, found))):
                 namesakes = [other for other in others if basename(other) == name]
                 found[name] = self._find_nearest(namesakes, main)
             waiting += [other for other in found.values() if other not in waiting]
             files |= found
         return files
+
+    def _list_visible(self, main: str) -> list[str]:
+        """Return the paths outside the directories of other nodes."""
+        peers = [path for path in self._mains if self._programs[path] == self._programs[main]]
+        foreign = set()
+        for peer in peers:
+            _, is_below, rest = _name_beside(peer, main).partition("/")
+            if is_below:
+                foreign.add(peer.removesuffix(rest))
+        return [path for path in self._texts if not path.startswith(tuple(foreign))]
 
     def _find_included(self, path: str, main: str) -> list[str]:
         program = self._programs[main]

@@ -110,7 +110,7 @@ def without_replaced(found: Sequence[T], drill: Callable[[T], Scenario]) -> list
     """
 
     def is_own(one: T) -> bool:
-        return Path(inspect.getfile(drill(one).body)).parent == own()
+        return Path(inspect.getfile(inspect.unwrap(drill(one).body))).parent == own()
 
     theirs = {drill(item).name for item in found if not is_own(item)}
     return [item for item in found if not is_own(item) or drill(item).name not in theirs]

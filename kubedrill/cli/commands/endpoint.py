@@ -82,6 +82,8 @@ def _describe_predictions(arranged: Layout) -> list[str]:
         duration = words.get(seconds, f"for up to {seconds:.1f} s")
         if any(time.seconds is None for time in times):
             duration = "unknown: that depends on what your script does"
+        if arranged.floating and causes.explain_holders(arranged) != causes.UNKNOWN:
+            duration = "unknown: several nodes would hold the address"
         lines.append(f"  {fault:12}{duration}")
     if not arranged.floating:
         lines.append("  'power' means a control plane's. The proxy has no standby, so its own loss is not judged")

@@ -15,6 +15,7 @@ from kubedrill.endpoints.layout import Layout
 from kubedrill.endpoints.syntax import ConfigSource
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.loadbalancer import haproxy_config
+from kubedrill.scenario import discovery, endpoint_swap
 from kubedrill.terminal.console import Console
 
 PLANES = ["control-plane-1", "control-plane-2", "control-plane-3"]
@@ -143,6 +144,16 @@ def test_dry_notices_a_missing_worker(tmp_path: Path, monkeypatch: pytest.Monkey
 def test_a_fault_that_cannot_be_played_is_refused(drill: str, fault: str, said: str) -> None:
     with pytest.raises(InvalidSpec, match=said):
         drills.scenario(Console(), [drill], everything=False, name="", flags={}, fault=fault)
+
+
+def test_a_drill_with_one_fault_is_still_ours_and_plays_only_that(monkeypatch: pytest.MonkeyPatch) -> None:
+    (whole,) = [drill for drill in discovery.drills(discovery.own()) if drill.name == "endpoint-failover"]
+    check = MagicMock()
+    monkeypatch.setitem(whole.body.__globals__, "FailoverCheck", lambda *_, **__: check)
+    monkeypatch.setitem(whole.body.__globals__, "workload", MagicMock())
+    (drill,) = discovery.without_replaced([endpoint_swap.with_fault(whole, "api-hang")], lambda drill: drill)
+    drill.body(MagicMock())
+    assert [call.args[0] for call in check.play.call_args_list] == ["an API server hangs"]
 
 
 def test_a_nodes_file_goes_where_its_api_server_goes(tmp_path: Path) -> None:

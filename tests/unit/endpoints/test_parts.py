@@ -42,8 +42,22 @@ def arrange(tmp_path: Path, files: dict[str, str]) -> layout.Layout:
     ],
 )
 def test_each_node_gets_its_own_files(tmp_path: Path, first: dict[str, str], second: dict[str, str]) -> None:
-    hosts = arrange(tmp_path, {**first, **second, "keepalived.conf.bak": f"{VRRP}old"}).hosts
+    hosts = arrange(tmp_path, {**first, **second, "keepalived.conf.2024-01-05": f"{VRRP}old"}).hosts
     assert [{source.path for source in host.files.values()} for host in hosts] == [set(first), set(second)]
+
+
+def test_no_node_borrows_the_script_of_another(tmp_path: Path) -> None:
+    files = {"a/etc/keepalived.conf": NOTIFYING, "a/opt/tell.sh": "", "b/etc/keepalived.conf": NOTIFYING}
+    arranged = arrange(tmp_path, files)
+    assert ["tell.sh" in host.files for host in arranged.hosts] == [True, False]
+    assert "missing from the directory: /opt/tell.sh" in arranged.mapping
+
+
+def test_subnets_and_escaped_addresses_are_mapped(tmp_path: Path) -> None:
+    script = r"192\.0\.2\.10/26 192.0.2.0/25 0.0.0.0/0 198.51.100.0/24 1\.5"
+    arranged = arrange(tmp_path, {"keepalived.conf": NOTIFYING, "tell.sh": script})
+    assert arranged.hosts[0].files["tell.sh"].text == "172.28.0.40/24 172.28.0.0/24 0.0.0.0/0 198.51.100.0/24 1\\.5\n"
+    assert "not mapped, so nothing is there: 198.51.100.0/24" in arranged.mapping
 
 
 def test_haproxy_loads_its_conf_d(tmp_path: Path) -> None:
