@@ -1,7 +1,7 @@
 """Predict a failover from a set-up's timers, and name the settings that make it slow. Pure.
 
 A slow etcd fails the health checks of all nodes at once. So advice that makes a check quicker or
-deeper comes with a weight or a last resort. tests/fakes/endpoint_advice.py applies each piece.
+deeper comes with a weight or a last resort.
 """
 
 from __future__ import annotations
@@ -113,12 +113,12 @@ def explain_holders(layout: Layout) -> str:
         for setting, value in first.shared.items():
             if other.shared[setting] != value:
                 places = f"{first.block.locate(setting)} and {other.block.locate(setting)}"
-                return f"{places} differ in {setting}, so they ignore each other"
+                return f"{places} differ in {setting}, so they ignore each other; make it equal"
         if bool(first.peers) != bool(other.peers):
             return f"only one of {first.block.place} and {other.block.place} has unicast_peer"
     for instance in (first, *others):
         if instance.peers and len(set(instance.peers) - {instance.source}) < len(others):
-            return f"{instance.block.locate('unicast_peer')}: unicast_peer lacks a node"
+            return f"{instance.block.locate('unicast_peer')}: unicast_peer lacks a node; list all"
     return UNKNOWN
 
 
@@ -228,7 +228,7 @@ def _predict_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
     """Return when a proxy stops losing requests to a broken API server."""
     check, hangs = proxy.check, harm is Harm.API_HANGS
     if len(proxy.servers) == 1:
-        return FailoverTime(math.inf, f"{proxy.place}: this is the only API server")
+        return FailoverTime(math.inf, f"{proxy.place}: this is the only API server; list all")
     if proxy.tries_next and not hangs and (harm is Harm.API_STOPS or proxy.connect < _PATIENCE):
         return FailoverTime(0)
     if proxy.program == NGINX and not proxy.tries_next:

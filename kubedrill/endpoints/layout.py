@@ -139,7 +139,8 @@ def _place_keepalived(
             todo = ["keep only the files of one load balancer in the directory"]
             raise InvalidSpec(f"{places} have different floating addresses", todo=todo)
     if proxy and (place := proxy.servers.get(first.addresses[0])):
-        raise InvalidSpec(f"{place}: this server has the floating address, and no node's own")
+        todo = ["list each control plane by its own address"]
+        raise InvalidSpec(f"{place}: this server has the floating address", todo=todo)
     named = [address for instance in instances for address in (instance.source, *instance.peers)]
     peers = list(filter(None, dict.fromkeys(named)))
     servers = list(proxy.servers) if proxy else []

@@ -264,9 +264,8 @@ def _sample_and_judge(
     )
 
     keep = partial(_keep, caretaker, lab, directory, taken)
-    return Measured(
-        done, directory, monitor.samples(), replace(ending, is_interrupted=is_interrupted), tuple(doubts), keep
-    )
+    ending = replace(ending, is_interrupted=is_interrupted)
+    return Measured(done, directory, monitor.samples(), ending, tuple(doubts), keep)
 
 
 def _keep(caretaker: Caretaker, lab: Lab, directory: Path, taken: cpu.Taken, final: Run) -> None:

@@ -35,6 +35,9 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
         if fault not in (faults := causes.list_faults(arranged)):
             what = f"the set-up {arranged.name} has no fault '{fault}'"
             raise InvalidSpec(what, todo=[f"name one of these: {', '.join(faults)}"])
+        if faults[fault] is causes.Harm.PROXY_DIES and not arranged.floating:
+            what = f"the proxy of {arranged.name} has no standby, so there is no failover to judge"
+            raise InvalidSpec(what, todo=["name another fault, or leave out --fault"])
 
 
 def show(console: Console, name: str, cluster_name: str = "") -> None:
@@ -78,7 +81,7 @@ def _describe_predictions(arranged: Layout) -> list[str]:
     for fault, harm in causes.list_faults(arranged).items():
         times = causes.predict(arranged, harm)
         seconds = max(time.seconds or 0 for time in times)
-        words = {0: "not at all", math.inf: "until the fault ends"}
+        words = {0: "only if they are under way", math.inf: "until the fault ends"}
         duration = words.get(seconds, f"for up to {seconds:.1f} s")
         if any(time.seconds is None for time in times):
             duration = "unknown: that depends on what your script does"

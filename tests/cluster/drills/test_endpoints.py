@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import os
 import signal
 import sys
@@ -233,7 +232,7 @@ def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str, tmp_
         predicted = max(time.seconds for time in causes.predict(layout.arrange(read_setup(setup)), harm))
         measured = run.failovers[-2]
         # The timers are those of HAProxy and keepalived, and a fault may come at any point of an interval.
-        assert predicted / 2 <= (measured.at_most[0] or math.inf)
+        assert measured.at_most[0] is None or predicted / 2 <= measured.at_most[0]
         assert measured.at_least[0] <= predicted * 1.3
 
 

@@ -122,6 +122,12 @@ def test_only_script_security_gets_its_default_user(tmp_path: Path, setting: str
     assert any("user keepalived_script" in file.content for file in files) == is_needed
 
 
+def test_a_fault_without_a_limit_cannot_pass_alone() -> None:
+    endpoint.check_fault("proxy-down", ["endpoint-failover"], ["kubeadm"])
+    with pytest.raises(InvalidSpec, match="no standby"):
+        endpoint.check_fault("proxy-down", ["endpoint-failover"], ["default"])
+
+
 def test_dry_predicts_and_advises(capsys: pytest.CaptureFixture[str]) -> None:
     endpoint.show(Console(), "kubeadm")
     prediction = capsys.readouterr().out.partition("a prediction")[2]
