@@ -253,7 +253,12 @@ def test_advice_leads_to_a_pass(play: Play, name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("name", "verdict"), [("no-weight", "failed"), ("keepalived", "passed"), ("advised-guide", "passed")]
+    ("name", "verdict"),
+    [
+        ("no-weight", "failed"),
+        ("keepalived", "passed"),
+        *((f"advised-{name}", "passed") for name in ("guide", *ADVISED)),
+    ],
 )
 def test_a_stall_of_etcd(play: Play, name: str, verdict: Verdict) -> None:
     run, _ = play(name, partial(function("slow-disk"), delays=[3000]))
