@@ -9,6 +9,7 @@ COPY files/ /
 # kubelet that finds no folder of manifests at its start looks again after up to 20 s. A host's AppArmor confines
 # programs in containers, too, by their path: Ubuntu 25.10 lets /usr/bin/curl read little, but /usr/local/bin/curl all.
 # The kernel is the host's: the distribution's sysctls go, and scripts guard its swap and modules.
+# Consoles and keys are the host's, too. So logind, which only a graceful shutdown unmasks, sees no devices.
 # runc may bring a newer libseccomp, which must come before the distribution's.
 RUN (cd /usr/bin && cp curl dig nslookup ping tar tcpdump /usr/local/bin/) \
  && { [ -e /usr/local/sbin/runc ] || cp "$(command -v runc)" /usr/local/sbin/; } \
@@ -20,7 +21,7 @@ RUN (cd /usr/bin && cp curl dig nslookup ping tar tcpdump /usr/local/bin/) \
  && for one in configfs dm_mod drm efi_pstore fuse loop; do systemctl mask "modprobe@$one.service"; done \
  && systemctl mask sys-kernel-debug.mount sys-kernel-tracing.mount sys-kernel-config.mount sys-fs-fuse-connections.mount \
  && systemctl set-default multi-user.target \
- && systemctl enable containerd.service kubelet.service kubedrill-cni.path kubedrill-cni-first.path \
+ && systemctl enable containerd.service kubelet.service kubedrill-cni.path kubedrill-cni-first.path kubedrill-reboot.service \
  && systemctl disable haproxy.service chrony.service \
  && systemctl mask systemd-udevd.service systemd-udev-trigger.service systemd-udevd-control.socket \
     systemd-udevd-kernel.socket systemd-modules-load.service systemd-remount-fs.service getty.target console-getty.service \
@@ -29,6 +30,11 @@ RUN (cd /usr/bin && cp curl dig nslookup ping tar tcpdump /usr/local/bin/) \
     systemd-timesyncd.service nftables.service dpkg-db-backup.timer \
  && printf '# The kernel is not this computer'"'"'s alone: its messages stay with the host.\n[Journal]\nReadKMsg=no\n' \
     >/etc/systemd/journald.conf.d/container.conf \
+ && mkdir -p /etc/systemd/logind.conf.d /etc/systemd/system/systemd-logind.service.d \
+ && { printf '[Login]\nNAutoVTs=0\nReserveVT=0\n'; \
+    printf 'Handle%s=ignore\n' PowerKey RebootKey SuspendKey HibernateKey LidSwitch LidSwitchDocked; } \
+    >/etc/systemd/logind.conf.d/container.conf \
+ && printf '[Service]\nPrivateDevices=yes\nDeviceAllow=\n' >/etc/systemd/system/systemd-logind.service.d/container.conf \
  && rm -f /usr/lib/sysctl.d/*.conf && find /etc/sysctl.d -name '*.conf' ! -name '99-*' -delete \
  && for one in swapon swapoff; do real=$(dpkg-query --search "*sbin/$one" | sed -n 's/^[a-z-]*: //p') \
     && dpkg-divert --quiet --local --rename --divert "$real.real" "$real" \

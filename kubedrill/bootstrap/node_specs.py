@@ -82,7 +82,10 @@ def node_spec(
         stores={} if key == BALANCER else made.stores,
         publish=publish,
         mounts=[(mount.host_path, mount.node_path, mount.read_only) for mount in settings.mounts],
-        environment={"KUBEDRILL_NAMESERVERS": " ".join(made.nameservers)},
+        environment={
+            "KUBEDRILL_NAMESERVERS": " ".join(made.nameservers),
+            "KUBEDRILL_REBOOT_SECONDS": str(spec.reboot_seconds),
+        },
         memory=settings.memory or memory,
         cpus=settings.cpus or cpus,
         ipv6=spec.ip_family != "ipv4",

@@ -50,12 +50,14 @@ MAX_WORKERS = 99
 # Each node needs a /24 for its pods. A subnet of the private 10.0.0.0/8 has room for this many hollow nodes and the
 # real ones.
 MAX_HOLLOW = 3000
+MAX_REBOOT_SECONDS = 900
 # Default subnets for pods: flannel's own, and a larger one for more than 100 hollow nodes.
 PODS, MANY_PODS = "10.244.0.0/16", "10.240.0.0/12"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
 ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys that they lack.
-_NEWER = ("network", "zones", "ip_family", "pod_subnet_v6", "service_subnet_v6", "extra_volumes", "imported")
+_OF_IPV6 = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
+_NEWER = ("network", "zones", *_OF_IPV6, "extra_volumes", "imported", "reboot_seconds")
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # Validation context of a cluster that exists already.
@@ -110,6 +112,12 @@ def _zones(count: int) -> int:
     raise ValueError(f"{count} zones: use 0 to {len(ZONES)}")
 
 
+def _reboot_seconds(seconds: int) -> int:
+    if 0 <= seconds <= MAX_REBOOT_SECONDS:
+        return seconds
+    raise ValueError(f"{seconds} seconds: use 0 to {MAX_REBOOT_SECONDS}")
+
+
 def _count(data: Mapping[str, Any]) -> int:
     return sum(int(data.get(key, 0)) for key in ("control_planes", "workers", "hollow"))
 
@@ -155,6 +163,8 @@ class ClusterSpec(Frozen):
     ip_family: Annotated[Literal["ipv4", "dual", "ipv6"], Word] = Field(default="ipv4", alias="ipFamily")
     pod_subnet_v6: str = Field(default=ipv6.PODS, alias="podSubnetV6")
     service_subnet_v6: str = Field(default=ipv6.SERVICES, alias="serviceSubnetV6")
+    # The default exposes a missing wait, and is so short that the node stays Ready.
+    reboot_seconds: Annotated[Number, AfterValidator(_reboot_seconds)] = Field(default=20, alias="rebootSeconds")
     nodes: dict[str, NodeSettings] = Field(default_factory=dict)
     extra_volumes: ExtraVolumes = Field(default_factory=dict, alias="extraVolumes")
     # A directory of kubeadm's patches beside the file. `load` puts their content into `imported`.

@@ -24,6 +24,17 @@ from kubedrill.faults.model import (
 from kubedrill.faults.needs import OWN_MACHINE
 from kubedrill.faults.network import isolation
 
+# The signal that stops a container bypasses logind, and so the kubelet's graceful shutdown. A VM needs no help.
+# A container that ends by itself is started again, so the extra unit holds the shutdown until the provider stops it.
+_THROUGH_LOGIND = """set -e
+systemctl --quiet is-active systemd-logind && systemd-detect-virt --quiet --container || exit 0
+systemd-run --quiet --remain-after-exit --property='ExecStop=/bin/sleep 3' true
+systemctl poweroff
+until [ "$(systemctl is-system-running)" = stopping ]; do sleep 0.1; done
+"""
+# Seconds that a graceful shutdown may take.
+_LONGEST_SHUTDOWN = 900
+
 
 @dataclass(frozen=True)
 class KillNode(OnNode):
@@ -41,13 +52,17 @@ class KillNode(OnNode):
 
 @dataclass(frozen=True)
 class StopNode(OnNode):
-    """An orderly shutdown of a node: its services stop one by one. The undo starts the node."""
+    """An orderly shutdown of a node: its services stop one by one. The undo starts the node.
+
+    A kubelet with `shutdownGracePeriod` first ends its pods.
+    """
 
     name = "stop node"
     sentence = Text("shut the node {self.node} down")
 
     def plan(self, node: str) -> Plan:
-        return outage([node], [Power(node, "stop")], [Power(node, "start")])
+        end_pods = Command.shell(node, _THROUGH_LOGIND, timeout=_LONGEST_SHUTDOWN)
+        return outage([node], [end_pods, Power(node, "stop")], [Power(node, "start")])
 
 
 @dataclass(frozen=True)
@@ -122,7 +137,7 @@ class EngineOff(OnNodes):
         return (outage(nodes, [], [Power(name, "start") for name in nodes]),)
 
 
-def outage(nodes: Sequence[str], inject: Sequence[Power | Together], undo: Sequence[Power]) -> Plan:
+def outage(nodes: Sequence[str], inject: Sequence[Command | Power | Together], undo: Sequence[Power]) -> Plan:
     """Return the plan of a fault after which all nodes must run and answer again."""
     running = tuple(StateIs(node, "running") for node in nodes)
     answer = tuple(Command(node, ("true",)) for node in nodes)

@@ -35,7 +35,7 @@ class TestNodes:
             "worker": {"mounts": [{"hostPath": "/src", "nodePath": "/dst", "readOnly": True}]},
         }
         run.up(ClusterSpec.model_validate({"controlPlanes": 3, "workers": 1, "nodes": nodes}))
-        environment = {"KUBEDRILL_NAMESERVERS": "192.0.2.53"}
+        environment = {"KUBEDRILL_NAMESERVERS": "192.0.2.53", "KUBEDRILL_REBOOT_SECONDS": "20"}
         common = {"image": MADE.image, "environment": environment}
         assert run.node("lab-load-balancer").spec == NodeSpec(
             "lab-load-balancer", "load-balancer", "172.28.0.2", publish={(6443, "tcp"): 16443}, mounts=[], **common

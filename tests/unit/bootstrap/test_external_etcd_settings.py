@@ -77,5 +77,5 @@ def test_a_node_of_it_is_one_to_make() -> None:
         MADE.image,
         stores=MADE.stores,
         mounts=[],
-        environment={"KUBEDRILL_NAMESERVERS": ""},
+        environment={"KUBEDRILL_NAMESERVERS": "", "KUBEDRILL_REBOOT_SECONDS": "20"},
     )

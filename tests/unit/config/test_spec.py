@@ -301,6 +301,7 @@ FULL: dict[str, Any] = {
     "controlPlanes": 3,
     "workers": 1,
     "hollow": 3,
+    "rebootSeconds": 90,
     "kubernetes": "1.36",
     "etcd": "external",
     "podSubnet": "10.1.0.0/16",
