@@ -12,6 +12,7 @@ from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.results.run import LaneFigures, Requirement, Run
+from kubedrill.scenario.user_services.watched import overlap
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 
@@ -130,14 +131,16 @@ def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
 def _part(run: Run, figures: LaneFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
     """Return the row of a part of the run. The limit on its outage comes first."""
     limits = sorted(limits, key=lambda requirement: requirement.kind)
-    outages = words.list_outages(run, limits[0])
-    return (
-        f" {words.when(limits[0])}",
-        _outage(figures, [(gap.start, gap.end) for gap in outages]),
-        words.describe_recovery(figures, limits[0].rule["between"]),
-        str(sum(gap.bad for gap in outages)),
-        ", ".join(dict.fromkeys(map(words.allowed, limits))),
-    )
+    first, between = limits[0], limits[0].rule["between"]
+    outages = words.list_outages(run, first)
+    windows, failed = [(gap.start, gap.end) for gap in outages], sum(gap.bad for gap in outages)
+    recovery = words.describe_recovery(figures, between)
+    if first.kind == RECOVERY_TIME and not words.recoveries_in(figures, between):
+        # No fault begins this part, so an outage from before may go on in it.
+        windows, failed, took = overlap(figures.windows, [between]), first.found["failed"], first.found["measured"]
+        recovery = "never" if took is None else words.seconds(took)
+    allowed = ", ".join(dict.fromkeys(map(words.allowed, limits)))
+    return f" {words.when(first)}", _outage(figures, windows), recovery, str(failed), allowed
 
 
 def _outage(figures: LaneFigures, windows: Sequence[tuple[float, float]]) -> str:

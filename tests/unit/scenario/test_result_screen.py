@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import drill_limits
 import pytest
 import run_world
 from rehearsed import requests
@@ -11,6 +12,7 @@ from run_world import World, good
 
 from kubedrill.errors import Busy
 from kubedrill.judge import outages, recoveries
+from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
 from kubedrill.results.run import Lane, Run
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario import requirement_rules as rules
@@ -91,3 +93,12 @@ def test_the_users_service_is_first_and_checkup_is_next(
         "  kubedrill report                                        # open the timeline",
         f"report: {tmp_path}/index.html",
     ]
+
+
+def test_the_row_of_a_recovery_shows_an_outage_that_began_before_its_part(tmp_path: Path, capsys: Capture) -> None:
+    probe, samples = Lane("pod-service", "Service", 0.1, "service", "new"), requests(range(200, 290))
+    limit = drill_limits.require(probe, RequestLimit(RECOVERY_TIME, 25, (25, 50), 25), samples, "after the thaw")
+    figures = outages.figures(probe, samples, [], 60)
+    about = ("lost-heartbeats", "", "passed", "", "", 60, {}, "", "")
+    result_screen.show(Run(*about, lanes=(probe,), figures=(figures,), requirements=(limit,)), tmp_path, Console(), [])
+    assert "after the thaw 4.0 s 4.0 s 40 recovery 25 s" in " ".join(capsys.readouterr().out.split())
