@@ -53,7 +53,7 @@ from kubedrill.faults.model import (
 from kubedrill.faults.network import Direction, DropForward, PacketLoss, Partition, SilenceConnections
 from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
 from kubedrill.faults.pods import FreezePod, KillPod, RemoveStaticPod, StaticPod
-from kubedrill.faults.processes import DisableUnit, KillProcess, StopUnit
+from kubedrill.faults.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
 from kubedrill.faults.scheduling import Cordon, Drain, Taint
 from kubedrill.faults.selfhosting import SelfHosted
 from kubedrill.faults.service_down import ServiceDown
@@ -130,6 +130,7 @@ __all__ = [
     "FillDisk",
     "FillMemory",
     "FreezePod",
+    "FreezeProcess",
     "Harm",
     "HealFailed",
     "Interruption",

@@ -121,6 +121,7 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
     lab.hold(3)
 
     lab.verify()
+    recovery.note_help_of_balancer(lab)
     for node in planes:
         left = _told(lab, node, settings)
         lab.require(

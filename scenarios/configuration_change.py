@@ -87,6 +87,7 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     lab.hold(3)
 
     lab.verify()
+    recovery.note_help_of_balancer(lab)
     now = {node.name: _sum(node) for node in planes}
     lab.require(
         "manifests and ConfigMap are as before, byte for byte",

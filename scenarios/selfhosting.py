@@ -102,6 +102,7 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
     _static_again(lab, planes)
     lab.hold(3)
     lab.verify()
+    recovery.note_help_of_balancer(lab)
     # With several control planes, another one always responds. But three API servers that start at once on one machine
     # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
     # after its pod is deleted, and for the return to a static pod.

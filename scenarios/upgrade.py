@@ -23,6 +23,7 @@ from kubedrill.api import (
     kubeadm_config,
     logs,
     names,
+    recovery,
     scenario,
     status,
     upgrades,
@@ -143,6 +144,7 @@ def _run(lab: Lab, place: cluster.Platform, console: Console, replicas: int, lin
     lab.fact(f"from {lab.cluster.spec.version()} to {version} in", f"{lab.now() - began:.0f} s")
     lab.hold(3)
     lab.verify()
+    recovery.note_help_of_balancer(lab)
     _complete(lab, there, version)
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")

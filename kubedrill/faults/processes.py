@@ -52,7 +52,7 @@ class KillProcess(OnNode):
     program: str
 
     def plan(self, node: str) -> Plan:
-        pattern = f"^([^ ]*/)?{re.escape(self.program)}( |$)"
+        pattern = _match_program(self.program)
         runs = Command(node, ("pgrep", "-f", pattern), until_boot=True)
         return Plan(
             before=(StateIs(node, "running"), runs),
@@ -60,6 +60,34 @@ class KillProcess(OnNode):
             undo=(),
             healed=(runs,),
         )
+
+
+@dataclass(frozen=True)
+class FreezeProcess(OnNode):
+    """A process that stands still (SIGSTOP), with all others of the same name. The undo lets them go on.
+
+    Args:
+        program: as for `KillProcess`.
+    """
+
+    name = Text("freeze {self.program}")
+    sentence = Text("freeze the process {self.program} on {self.node}")
+    safe_fields = ("program",)
+    program: str
+
+    def plan(self, node: str) -> Plan:
+        pattern = _match_program(self.program)
+        none_is_frozen = Command.shell(node, f"! pgrep --runstates T -f '{pattern}'", until_boot=True)
+        return Plan(
+            before=(StateIs(node, "running"), Command(node, ("pgrep", "-f", pattern)), none_is_frozen),
+            inject=(Command(node, ("pkill", "-STOP", "-f", pattern)),),
+            undo=(Command.shell(node, f"pkill -CONT -f '{pattern}' || true", until_boot=True),),
+            healed=(none_is_frozen,),
+        )
+
+
+def _match_program(program: str) -> str:
+    return f"^([^ ]*/)?{re.escape(program)}( |$)"
 
 
 @dataclass(frozen=True)

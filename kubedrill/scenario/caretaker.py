@@ -23,7 +23,7 @@ from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.sampling.monitor import POD
+from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.terminal.console import Console
 
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
@@ -135,12 +135,12 @@ class Caretaker:
         if not self._ours:
             return
         limit = f"--timeout={lab.cluster.limit(30):g}s"
-        kinds = "deployments,daemonsets,replicasets,pods"
+        kinds = "deployments,daemonsets,statefulsets,replicasets,pods"
         first: list[tuple[str, ...]] = [(kinds, "--all", "--namespace", name) for name in self._ours]
         if manifest.NAMESPACE not in self._ours:  # an administrator has created it, for `measure` or for a pull Secret
             account = [f"{kind}/{in_pod.ACCOUNT}" for kind in ("rolebinding", "role", "serviceaccount")]
             secret, read = f"secret/{in_pod.SECRET}", f"configmap/{manifest.READ}"
-            probes = (f"pod/{POD}", secret, read, *account, "--ignore-not-found")
+            probes = (f"pod/{POD}", f"pod/{SECOND_POD}", secret, read, *account, "--ignore-not-found")
             writes = ("configmaps", f"--selector={manifest.RUN_LABEL}")
             first += [(*what, "--namespace", manifest.NAMESPACE) for what in (probes, writes)]
         for what in first:

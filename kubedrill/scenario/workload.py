@@ -188,6 +188,12 @@ def daemon_set(name: str, node: str) -> dict[str, Any]:
     return {**made, "kind": "DaemonSet", "spec": spec}
 
 
+def stateful_set(name: str, near: str) -> dict[str, Any]:
+    """Return a StatefulSet with one pod of the `hello` image, which prefers a node."""
+    made = deployment(name, 1, spread=False, linger="0s", grace=2, near=near)
+    return {**made, "kind": "StatefulSet", "spec": {**made["spec"], "serviceName": name}}
+
+
 def patient(made: dict[str, Any], slow: float) -> dict[str, Any]:
     """Return a Deployment with readiness probes that suit slow nodes: fewer probes, with longer timeouts.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
@@ -29,6 +30,7 @@ class DrillLab:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.endpoint = ApiEndpoint(cluster, float)
+        self.services = SimpleNamespace(is_rehearsal=False)
         self.faults: list[Any] = []
         self.required: dict[str, bool] = {}
         self.unmet: list[str] = []

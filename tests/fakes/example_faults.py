@@ -22,6 +22,7 @@ FAULTS: tuple[Fault, ...] = (
     api.FillDisk("worker-1"),
     api.FillMemory("worker-1"),
     api.FreezePod("worker-1", "kube-system", "coredns-1"),
+    api.FreezeProcess("worker-1", "kubelet"),
     api.JoinToken("worker-1"),
     api.KernelPanic("worker-1"),
     api.KillNode("worker-1"),

@@ -79,6 +79,7 @@ _USED_GROUPS = (
     ("endpoint-failover", "slow-disk"),
 )
 _HARDENED = "test_hardened_cluster.py*{}"
+_FAILING = "test_failing_nodes.py*[{}]"
 _GUARD = "test_endpoints.py*the_guard"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
@@ -123,6 +124,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     ),
     "kubedrill/cli/": ("test_manual.py", "test_transcripts.py"),
     "kubedrill/images/": ("test_broken_first_run.py", "test_saved_builds.py", "test_base_image.py"),
+    "images/files/": ("test_reboots.py",),
     "images/": ("test_broken_first_run.py", "test_official_packages.py"),
     "kubedrill/clusters/upgrades/": ("test_upgrade_drill.py",),
     "kubedrill/clusters/membership/scaling.py": ("test_scale_drill.py", "test_lost_members.py"),
@@ -167,14 +169,17 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/ha_failover.py": ("test_drills.py*slow_load_balancer", "test_external_etcd.py"),
     "scenarios/hello.py": ("test_drills.py*fails[hello",),
     "scenarios/images.py": ("test_operations_drills.py",),
+    "scenarios/lost_heartbeats.py": (_FAILING.format("lost-heartbeats"),),
     "scenarios/many_nodes.py": ("test_many_nodes_drill.py",),
     "scenarios/memory_pressure.py": ("test_production_cluster.py",),
     "scenarios/network_policy.py": ("test_application_drills.py",),
     "scenarios/node_failure.py": ("test_drills.py*fails[node-failure", "test_slow_drills.py"),
     "scenarios/partition.py": ("test_etcd_drills.py",),
     "scenarios/pod_network.py": ("test_drills.py*[pod-network",),
+    "scenarios/rolling_reboot.py": ("test_rolling_reboot.py",),
     "scenarios/scale.py": ("test_scale_drill.py",),
     "scenarios/selfhosting.py": ("test_drills.py*on_itself", "test_selfhosting_single.py"),
+    "scenarios/sick_node.py": (_FAILING.format("sick-node"),),
     "scenarios/silent_connections.py": (_CONTROLLERS.format("silent-connections"),),
     "scenarios/slow_disk.py": ("test_slow_disk.py",),
     "scenarios/slow_network.py": ("test_slow_network.py",),
@@ -196,7 +201,8 @@ PARTS: dict[str, tuple[str, ...]] = {
     "a slow load balancer": ("test_drills.py*slow_load_balancer",),
     "the guard of endpoints": (_GUARD,),
     "endpoint-failover": ("test_endpoints.py*the_drill_passes",),
-    "advice on endpoints": ("test_endpoints.py*advice_leads", "test_endpoints.py*a_stall"),
+    "advice on endpoints": ("test_endpoints.py*advice_leads",),
+    "endpoints before a slow etcd": ("test_endpoints.py*a_stall",),
     "settings of endpoints": ("test_endpoints.py*one_setting",),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
     "selfhosting": ("test_drills.py*on_itself",),
@@ -215,6 +221,8 @@ PARTS: dict[str, tuple[str, ...]] = {
         "test_checkup.py*[no-budget]",
     ),
     "configuration-change": ("test_control_plane_drills.py*[configuration-change",),
+    "sick-node": (_FAILING.format("sick-node"),),
+    "lost-heartbeats": (_FAILING.format("lost-heartbeats"),),
     "dns": ("test_control_plane_drills.py*[dns",),
     "static-pods": ("test_control_plane_drills.py*[static-pods",),
     "silent-connections": (_CONTROLLERS.format("silent-connections"),),

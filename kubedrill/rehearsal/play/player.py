@@ -276,6 +276,7 @@ def _play_drill(
     kind = EventKind.of_drill(drill.name)
     _verify_before(lab, settings, kind, is_first=True)
     start = lab.now()
+    lab.services.is_rehearsal = True
     drill.body(lab)
     probes = {probe.lane for probe in application.rows.in_probe_pod.values()}
     if probes and probes.isdisjoint(lab.monitor.samples()):

@@ -9,10 +9,11 @@ from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
 from kubedrill.faults.model import Target
-from kubedrill.judge.quorum import Explanation
+from kubedrill.judge.quorum import Explanation, explain_api_outages
 from kubedrill.judge.recoveries import CALM
 from kubedrill.kube import checks, etcd, timers
 from kubedrill.kube.timers import Timers
+from kubedrill.results.run import Requirement
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
@@ -154,6 +155,21 @@ def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> N
         within=within,
         predicted=predicted,
     )
+
+
+def require_quorum(lab: Lab) -> None:
+    """Require that the faults of a run never left etcd without a quorum. Call it after `lab.verify`."""
+    stops = lab.probe_limits.member_stops
+    members = stops.count_members()
+    losses = explain_api_outages(stops.stops, members, lab.figures("api-write").windows)
+    seen = losses[0].reason if losses else f"the drill never had half of its {members} members down"
+    lab.add_requirement(Requirement("etcd keeps its quorum", seen, not losses, proven=bool(losses)))
+
+
+def note_help_of_balancer(lab: Lab) -> None:
+    """Say that the drill has spared the API's clients, in a way that plain kubeadm does not."""
+    if len(lab.control_planes()) > 1:
+        lab.note("the drill took each API server out of the load balancer before its restart; kubeadm does not")
 
 
 def require(lab: Lab, *, within: float, when: str = "") -> bool:

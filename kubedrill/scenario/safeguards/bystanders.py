@@ -39,7 +39,8 @@ def assume_drainable(lab: Lab, node: str) -> None:
     Raises:
         Inconclusive: names what would be lost.
     """
-    _assume_nothing(f"a drain of {node}", lost_by_drain(lab, node))
+    if not _is_expendable(lab, node):
+        _assume_nothing(f"a drain of {node}", lost_by_drain(lab, node))
 
 
 def assume_killable(lab: Lab, node: str, seconds: float) -> None:
@@ -50,10 +51,14 @@ def assume_killable(lab: Lab, node: str, seconds: float) -> None:
     Raises:
         Inconclusive: names what would be lost.
     """
-    if lab.shared or not (going := tainted_off(lab, node, _UNREACHABLE, seconds)):
+    if lab.shared or _is_expendable(lab, node) or not (going := tainted_off(lab, node, _UNREACHABLE, seconds)):
         return
     lost = user_data.evicted(lab.cluster, node, going)
     _assume_nothing(f"the loss of {node}", lost)
+
+
+def _is_expendable(lab: Lab, node: str) -> bool:
+    return lab.services.is_rehearsal and lab.cluster.node(node).role == "worker"
 
 
 def _assume_nothing(fault: str, lost: list[str]) -> None:

@@ -50,6 +50,8 @@ READ_ALL = 10  # for one attempt to read them; both limits are longer on slow no
 # Share of a core that a probe may use. The cluster that it measures might feel a larger share.
 MAX_OVERHEAD = 0.10
 POD = "probe"
+# The name of the pod that takes over after `move_pod`.
+SECOND_POD = f"{POD}-2"
 # The probes of pods without those of the user's own services. Programs for released versions may import them.
 INSIDE = ("pod-service", "pod-dns")
 
@@ -100,7 +102,10 @@ class Monitor:
         # Probes that ended before the others: when, and what they recorded.
         self._ended: dict[str, float] = {}
         self._early: dict[str, Recording] = {}
-        self._inside = ""
+        self._inside, self._pod = "", POD
+        # When the present pod took over, and what the one before it had sampled by then.
+        self._handover = 0.0
+        self._of_first_pod: list[in_pod.PodSamples] = []
         self._end = 0.0
         self._writer: ApiWrite | None = None
         # All reads and writes of the lists of numbers, for the linearizability checker.
@@ -329,6 +334,23 @@ class Monitor:
         """The node of the pod that samples from inside; '' if there is no such pod."""
         return self._inside
 
+    def move_pod(self, node: str) -> None:
+        """Let a pod on another node take over without a gap, so that the first one's node may go down. Call it once."""
+
+        def count_seconds() -> float:
+            logs = in_pod.process_logs(self._cluster.node(node).read_tree(in_pod.LOGS), SECOND_POD)
+            times = [written for lines in logs for written, _ in in_pod.moments(lines)]
+            return max(times, default=0) - min(times, default=0)
+
+        self._create(service_lanes.pod(SECOND_POD, node, self._pod_probes(), self._timeout, self.comfort))
+        limit, what = self._cluster.limit(90), f"samples of a pod on {node}"
+        until(count_seconds, lambda seconds: seconds > service_lanes.ADMITTED, within=limit, every=1, what=what)
+        handover = self._now()
+        until(self._now, lambda now: now > handover + 2 * self._timeout, within=limit, what="the end of open requests")
+        self._of_first_pod = self._read_pod()
+        self._inside, self._pod, self._handover = node, SECOND_POD, handover
+        self._kubectl("delete", "pod", f"--namespace={manifest.NAMESPACE}", POD, "--ignore-not-found", "--wait=false")
+
     def unasked(self, name: str) -> str:
         """Return why a probe has no samples for a part of the run; '' if nothing but a busy host explains that."""
         off = self._off and name in self.inside_names()
@@ -441,22 +463,26 @@ class Monitor:
         if set(self.inside_names()) <= set(self._recordings):
             return []
         try:
-            node, logs = self._cluster.node(self._inside), self._pod_logs()
-            shared = self._clock if self._cluster.shares_kernel else None
-            place = pod_time.placing(node, shared, self._now, self._started)
+            found = self._read_pod()
         except KubedrillError as error:
             return [f"the samples of the pod could not be read: {error.what}"]
-        found = [in_pod.placed(in_pod.parse(lines, 0.0), place(lines)) for lines in logs]
         self._take(found, "the probe in the pod")
         return []
 
+    def _read_pod(self) -> list[in_pod.PodSamples]:
+        """Return the samples of each process of the pod, in seconds of the run."""
+        node, logs = self._cluster.node(self._inside), self._pod_logs()
+        shared = self._clock if self._cluster.shares_kernel else None
+        place = pod_time.placing(node, shared, self._now, self._started)
+        return [in_pod.placed(in_pod.parse(lines, 0.0), place(lines)) for lines in logs]
+
     def _pod_logs(self) -> list[list[str]]:
-        return in_pod.process_logs(self._cluster.node(self._inside).read_tree(in_pod.LOGS), POD)
+        return in_pod.process_logs(self._cluster.node(self._inside).read_tree(in_pod.LOGS), self._pod)
 
     def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
         """Return the last few samples of the pod by probe, but for the user's. Times are those of its node."""
         tail = self._cluster.node(self._inside).run(
-            in_pod.tail_command(POD), show=False, timeout=self._cluster.limit(30)
+            in_pod.tail_command(self._pod), show=False, timeout=self._cluster.limit(30)
         )
         return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).lanes)
 
@@ -466,10 +492,12 @@ class Monitor:
 
     def _take(self, found: Sequence[in_pod.PodSamples], whose: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled."""
-        self._doubts += [f"{whose} logged: {line}" for pod in found for line in pod.noise[:3]]
+        self._doubts += [f"{whose} logged: {line}" for pod in (*self._of_first_pod, *found) for line in pod.noise[:3]]
         for name in self.inside_names():
+            earlier = [sample for pod in self._of_first_pod for sample in service_lanes.of_pod(name, pod)]
             heard = [sample for pod in found for sample in service_lanes.of_pod(name, pod)]
-            samples = [sample for sample in heard if 0 <= sample.start <= self._end]
+            samples = [sample for sample in earlier if 0 <= sample.start < self._handover]
+            samples += [sample for sample in heard if self._handover <= sample.start <= self._end]
             mine = tuple(sorted(samples, key=lambda sample: sample.start))
             self._recordings[name] = Recording(mine, max((pod.overhead for pod in found), default=0.0), ())
             write_samples(mine, self._directory, name)

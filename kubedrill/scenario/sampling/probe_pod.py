@@ -5,7 +5,7 @@ from __future__ import annotations
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.sampling.monitor import POD
+from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 
 # Seconds before the end of sampling after which a pod that runs has sent a request.
 _RECENT = 3
@@ -27,7 +27,7 @@ def examine(lab: Lab) -> list[str]:
         pods = lab.api.pods(NAMESPACE)
     except ApiUnavailable:
         return []
-    if any(pod.name == POD and not pod.deleting and pod.phase != "Failed" for pod in pods):
+    if any(pod.name in (POD, SECOND_POD) and not pod.deleting and pod.phase != "Failed" for pod in pods):
         return []
     advice = "run it on a node that the drill spares: lab.baseline(..., inside=NODE)"
     return [f"kubedrill's probe pod was removed from {monitor.pod_node}; {advice}"]

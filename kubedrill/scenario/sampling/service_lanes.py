@@ -13,7 +13,7 @@ from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
 from kubedrill.results.run import OWN, Lane, Sample
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
-_ADMITTED = 2.0
+ADMITTED = 2.0
 
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
@@ -55,7 +55,7 @@ def of_pod(probe: str, found: in_pod.PodSamples) -> Sequence[Sample]:
     """
     samples = found.lanes.get(probe, ())
     first = next((number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0)
-    new = first and probe.startswith(OWN) and samples[first].start - samples[0].start <= _ADMITTED
+    new = first and probe.startswith(OWN) and samples[first].start - samples[0].start <= ADMITTED
     return samples[first:] if new else samples
 
 

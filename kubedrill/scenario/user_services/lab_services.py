@@ -59,6 +59,7 @@ class Services:
         untested: probes whose limit the run has not put to the test, each with the reason.
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
         has_table: whether a table will show which Services were not hit, so that no note has to.
+        is_rehearsal: whether all data on the workers is that of an application which a rehearsal has installed.
     """
 
     def __init__(self, lab: RunRecorder) -> None:
@@ -68,6 +69,7 @@ class Services:
         self.untested: dict[str, str] = {}
         self.target = ""
         self.has_table = False
+        self.is_rehearsal = False
 
     def aim(self, nodes: Sequence[str]) -> Target | None:
         """Do what `Lab.aim` says. Raise Inconclusive if none of the nodes is of `target`."""

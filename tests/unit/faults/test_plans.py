@@ -17,6 +17,7 @@ from kubedrill.faults import (
     DropForward,
     EngineOff,
     Fault,
+    FreezeProcess,
     KillNode,
     KillProcess,
     PacketLoss,
@@ -46,10 +47,20 @@ def words(actions: tuple[object, ...]) -> list[str]:
 
 
 class TestPlans:
+    def test_a_shutdown_goes_through_logind_before_the_node_is_stopped(self, world: World) -> None:
+        (only,) = plans(world, StopNode("worker-1"))
+        ask, stop = words(only.inject)
+        assert "systemctl poweroff" in ask
+        assert (stop, words(only.undo)) == ("stop lab-worker-1", ["start lab-worker-1"])
+
     @pytest.mark.parametrize(
         ("fault", "injected", "undone"),
         [
-            (StopNode("lab-worker-1"), ["stop lab-worker-1"], ["start lab-worker-1"]),
+            (
+                FreezeProcess("worker-1", "kubelet"),
+                ["worker-1 # pkill -STOP -f ^([^ ]*/)?kubelet( |$)"],
+                ["worker-1 # sh -c pkill -CONT -f '^([^ ]*/)?kubelet( |$)' || true"],
+            ),
             (
                 DisableUnit("worker-1", "kubelet"),
                 ["worker-1 # systemctl --quiet disable kubelet"],

@@ -43,7 +43,19 @@ def lab(cluster: SimpleNamespace) -> SimpleNamespace:
             raise Inconclusive(f"{what}: {seen}")
 
     api = SimpleNamespace(items=items)
-    return SimpleNamespace(cluster=cluster, shared=False, api=api, read=lambda read: read(), assume_true=assume_true)
+    lab = SimpleNamespace(cluster=cluster, shared=False, api=api, read=lambda read: read(), assume_true=assume_true)
+    lab.services = SimpleNamespace(is_rehearsal=False)
+    return lab
+
+
+def test_a_rehearsal_may_evict_its_own_application_from_workers(lab: SimpleNamespace) -> None:
+    lab.services.is_rehearsal = True
+    lab.cluster.worker.role = "worker"
+    bystanders.assume_drainable(lab, WORKER)
+    bystanders.assume_killable(lab, WORKER, 301)
+    lab.cluster.worker.role = "control-plane"
+    with pytest.raises(Inconclusive, match="would delete data"):
+        bystanders.assume_drainable(lab, WORKER)
 
 
 def test_a_node_may_be_dead_until_pods_with_data_are_evicted(lab: SimpleNamespace) -> None:

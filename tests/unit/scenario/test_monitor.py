@@ -295,6 +295,35 @@ def test_an_outage_after_a_sleep_is_seen_from_inside_a_pod(monitor: Monitor) -> 
     assert found.windows[0][0] == pytest.approx(75, abs=0.2)
 
 
+def test_a_second_pod_takes_over_without_a_gap_and_without_doubles(monitor: Monitor) -> None:
+    def log_of(pod: str, seconds: range) -> bytes:
+        log = ""
+        for second in seconds:
+            said = {"lane": "pod-service", "start": second, "end": second, "outcome": "ok", "detail": pod}
+            log += f"{datetime.fromtimestamp(second, UTC).isoformat()} stdout F {json.dumps(said)}\n"
+        buffer = io.BytesIO()
+        with tarfile.open(fileobj=buffer, mode="w") as tar:
+            member = tarfile.TarInfo(f"pods/{NAMESPACE}_{pod}_1-2/probe/0.log")
+            member.size = len(log)
+            tar.addfile(member, io.BytesIO(log.encode()))
+        return buffer.getvalue()
+
+    logs = {"first": log_of(module.POD, range(13)), "second": log_of(module.SECOND_POD, range(6, 20))}
+    cast(Any, monitor._cluster).node = lambda name: SimpleNamespace(name=name, read_tree=lambda _: logs[name])
+    clock = SimpleNamespace(jumps=tuple, of_process=lambda _: float)
+    monitor._clock, monitor._inside, monitor._end = cast(RunClock, clock), "first", 20
+    monitor._now = partial(next, itertools.count(10, 3))
+
+    monitor.move_pod("second")
+    logs["first"] = b""  # the pod is gone, and its log with it
+    monitor.was_down("first", 15, 18)
+
+    assert monitor._take_from_the_pod() == []
+    sent = [(sample.start, sample.detail) for sample in monitor.samples()["pod-service"]]
+    assert sent == [(second, module.POD if second < 10 else module.SECOND_POD) for second in range(20)]
+    assert monitor.unasked("pod-service") == ""
+
+
 def test_a_pod_that_never_sampled_is_no_good_news(monitor: Monitor) -> None:
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w"):

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import lab_world
 import pytest
 from lab_world import Make, World
 
 from kubedrill.faults.model import Target
+from kubedrill.judge.quorum import MemberStop
 from kubedrill.judge.verdict import Unmet
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.scenario import workload
@@ -77,3 +79,29 @@ def test_hello_runs_behind_a_service(make: Make, monkeypatch: pytest.MonkeyPatch
     (applied,) = world.lines("apply")
     assert applied.startswith("lab-control-plane-1: kubectl apply")
     assert world.kinds() == [("assumptions", "wait", "hello is ready")]
+
+
+@pytest.mark.parametrize(
+    ("second", "state"),
+    [
+        (MemberStop("b", (20, 30)), "met"),
+        (MemberStop("b", (5, 30)), "not met"),
+        (MemberStop("b", (11, 30), not_back=("a",)), "not met"),
+    ],
+    ids=["in turn", "together", "before the first is back"],
+)
+def test_a_lost_quorum_fails_at_any_load(
+    whole: World, monkeypatch: pytest.MonkeyPatch, second: MemberStop, state: str
+) -> None:
+    whole.lab.probe_limits.member_stops.stops = [MemberStop("a", (1, 10)), second]
+    whole.monitor.starve(0, 40)
+    monkeypatch.setattr(whole.lab, "figures", lambda _: SimpleNamespace(windows=[(20, 22)]))
+    recovery.require_quorum(whole.lab)
+    assert [requirement.state for requirement in whole.lab.requirements] == [state]
+
+
+@pytest.mark.parametrize(("planes", "notes"), [(1, 0), (3, 1)])
+def test_the_help_of_the_load_balancer_is_told_if_there_is_one(make: Make, planes: int, notes: int) -> None:
+    world = make(control_planes=planes)
+    recovery.note_help_of_balancer(world.lab)
+    assert len(world.lab.notes) == notes

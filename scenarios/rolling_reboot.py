@@ -1,0 +1,117 @@
+"""Patch night: every node is drained and rebooted in turn, and nobody tells the load balancer."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+
+from kubedrill.api import (
+    Drain,
+    Lab,
+    Node,
+    StopNode,
+    bystanders,
+    checks,
+    lifecycle,
+    names,
+    recovery,
+    scenario,
+    workload,
+)
+
+# Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
+WRITES = 6
+
+
+@scenario(control_planes=3, workers=2, endpoint=True)
+def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
+    """Drain, reboot and await each node in turn: etcd must keep its quorum, and the Service lose no request.
+
+    Its negative control goes on as soon as a node shows Ready, and ends after two nodes.
+    """
+    planes, workers = lab.control_planes(), lab.workers()
+    members = [node for node in lab.cluster.nodes if node.role == "etcd"]
+    for node in (*planes, *workers):
+        bystanders.assume_drainable(lab, node.name)
+    lab.apply(workload.budget("hello", 1))
+    workload.run_hello(lab, 2)
+    lab.baseline(5, inside=planes[-1].name)
+
+    if awaits_etcd:
+        for node in (*members, *planes, *workers):
+            if node.name == lab.monitor.pod_node:
+                lab.monitor.move_pod(planes[0].name)
+            reboot(lab, node)
+    else:
+        reboot_hastily(lab, planes[0], planes[1])
+    lab.await_watched()
+    recovery.await_requests(lab)
+
+    lab.verify()
+    recovery.require_quorum(lab)
+    lab.require_downtime("api-write", WRITES)
+    lab.require_no_failure("pod-service")
+    lab.require_writes()
+    lab.note("the probe from outside also calls the node ports of a worker that is down, so it has no limit")
+    lab.summary = sum_up(lab, len(members) + len(planes) + len(workers))
+
+
+def reboot(lab: Lab, node: Node) -> None:
+    """Drain a node, reboot it, and uncordon it once it works again."""
+    with drain(lab, node):
+        with lab.fault(StopNode(node.name), role="reboots"):
+            lab.hold(lab.cluster.spec.reboot_seconds)
+            booted = time.time()
+        with lab.folded(f"waiting until {node.name} works again; Ready alone does not show that"):
+            if node.role != "worker":
+                await_control_plane(lab)
+            if node.role != "etcd":
+                await_system_pods(lab, node, booted)
+
+
+def reboot_hastily(lab: Lab, first: Node, second: Node) -> None:
+    """Go on when a node shows Ready. It does for the whole grace period, although it is down."""
+    with drain(lab, first), lab.fault(StopNode(first.name), role="reboots"):
+        lab.expect(
+            f"{first.name} shows Ready",
+            lab.api.nodes,
+            lambda nodes: checks.nodes_ready(nodes, [first.name]),
+            within=30,
+        )
+        with drain(lab, second), lab.fault(StopNode(second.name), role="reboots"):
+            lab.hold(lab.cluster.spec.reboot_seconds)
+    await_control_plane(lab)
+
+
+def drain(lab: Lab, node: Node) -> contextlib.AbstractContextManager[None]:
+    """Keep a node drained for a block. Kubernetes does not know the nodes of an external etcd."""
+    if node.role == "etcd":
+        return contextlib.nullcontext()
+    return lab.fault(Drain(node.name, delete_data=True), role="is next")
+
+
+def await_control_plane(lab: Lab) -> None:
+    """Wait until the control plane can bear the loss of another node."""
+    recovery.await_apis(lab, within=180)
+    recovery.await_members(lab, within=90)
+    recovery.await_balancer(lab, within=60)
+
+
+def await_system_pods(lab: Lab, node: Node, booted: float) -> None:
+    """Wait until a node has reported itself and its pods since its boot, in seconds since 1970."""
+    nodes = names([*lab.control_planes(), *lab.workers()])
+    has_flannel = lab.cluster.spec.network == "flannel"
+    lab.expect(
+        f"{node.name} has started its pods again",
+        lambda: lifecycle.look(lab.api),
+        lambda seen: lifecycle.is_whole(seen, nodes, [node.name], booted, flannel=has_flannel),
+        within=180,
+        every=1,
+    )
+
+
+def sum_up(lab: Lab, nodes: int) -> str:
+    """Say what clients saw of all reboots."""
+    pause = lab.figures("api-write").longest
+    writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
+    return f"{nodes} nodes rebooted in turn: {writes}, and the drill's Service lost no request"
