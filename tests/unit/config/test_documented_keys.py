@@ -30,7 +30,7 @@ VALUES: dict[str, dict[str, Any]] = {
     "controlPlanes": {"1": 1, "3": 3, "5": 5},
     "workers": {"0": 0, "2": 2, "99": 99},
     "hollow": {"0": 0, "3000": 3000},
-    "rebootSeconds": {"0": 0, "900": 900},
+    "rebootSeconds": {"0": 0, "20": 20, "900": 900},
     "zones": {"0": 0, "9": 9},
     "ipFamily": {name: name for name in ("ipv4", "dual", "ipv6")},
     "podSubnetV6": {"fd00:10:244::/56": "fd00:10:244::/56"},
