@@ -83,7 +83,8 @@ def freeze_under_a_watchdog(lab: Lab, timers: Timers, managers: Sequence[RemoveS
     with lab.fault(*managers, role="marks silent nodes") if managers else contextlib.nullcontext():
         with freeze_kubelets(lab):
             lab.hold((timers.node_grace + timers.node_monitor + PROXY) / lab.cluster.slow)
-        lab.hold(1)  # the kubelets renew their Leases at once
+        lab.hold(2)  # a kubelet that wakes may report its runtime as down, until its next look
+        recovery.await_nodes(lab, within=60)
     have_leaders = partial(checks.led_since, since=time.time())
     lab.expect("the controller manager leads again", lab.api.leaders, have_leaders, within=60 + timers.takeover)
     lab.hold(timers.node_monitor)  # its first look at the nodes
