@@ -28,7 +28,7 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
 
     Args:
         at_least: number of pods that the PodDisruptionBudget keeps available; 0 for no budget.
-        linger: how long a pod goes on serving after it is told to terminate.
+        linger: seconds for which a pod goes on serving after it is told to terminate.
     """
     # In a cluster that others use, too, the drain evicts only the drill's own pods.
     chosen = None if lab.shared else _choose(lab)
@@ -36,6 +36,7 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
         workload.deployment("hello", replicas, spread=False, linger=linger, near=chosen.node if chosen else ""),
         workload.service("hello", workload.NODE_PORT),
     ]
+    lab.probe_limits.linger = float(linger.removesuffix("s"))
     lab.apply(*objects, *([workload.budget("hello", at_least)] if at_least else []))
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
     target = lab.target(chosen or Target(pods[0].node, "runs a pod of hello", ""))

@@ -70,7 +70,9 @@ def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
             within=2 * timers.not_ready + 20,
             predicted=timers.not_ready,
         )
+        unready = lab.now()
         lab.hold(OUTAGE)
+        recovery.blame_cluster(lab, unready, "no pod on a worker counted as ready")
         thawed = lab.now()
     await_recovery(lab)
     return frozen, thawed

@@ -21,6 +21,8 @@ from kubedrill.api import (
 
 # Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
 WRITES = 6
+# Seconds for which an evicted pod serves on, so that each kube-proxy drops it first.
+LINGER = 10
 
 
 @scenario(control_planes=3, workers=2, endpoint=True)
@@ -34,7 +36,8 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     for node in (*planes, *workers):
         bystanders.assume_drainable(lab, node.name)
     lab.apply(workload.budget("hello", 1))
-    workload.run_hello(lab, 2)
+    workload.run_hello(lab, 2, linger=f"{LINGER}s", grace=2 * LINGER)
+    lab.probe_limits.linger = LINGER
     lab.baseline(5, inside=planes[-1].name)
 
     if awaits_etcd:

@@ -84,6 +84,7 @@ class Sampling:
         unseen: a limit of 0 allows so many seconds without a request.
         explained: the times in which the cluster's state made requests fail.
         api_stalls: the times in which requests to the API timed out on an overloaded host.
+        linger: seconds for which the probe's pods are known to serve on after their eviction.
         by_chance: the times in which requests went to dead and living pods by chance.
         others: the same requests over other connections. Their successes show a living pod.
         patience: seconds for which the probe sends nothing while it waits for a result.
@@ -99,6 +100,7 @@ class Sampling:
     load: HostLoad = field(default_factory=HostLoad)
     explained: Sequence[Explanation] = ()
     api_stalls: Sequence[Window] = ()
+    linger: float = 0
     by_chance: Sequence[Window] = ()
     in_a_row: int = IN_A_ROW
     others: Sequence[Sample] = ()
@@ -212,7 +214,9 @@ def is_excused(sample: Sample, sampling: Sampling) -> bool:
 
 
 def _may_route_late(time: float, sampling: Sampling) -> bool:
-    """Return whether Services may not yet have caught up with a stall of the API."""
+    """Return whether kube-proxy had no core while a pod lingered, or may still lag after a stall of the API."""
+    if sampling.load.explains((time - sampling.linger, time)):
+        return True
     for start, end in sampling.api_stalls:
         free = time - end - sampling.load.measure_wait((end, max(end, time)))
         if start <= time and free < _CATCHING_UP + _BACK_OFF * (end - start):

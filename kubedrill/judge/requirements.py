@@ -54,8 +54,7 @@ def of_result(result: LimitResult, figures: LaneFigures, sampling: Sampling, whe
     """Return the result of a limit as a requirement, with all that `read_limit` needs."""
     limit = result.limit
     more: dict[str, Any] = {"unseen": sampling.unseen}
-    if sampling.in_a_row:
-        more["in_a_row"] = sampling.in_a_row
+    more |= {key: value for key in ("in_a_row", "linger") if (value := getattr(sampling, key))}
     if sampling.explained:
         more["explained"] = [[item.start, min(item.end, sampling.until), item.reason] for item in sampling.explained]
     if limit.kind == LATENCY:
@@ -93,7 +92,7 @@ def as_no_failure(requirement: Requirement, title: str, figures: LaneFigures) ->
     """Return the requirement that a probe was never down, worded as a number of failed requests."""
     measured = f"{figures.bad} of {figures.samples} ({figures.bad / max(figures.samples, 1):.2%})"
     measured += f", the first at {figures.first_bad}" if figures.first_bad else ""
-    kept = {key: value for key, value in requirement.rule.items() if key in ("lane", "unseen", "explained")}
+    kept = {key: value for key, value in requirement.rule.items() if key in ("lane", "unseen", "explained", "linger")}
     rule = {"kind": "no-failure", **kept}
     return replace(requirement, text=f"{title}: no failed request", measured=measured, rule=rule)
 

@@ -31,6 +31,7 @@ class DrillLab:
         self.cluster = cluster
         self.endpoint = ApiEndpoint(cluster, float)
         self.services = SimpleNamespace(is_rehearsal=False)
+        self.probe_limits = SimpleNamespace()
         self.faults: list[Any] = []
         self.required: dict[str, bool] = {}
         self.unmet: list[str] = []

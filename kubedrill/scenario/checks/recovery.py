@@ -46,6 +46,13 @@ def blame_election(lab: Lab, timers: Timers) -> None:
         lab.probe_limits.of_settings.append(Explanation(lab.now(), lab.now() + timeout, reason))
 
 
+def blame_cluster(lab: Lab, since: float, reason: str) -> None:
+    """Let a state that the drill has seen until now explain the failed requests of all Services, at any load."""
+    for probe in lab.monitor.lanes():
+        if probe.kind == "service":
+            lab.probe_limits.of_probes.setdefault(probe.name, []).append(Explanation(since, lab.now(), reason))
+
+
 def say_own_toleration(lab: Lab, timers: Timers, seconds: float) -> None:
     """Note that the drill's pods leave a dead node at another time than the user's would."""
     if seconds != timers.toleration:

@@ -22,6 +22,7 @@ from kubedrill.scenario.sampling import fault_effects
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
 
+_OF_HELLO = ("service", "pod-service")
 _EVERY_POD = "the fault hit every pod"
 
 
@@ -37,6 +38,8 @@ class ProbeLimits:
         self.of_settings: list[Explanation] = []
         # By probe, further times in which the drill has seen that no load made requests fail.
         self.of_probes: dict[str, list[Explanation]] = {}
+        # `Sampling.linger` of the drill's own Service, if the drill only evicts its pods.
+        self.linger = 0.0
         # The nodes of the pods of the drill's own Service, just before the newest fault.
         self._own_nodes: set[str] = set()
 
@@ -53,7 +56,7 @@ class ProbeLimits:
         """Add what a fault explains, once it has ended."""
         self.member_stops.record(fault, lasted)
         for start, end in self._lab.services.watched.list_all_down(self._own_nodes):
-            for probe in ("service", "pod-service") if end > lasted[0] else ():
+            for probe in _OF_HELLO if end > lasted[0] else ():
                 self.of_probes.setdefault(probe, []).append(Explanation(start, end, _EVERY_POD))
 
     def take_over(self, probe: str, kind: str, default: float) -> float:
@@ -80,6 +83,7 @@ class ProbeLimits:
             figures,
             unseen=UNSEEN * lab.cluster.slow,
             in_a_row=in_a_row,
+            linger=self.linger if probe in _OF_HELLO else 0,
             first_fault=min((start for start, _ in lab.windows()), default=math.inf),
             load=load,
             explained=self._list_explanations(lab.monitor.lane(probe)),

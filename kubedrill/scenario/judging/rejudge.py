@@ -129,6 +129,7 @@ class SavedEvidence:
             figures,
             unseen=old.rule.get("unseen", outages.UNSEEN),
             in_a_row=old.rule.get("in_a_row", 0),
+            linger=old.rule.get("linger", 0),
             first_fault=self.first_fault,
             load=self.load,
             explained=[Explanation(*stored) for stored in old.rule.get("explained", ())],

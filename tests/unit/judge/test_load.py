@@ -174,3 +174,20 @@ def test_a_cpu_limit_is_seen_with_either_version_of_cgroups(tmp_path: Path, dire
         file.write_text(f"nr_periods 7\n{line.format(seconds)}\n")
         log.note()
     assert log.throttled == [(1, 0), (5, 3)]
+
+
+@pytest.mark.parametrize(
+    ("failure", "load", "linger", "state"),
+    [
+        pytest.param("refused", FULL, 5, "undecided", id="kube-proxy had no core while the pod lingered"),
+        pytest.param("refused", FULL, 0, "not met", id="the pod may have ended too early"),
+        pytest.param("refused", busy_until(22), 5, "not met", id="the cores were free by then"),
+        pytest.param("404", FULL, 5, "not met", id="a wrong response"),
+    ],
+)
+def test_load_excuses_a_refusal_of_a_pod_that_is_known_to_linger(
+    failure: str, load: HostLoad, linger: float, state: str
+) -> None:
+    samples = requests(range(255, 259), failure=failure)
+    requirement = require(SERVICE, RequestLimit(DOWNTIME, 0), samples, load=load, linger=linger)
+    assert (requirement.state, requirement.rule.get("linger", 0)) == (state, linger)

@@ -10,9 +10,10 @@ import pytest
 from lab_world import Make, World
 
 from kubedrill.faults.model import Target
-from kubedrill.judge.quorum import MemberStop
+from kubedrill.judge.quorum import Explanation, MemberStop
 from kubedrill.judge.verdict import Unmet
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.results.run import Lane
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
@@ -105,3 +106,13 @@ def test_the_help_of_the_load_balancer_is_told_if_there_is_one(make: Make, plane
     world = make(control_planes=planes)
     recovery.note_help_of_balancer(world.lab)
     assert len(world.lab.notes) == notes
+
+
+def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(
+    whole: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    probes = [Lane("api-read", "", 0.1, "read", "new"), Lane("own-web", "", 0.1, "service", "new")]
+    monkeypatch.setattr(whole.monitor, "lanes", lambda: probes, raising=False)
+    whole.lab.hold(8)
+    recovery.blame_cluster(whole.lab, 2, "no pod was ready")
+    assert whole.lab.probe_limits.of_probes == {"own-web": [Explanation(2, whole.lab.now(), "no pod was ready")]}
