@@ -46,7 +46,7 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     for worker in names(lab.workers()):
         bystanders.assume_killable(lab, worker, OUTAGE + REPORTS)
     workload.run_hello(lab, 2)
-    lab.baseline(5, inside=lab.control_planes()[-1].name)
+    lab.baseline(5)
 
     frozen, thawed = lose_all_endpoints(lab, timers)
     guarded = freeze_under_a_watchdog(lab, timers, managers if watchdog else [])

@@ -59,7 +59,8 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
     """
     timers = recovery.read_timers(lab)
     victim = run_pods(lab)
-    lab.baseline(5, inside=lab.control_planes()[-1].name, dense=True)
+    survivors = [worker for worker in names(lab.workers()) if worker != victim.node]
+    lab.baseline(5, inside=survivors[-1], dense=True)
 
     with lab.fault(StopUnit(victim, "containerd"), role=victim.role):
         is_sick = partial(_is_not_ready, victim.node)
