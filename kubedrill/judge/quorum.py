@@ -41,7 +41,7 @@ def explain_api_outages(stops: Sequence[MemberStop], members: int, outages: Sequ
     for stop in stops:
         start, end = stop.down
         together = [other for other in stops if other.down[0] <= start < other.down[1]]
-        stopped = list(dict.fromkeys(other.member for other in together))
+        stopped = sorted({other.member for other in together})
         hit = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
         if 2 * len(stopped) >= members:
             reason = f"etcd had no quorum while {_name(stopped)} down"
