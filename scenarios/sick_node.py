@@ -71,10 +71,12 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
             cure = declare_out_of_service(lab, victim.node, tainted=tainted)
     recovery.await_nodes(lab, within=120)
     lab.await_watched()
+    recovery.await_requests(lab)
 
     lab.verify()
     when = "after the taint" if tainted else "after a clean death would have been over"
     took = lab.require_recovery("pod-service", RECOVERY, between=cure, when=when)
+    lab.note("the probe from outside also calls the dead worker's node port, which no taint cures")
     lab.summary = sum_up(lab, harm, took)
 
 

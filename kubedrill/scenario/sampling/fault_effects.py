@@ -8,6 +8,7 @@ from kubedrill.faults.model import Fault, LeftOut
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode, nodes_of
 from kubedrill.faults.pods import RemoveStaticPod
+from kubedrill.faults.processes import FreezeProcess
 from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.vms import KernelPanic, PowerCut
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -48,5 +49,7 @@ def record(
     if isinstance(done, _OFF | _CUT):
         nodes = [cluster.node(name).name for name in nodes_of(done)]
         watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
+    if isinstance(done, FreezeProcess) and done.program == "kubelet":  # its pods count as not ready
+        watched.struck([cluster.node(done.subject).name], None)
     if isinstance(done, SlowService | ServiceDown):
         watched.slowed(done.service)

@@ -92,6 +92,9 @@ def test_a_node_is_silent_for_the_time_of_its_reboot(lab: Cluster, api: Kube) ->
 
     until(ping, lambda result: result.status != 0, within=90, what="silence", transient=(KubedrillError,))
     silent = time.monotonic()
+    read = partial(node.run, ["sh", "-c", "pgrep --exact sleep >/dev/null && cat /proc/sys/kernel/random/boot_id"])
+    shown = until(read, lambda _: True, within=DOWNTIME, what="the pause", transient=(KubedrillError,))
+    assert shown.stdout.strip() == boot
     await_new_boot(api, node, boot)
     assert time.monotonic() - silent >= DOWNTIME - 1
     assert ping().status == 0

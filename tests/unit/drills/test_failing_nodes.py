@@ -6,8 +6,11 @@ from types import SimpleNamespace
 
 import loading
 import pytest
+from fake_provider import FakeProvider
 
+from kubedrill.api import FreezeProcess
 from kubedrill.results.run import Sample
+from kubedrill.scenario.sampling import fault_effects
 
 
 def lab_with(outcomes: str = "", outages: tuple[tuple[float, float], ...] = ()) -> SimpleNamespace:
@@ -54,3 +57,11 @@ def test_lost_heartbeats_without_an_outage_are_no_pass() -> None:
     lab = lab_with(outages=((20, 21),))
     loading.drill("lost_heartbeats").sum_up(lab, (10, 70), 0)
     assert lab.doubts
+
+
+@pytest.mark.parametrize(("program", "hit"), [("kubelet", [(["lab-worker-1"], None)]), ("chronyd", [])])
+def test_a_frozen_kubelet_hits_the_pods_of_its_node(program: str, hit: list[object]) -> None:
+    struck: list[object] = []
+    watched = SimpleNamespace(struck=lambda *arguments: struck.append(arguments))
+    fault_effects.record(FreezeProcess("worker-1", program), (1, 9), FakeProvider().lab(1, 1), None, watched)
+    assert struck == hit
