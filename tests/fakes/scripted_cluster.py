@@ -231,6 +231,7 @@ class ScriptedCluster:
             names=lambda: list(self._samples),
             stop=lambda: self.stopped_after.append(len(self.removed)),
             unasked=lambda _: "",
+            pod_node="",
             cores=CpuLog(self.now, lambda: None, 2),
             waits=SimpleNamespace(totals=(), throttled=()),
         )
@@ -480,6 +481,9 @@ class ScriptedCluster:
 
     def read(self, read: Callable) -> Any:
         return read()
+
+    def node(self, name: str) -> Any:
+        return next(node for node in self._nodes if node.name == name)
 
     def control_planes(self) -> list[Any]:
         return self._nodes[:1]

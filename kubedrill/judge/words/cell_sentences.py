@@ -140,6 +140,8 @@ def _harm(cell: Cell) -> str:
     if cell.missed == (RECOVERY,):
         return f"{cell.service} went on losing requests {during}"
     unrecovered = "" if cell.has_recovered else ", and did not recover"
+    if unrecovered and cell.state == "no limit":  # a drill undoes its faults, and the figure ends there
+        unrecovered += " before the undo"
     if main_limit(cell) == RECOVERY_TIME:
         return f"{cell.service} kept failing for {seconds(cell.recovery or 0)} {during}{unrecovered}"
     if outage(cell):

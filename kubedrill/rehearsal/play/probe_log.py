@@ -22,9 +22,10 @@ WITH_METHODS = 2
 
 
 def _read_end(lab: Lab) -> str:
-    logs = f"{in_pod.LOGS}/{manifest.NAMESPACE}_{POD}_*/probe/*.log"
+    logs = f"{in_pod.LOGS}/{manifest.NAMESPACE}_{POD}[_-]*/probe/*.log"
     tail = f"tail -n {_LINES * len(lab.monitor.own)} $(ls -t {logs} | head -n 1)"
-    return lab.control_planes()[0].run(["sh", "-c", tail], show=False).stdout
+    node = lab.monitor.pod_node or lab.control_planes()[0].name
+    return lab.node(node).run(["sh", "-c", tail], show=False).stdout
 
 
 def read_newest(lab: Lab) -> dict[str, list[Sample]]:

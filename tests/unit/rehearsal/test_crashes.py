@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, RowKind
 from kubedrill.rehearsal.judge import crashes, table
+from kubedrill.rehearsal.play import probe_log
 from kubedrill.report import cells
 from kubedrill.results.run import Cell
 from rehearsed import CART, DB, HIT, cell, event, judge, requests
@@ -46,6 +48,21 @@ def test_a_limit_on_the_recovery_counts_from_the_fault(failed: range, line: str,
     run = judge(requests(failed), CRASH, within=["shop/cart recovery 6s"])
     assert cells.line(run.cells[0]) == line
     assert harm in sentences.verdict(run)
+
+
+def test_an_outage_without_a_limit_that_the_undo_ended_is_told_so() -> None:
+    run = judge(requests(range(120, 300, 4)), CRASH, within=["shop/cart recovery 6s"])
+    unlimited = replace(run.cells[0], state="no limit", limits={}, missed=(), downtime=8.3)
+    said = sentences.verdict(replace(run, verdict="passed", cells=(unlimited,)))
+    assert "was down for 8.3 s during node-failure, and did not recover before the undo" in said
+
+
+def test_the_version_of_the_probe_is_read_on_the_node_where_a_drill_has_put_it() -> None:
+    sample = '{"lane":"a","start":1,"end":2,"outcome":"ok","detail":"","version":2}'
+    line = f"2027-01-01T00:00:00Z stdout F {sample}\n"
+    nodes = {"worker-2": SimpleNamespace(run=lambda *_, **__: SimpleNamespace(stdout=line))}
+    lab = SimpleNamespace(node=nodes.get, monitor=SimpleNamespace(pod_node="worker-2", own=["a"]))
+    assert probe_log.read_version(lab) == 2
 
 
 def test_a_baseline_widens_a_limit_on_the_recovery() -> None:
