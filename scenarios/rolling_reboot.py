@@ -38,7 +38,9 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     lab.apply(workload.budget("hello", 1))
     workload.run_hello(lab, 2, linger=f"{LINGER}s", grace=2 * LINGER)
     lab.probe_limits.linger = LINGER
-    lab.baseline(5, inside=planes[-1].name)
+    # Nodes that boot take the cores, and requests that wait for one would look like an outage.
+    lab.baseline(5, inside=planes[-1].name, every=0.5)
+    lab.monitor.end("service")  # it would call the node port of a worker that is down
 
     if awaits_etcd:
         for node in (*members, *planes, *workers):
@@ -55,7 +57,6 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     lab.require_downtime("api-write", WRITES)
     lab.require_no_failure("pod-service")
     lab.require_writes()
-    lab.note("the probe from outside also calls the node ports of a worker that is down, so it has no limit")
     lab.summary = sum_up(lab, len(members) + len(planes) + len(workers))
 
 
