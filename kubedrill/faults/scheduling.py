@@ -103,9 +103,6 @@ def _unschedulable(node: str, inject: Command) -> Plan:
     # The assignment is a command of its own. So if kubectl fails, the node does not count as uncordoned.
     script = f'found=$({" ".join(_KUBECTL)} get node {node} -o jsonpath={{.spec.unschedulable}}) && test -z "$found"'
     open_ = Command.shell(ANY_CONTROL_PLANE, script)
-    return Plan(
-        before=(open_,),
-        inject=(inject,),
-        undo=(Command(ANY_CONTROL_PLANE, (*_KUBECTL, "uncordon", node)),),
-        healed=(open_,),
-    )
+    # `kubectl uncordon` ends with status 0 even if its write has failed. With the check, the undo is repeated then.
+    uncordon = Command.shell(ANY_CONTROL_PLANE, f"{' '.join(_KUBECTL)} uncordon {node} && {script}")
+    return Plan(before=(open_,), inject=(inject,), undo=(uncordon,), healed=(open_,))

@@ -29,6 +29,7 @@ from kubedrill.faults import (
     Target,
 )
 from kubedrill.faults.model import Command, Plan
+from kubedrill.system import shell
 
 world = faulty_world.world  # a fixture
 
@@ -46,7 +47,21 @@ def words(actions: tuple[object, ...]) -> list[str]:
     return [str(action).removeprefix("lab-") for action in actions]
 
 
+UNCORDON = (
+    "@control-plane # sh -c kubectl --request-timeout=10s uncordon lab-worker-1 && found=$(kubectl "
+    '--request-timeout=10s get node lab-worker-1 -o jsonpath={.spec.unschedulable}) && test -z "$found"'
+)
+
+
 class TestPlans:
+    @pytest.mark.parametrize(("unschedulable", "status"), [("true", 1), ("", 0)])
+    def test_an_uncordon_whose_write_was_lost_has_not_worked(
+        self, world: World, unschedulable: str, status: int
+    ) -> None:
+        (only,) = plans(world, Cordon("worker-1"))
+        kubectl = f'kubectl() {{ [ "$2" = uncordon ] || echo {unschedulable}; }}'
+        assert shell.run(["sh", "-c", f"{kubectl}; {only.undo[0].argv[-1]}"], check=False).status == status
+
     def test_a_shutdown_goes_through_logind_before_the_node_is_stopped(self, world: World) -> None:
         (only,) = plans(world, StopNode("worker-1"))
         ask, stop = words(only.inject)
@@ -95,7 +110,7 @@ class TestPlans:
             (
                 Cordon("worker-1"),
                 ["@control-plane # kubectl --request-timeout=10s cordon lab-worker-1"],
-                ["@control-plane # kubectl --request-timeout=10s uncordon lab-worker-1"],
+                [UNCORDON],
             ),
             (
                 Drain("worker-1", limit=30),
@@ -105,7 +120,7 @@ class TestPlans:
                 ],
                 [
                     "@control-planes # sh -c pkill -f '^kubectl drain lab-worker-1 ' || true",
-                    "@control-plane # kubectl --request-timeout=10s uncordon lab-worker-1",
+                    UNCORDON,
                 ],
             ),
             (
@@ -114,7 +129,7 @@ class TestPlans:
                     "@control-plane # kubectl drain lab-worker-1 --ignore-daemonsets --pod-selector=app=hello "
                     "--timeout=120s"
                 ],
-                ["@control-plane # kubectl --request-timeout=10s uncordon lab-worker-1"],
+                [UNCORDON],
             ),
         ],
     )

@@ -185,13 +185,12 @@ def test_a_drain_evicts_the_drills_own_pods_and_can_be_undone_by_another_process
     fake_shell.answer(monkeypatch, {"sh -c": Result(0, "", "")})  # shell scripts that call kubectl
     with there.fault(Drain("ip-10-0-0-1")):
         (entry,) = Journal.of("shop").read()[0]
-        assert [action.argv[-2:] for action in entry.undo if isinstance(action, Command)] == [
-            ("uncordon", "ip-10-0-0-1")
-        ]
+        (undo,) = entry.undo
+        assert isinstance(undo, Command)
+        assert "uncordon ip-10-0-0-1 && " in undo.argv[-1]
     assert login.lines() == [
         "drain ip-10-0-0-1 --ignore-daemonsets --pod-selector=app=hello,app.kubernetes.io/managed-by=kubedrill "
         "--timeout=120s",
-        "--request-timeout=10s uncordon ip-10-0-0-1",
     ]
     assert Journal.of("shop").is_empty()
 
