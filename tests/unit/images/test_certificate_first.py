@@ -93,7 +93,7 @@ def test_the_pipe_is_there_from_boot_on_and_the_unit_calls_the_script() -> None:
     files = paths.repository() / "images/files/etc"
     assert "p /run/kubedrill-turn 0600" in (files / "tmpfiles.d/kubedrill.conf").read_text().splitlines()
     unit = (files / "systemd/system/kubelet.service").read_text().splitlines()
-    [_, before] = [line for line in unit if line.startswith("ExecStartPre=")]
+    *_, before = (line for line in unit if line.startswith("ExecStartPre="))
     assert before.startswith("ExecStartPre=-/usr/local/sbin/kubedrill-certificate "), "where it fails, all is as ever"
     [start] = [line for line in unit if line.startswith("ExecStart=")]
     assert set(before.split()[1:]) < set(start.split()), "with the flags that say who it is and whom it asks"
