@@ -77,6 +77,8 @@ _USED_GROUPS = (
     ("hello", "drain", "ha-failover", "cold-restart", "images"),
     ("network-policy", "partition", "pod-network", "slow-network"),
     ("endpoint-failover", "slow-disk"),
+    ("sick-node", "lost-heartbeats"),
+    ("rolling-reboot",),
 )
 _HARDENED = "test_hardened_cluster.py*{}"
 _FAILING = "test_failing_nodes.py*[{}]"
