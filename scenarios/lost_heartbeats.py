@@ -95,7 +95,7 @@ def freeze_under_a_watchdog(lab: Lab, timers: Timers, managers: Sequence[RemoveS
 
 
 def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[None]:
-    """Before Kubernetes 1.35, a kubelet that restarts would itself mark its pods as not ready."""
+    """Freeze each worker's kubelet for a block. Before Kubernetes 1.35, a restart would mark its pods as not ready."""
     faults = [FreezeProcess(worker, "kubelet") for worker in names(lab.workers())]
     return lab.fault(*faults, role="sends its node's heartbeats")
 
@@ -117,7 +117,7 @@ def sum_up(lab: Lab, freeze: Window, took: float) -> str:
         return ""
     return (
         f"every request failed from {starts[0] - frozen:.0f} s after the kubelets hung until "
-        f"{took:.0f} s after they went on; with the controller manager stopped, none failed"
+        f"{took:.0f} s after they went on; with the controller manager stopped, the drill's Service lost none"
     )
 
 

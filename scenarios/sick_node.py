@@ -37,7 +37,7 @@ RECOVERY, REPLACED = 10, 45
 
 
 @dataclass(frozen=True)
-class Harm:
+class Aftermath:
     """What a sick node's death has left after a clean death would have been over.
 
     Args:
@@ -94,7 +94,7 @@ def run_pods(lab: Lab) -> Target:
     return lab.target(victim)
 
 
-def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction: float) -> Harm:
+def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction: float) -> Aftermath:
     """Let the time pass in which Kubernetes takes the pods of a healthy node that dies out of use."""
     death, clean = lab.now(), timers.node_grace + timers.node_monitor + PROXY
     lab.say(f"after a clean death, requests would stop failing within {clean:g} s")
@@ -102,7 +102,7 @@ def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction: float) 
     pods = lab.read(partial(lab.pods, "hello"))
     is_routed = any(pod.node == node and pod.ready and not pod.deleting for pod in pods)
     lab.say(f"the dead pod of hello {'is still in' if is_routed else 'has left'} its Service")
-    return Harm(death, (death + clean, lab.now()), eviction, is_routed)
+    return Aftermath(death, (death + clean, lab.now()), eviction, is_routed)
 
 
 def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float, float]:
@@ -120,7 +120,7 @@ def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float
         return start, lab.now()
 
 
-def sum_up(lab: Lab, harm: Harm, took: float) -> str:
+def sum_up(lab: Lab, harm: Aftermath, took: float) -> str:
     """Say what the sickness has added to a clean death, and how soon the taint ended that."""
     start, end = harm.window
     sent = [sample for sample in lab.monitor.samples()["pod-service"] if start <= sample.start < end]

@@ -21,7 +21,7 @@ def lab_with(outcomes: str = "", outages: tuple[tuple[float, float], ...] = ()) 
 
 def sum_up_sickness(lab: SimpleNamespace, *, is_routed: bool) -> str:
     drill = loading.drill("sick_node")
-    return drill.sum_up(lab, drill.Harm(10, (70, 74), 308, is_routed), 1.25)
+    return drill.sum_up(lab, drill.Aftermath(10, (70, 74), 308, is_routed), 1.25)
 
 
 def test_a_sick_node_is_told_with_its_harm_its_eviction_and_its_cure() -> None:
