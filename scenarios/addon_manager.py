@@ -178,7 +178,7 @@ def _the_manager_itself(lab: Lab) -> None:
 
     The manager is a static pod, so kubectl can delete only its mirror pod.
     """
-    holder = lab.target(targets.lease_holder(lab.cluster, "kube-controller-manager"))
+    holder = lab.target(lab.read(lambda: targets.lease_holder(lab.cluster, "kube-controller-manager")))
     pod = f"{addon_manifests.NAME}-{holder.node}"
     log = _logs(lab)
     for wanted in (

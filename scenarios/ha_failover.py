@@ -52,10 +52,8 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
     apart = etcd.alone(members[0])  # then killing etcd's leader takes down no control plane and no lease
     with lab.folded(""):
-        leases = {} if apart else {name: lab.target(targets.lease_holder(lab.cluster, name)) for name in COMPONENTS}
-    leader = lab.target(
-        targets.etcd_leader(lab.cluster) if apart else _make_leader(lab, lab.endpoint.aim(leases[COMPONENTS[0]].node))
-    )
+        leases = {} if apart else {name: _find_holder(lab, name) for name in COMPONENTS}
+    leader = lab.target(_find_leader(lab) if apart else _make_leader(lab, lab.endpoint.aim(leases[COMPONENTS[0]].node)))
     controllers, timers = ControllerProbes(lab), recovery.read_timers(lab)
     # Without etcd's leader, the other API servers are not ready, and no Lease can be taken.
     election = 2 * timers.etcd_timeout
@@ -102,7 +100,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
         return
 
     lab.moments.pause()
-    leads = targets.etcd_leader(lab.cluster).node
+    leads = _find_leader(lab).node
     pair = [name for name in members if name != leads]
     lab.say("now kill two of three etcd members: without a quorum, the API must stop on purpose")
     with lab.fault(*(KillNode(name) for name in pair), role="etcd loses its quorum"):
@@ -145,17 +143,27 @@ def _require_failover(
 
 def _make_leader(lab: Lab, holder: str) -> Target:
     """Return the leader of etcd, after moving the leadership to the node that holds a lease or the address."""
-    leader = targets.etcd_leader(lab.cluster)
+    leader = _find_leader(lab)
     if leader.node == holder:
         return leader
     lab.say(f"move etcd's leadership from {leader.node} to {holder}, so that one death hits as much as it can")
-    etcd.move_leader(lab.cluster, leader.node, holder)
-    return lab.expect(
-        f"{holder} leads etcd",
-        lambda: targets.etcd_leader(lab.cluster),
-        lambda found: (found.node == holder, str(found)),
-        within=15,
-    )
+
+    def hand_over() -> Target:
+        # On busy cores the handover may time out, and etcd may elect another leader meanwhile.
+        found = targets.etcd_leader(lab.cluster)
+        if found.node != holder:
+            etcd.move_leader(lab.cluster, found.node, holder)
+        return found
+
+    return lab.expect(f"{holder} leads etcd", hand_over, lambda found: (found.node == holder, str(found)), within=90)
+
+
+def _find_leader(lab: Lab) -> Target:
+    return lab.read(partial(targets.etcd_leader, lab.cluster), within=60)
+
+
+def _find_holder(lab: Lab, lease: str) -> Target:
+    return lab.target(lab.read(partial(targets.lease_holder, lab.cluster, lease), within=60))
 
 
 def _add_a_replica(lab: Lab, within: float) -> None:

@@ -88,7 +88,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     timers = recovery.read_timers(lab)
     for direction, words in CUTS:
         controllers.await_watches()
-        leader = lab.target(targets.etcd_leader(lab.cluster))
+        leader = lab.target(lab.read(lambda: targets.etcd_leader(lab.cluster)))
         others = [node.name for node in lab.control_planes() if node.name != leader.node]
         # Only the cut may keep a write from being acknowledged. So the same write must succeed before the cut.
         asked = lab.node(leader.node if minority else others[0])

@@ -81,8 +81,8 @@ class DiskCheck:
                 self._await_manager()
         node = self._manager[0]
         if not self._read([node])[node].leads:
-            leader = lab.read(lambda: targets.etcd_leader(lab.cluster))
-            etcd.move_leader(lab.cluster, leader.node, node)
+            # On busy cores the handover may time out, and the leader may change meanwhile.
+            lab.read(lambda: etcd.move_leader(lab.cluster, targets.etcd_leader(lab.cluster).node, node), within=60)
         return node
 
     def play(self, where: str, members: Sequence[str], delay: int, *, healed: bool = True) -> None:

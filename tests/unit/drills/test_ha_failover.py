@@ -8,7 +8,8 @@ from unittest.mock import MagicMock
 import loading
 import pytest
 
-from kubedrill.api import Timers
+from kubedrill.api import Target, Timers, until
+from kubedrill.errors import CommandFailed
 
 
 def play(monkeypatch: pytest.MonkeyPatch, *, is_external: bool) -> tuple[ModuleType, MagicMock]:
@@ -44,3 +45,19 @@ def test_only_an_external_etcd_gets_time_to_give_up_a_dead_member(
     _, lab = play(monkeypatch, is_external=is_external)
     downtimes = dict(call.args for call in lab.require_downtime.call_args_list)
     assert downtimes == {"api-read": reads, "api-write": writes, "service": 2}
+
+
+def test_a_handover_of_etcd_that_times_out_is_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On busy cores, etcdctl gives up after 5 s, and etcd may elect another leader meanwhile."""
+    drill, lab = loading.drill("ha_failover"), MagicMock()
+    leaders = [Target(node, "etcd leader", "") for node in ("one", "one", "three", "two")]
+    monkeypatch.setattr(drill.targets, "etcd_leader", MagicMock(side_effect=leaders))
+    timeout = CommandFailed("etcdctl move-leader", 1, "context deadline exceeded", "one")
+    monkeypatch.setattr(drill.etcd, "move_leader", MagicMock(side_effect=[timeout, None]))
+    lab.read = lambda read, **_: read()
+    lab.expect = lambda what, read, check, **_: until(
+        read, check, within=30, every=0, what=what, transient=(CommandFailed,)
+    )
+    assert drill._make_leader(lab, "two").node == "two"
+    handovers = [call.args[1:] for call in drill.etcd.move_leader.call_args_list]
+    assert handovers == [("one", "two"), ("three", "two")]
