@@ -21,7 +21,7 @@ _HANDLERS = ("httpGet", "tcpSocket", "grpc")
 
 @dataclass(frozen=True)
 class Port:
-    """A TCP port of a Service, and where it leads in a pod.
+    """A port of a Service, and where it leads in a pod.
 
     Args:
         port: an entry of the Service's `ports`.
@@ -113,8 +113,10 @@ class Port:
 
     def _find_declaration(self, container: Object) -> Object:
         """Return the entry of a container's `ports` for this port; empty if there is none."""
-        for declaration in tcp(container):
-            if self.target in (declaration["containerPort"], declaration.get("name")):
+        declarations: Sequence[Object] = container.get("ports") or ()
+        for declaration in declarations:
+            is_meant = self.target in (declaration["containerPort"], declaration.get("name"))
+            if is_meant and protocol_of(declaration) == protocol_of(self.port):
                 return declaration
         return {}
 
@@ -169,4 +171,9 @@ def port_of(probe: Object) -> int | str | None:
 def tcp(holder: Object) -> list[Object]:
     """Return the TCP ports of a container, or of a Service's spec."""
     ports = holder.get("ports") or ()
-    return [port for port in ports if port.get("protocol", "TCP") == "TCP"]
+    return [port for port in ports if protocol_of(port) == "TCP"]
+
+
+def protocol_of(port: Object) -> str:
+    """Return the protocol of a container's or a Service's port."""
+    return str(port.get("protocol", "TCP"))

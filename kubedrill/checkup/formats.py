@@ -74,7 +74,7 @@ class Checked:
 
     def count(self) -> str:
         """Return a line that counts the findings."""
-        counts = Counter(finding.severity for finding in self.findings)
+        counts = Counter(finding.severity for finding in self.shown)
         kinds = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
         if self.is_harmless_release:
             known = sum(finding.known for finding in self.findings)
@@ -87,9 +87,10 @@ class Checked:
             workloads = several(len(self.inventory.serving), "workload")
             but = f", apart from {kinds}" if kinds else ""
             return f"nothing found in {workloads} behind a Service{but}"
-        patched = sum(bool(finding.patch) for finding in self.findings)
-        line = f"{several(len(self.findings), 'finding')} ({kinds}), {patched} with a patch"
-        if self.inventory.previous:
+        patched = sum(bool(finding.patch) for finding in self.shown)
+        noun = "new finding" if self.only_new and self.inventory.previous else "finding"
+        line = f"{several(len(self.shown), noun)} ({kinds}), {patched} with a patch"
+        if self.inventory.previous and not self.only_new:
             known = sum(finding.known for finding in self.findings)
             line += f"; {len(self.findings) - known} new, {known} known from the old version"
         return line

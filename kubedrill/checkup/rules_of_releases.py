@@ -6,10 +6,10 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 
-from kubedrill.application import exports, ports, references, routes, schemas
+from kubedrill.application import exports, references, routes, schemas
 from kubedrill.application.metadata import annotations_of, key_of, labels_of, named
 from kubedrill.application.objects import FieldPath, Located, dotted, find_differences
-from kubedrill.application.ports import Port
+from kubedrill.application.ports import Port, protocol_of
 from kubedrill.application.workloads import Inventory, Workload, sends_to
 from kubedrill.checkup import immutable
 from kubedrill.checkup.declaration import Problem, rule
@@ -215,26 +215,33 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
         return
     staying = [old for old, _ in _workload_pairs(inventory) if old.replicas]
     for old, new in _pairs(inventory):
-        if new["kind"] == "Service" and _has_clients(old, previous):
-            yield from _find_service_changes(old, new, previous.behind(old), staying, inventory)
+        if new["kind"] == "Service" and (serving := _list_serving(old, previous)):
+            yield from _find_service_changes(old, new, serving, staying, inventory)
         elif new["kind"] in routes.KINDS:
             yield from _find_route_changes(old, new, inventory, previous)
     for old in _removed(inventory):
-        if old["kind"] != "Service" or not _has_clients(old, previous):
-            continue
-        if any(sends_to(old, workload.serving_pod) for workload in staying):
+        if old["kind"] == "Service" and _list_serving(old, previous):
+            has_pods = any(sends_to(old, workload.serving_pod) for workload in staying)
+            remark = ", but still has its pods" if has_pods else ""
             yield Problem(
                 old,
-                what="the new version lacks this Service, but still has its pods",
+                what=f"the new version lacks this Service{remark}",
                 hurts="its name is gone at once",
                 unknown=_CALLED,
-                hazard="keep it beside the new Service for one release",
+                hazard="keep it for one release, until its clients have moved",
             )
 
 
-def _has_clients(service: Object, inventory: Inventory) -> bool:
-    port = inventory.best_port(service)
-    return bool(inventory.behind(service) and port and port.for_clients)
+def _list_serving(service: Object, inventory: Inventory) -> list[Workload]:
+    """Return the workloads that serve the clients of a Service, over any protocol."""
+    serving = []
+    for workload in inventory.workload_index.selected_by(service):
+        ports = [
+            Port(service, port, workload.template) for port in service["spec"].get("ports", ())
+        ]
+        if workload.replicas and any(port.for_clients for port in ports):
+            serving.append(workload)
+    return serving
 
 
 def _find_service_changes(
@@ -268,14 +275,14 @@ def _find_service_changes(
         yield Problem(new, what, until_ready, hazard=advice, field=selector, before=(old, selector))
         return
     pod = remaining[0].template
-    entries = {entry["port"]: entry for entry in ports.tcp(new["spec"])}
+    entries = {_name_port(entry): entry for entry in new["spec"].get("ports", ())}
     for number, entry in enumerate(old["spec"]["ports"]):
-        port = Port(old, entry, pod)
-        if entry not in ports.tcp(old["spec"]) or port.for_operations:
+        port, name = Port(old, entry, pod), _name_port(entry)
+        if port.for_operations:
             continue
         before = (old, ("spec", "ports", number))
-        if entry["port"] not in entries:
-            what = f"its port {entry['port']} is removed or renumbered"
+        if name not in entries:
+            what = f"its {name} is removed or renumbered"
             hurts = "that port is gone at once"
             hazard = "keep it beside the new port for one release"
             yield Problem(
@@ -288,17 +295,21 @@ def _find_service_changes(
                 unknown=_CALLED,
             )
             continue
-        changed = Port(new, entries[entry["port"]], pod)
+        changed = Port(new, entries[name], pod)
         if changed.target not in port.names and not changed.container:
             yield Problem(
                 new,
-                what=f"its port {entry['port']} leads to {changed.target}, which the old pods lack",
+                what=f"its {name} leads to {changed.target}, which the old pods lack",
                 hurts="requests to old pods fail until the last one has ended",
                 hazard="name the port alike in both versions, and use that name as targetPort",
                 field=("spec", "ports", new["spec"]["ports"].index(changed.port)),
                 unknown="" if isinstance(changed.target, str) else "they listen there anyway",
                 before=before,
             )
+
+
+def _name_port(entry: Object) -> str:
+    return f"{protocol_of(entry)} port {entry['port']}".removeprefix("TCP ")
 
 
 def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -> tuple[str, str]:

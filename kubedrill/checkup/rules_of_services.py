@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from kubedrill.application import pods, ports, settings
 from kubedrill.application.label_index import selector_of
 from kubedrill.application.metadata import annotations_of, labels_of
-from kubedrill.application.ports import Port
+from kubedrill.application.ports import Port, protocol_of
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.declaration import ASK_NAMESPACE, Problem, rule
 from kubedrill.kube.objects import Object
@@ -121,12 +121,12 @@ def _has_label_like(workload: Workload, key: str, selector: Object) -> bool:
 def _find_unknown_names(service: Object, workloads: Sequence[Workload]) -> Iterator[Problem]:
     declared = set()
     for workload in workloads:
-        declared |= {(port.get("name"), _protocol(port)) for port in _list_ports(workload)}
+        declared |= {(port.get("name"), protocol_of(port)) for port in _list_ports(workload)}
     for index, entry in enumerate(service["spec"].get("ports", ())):
         port = Port(service, entry, workloads[0].template)
-        if isinstance(port.target, int) or (port.target, _protocol(entry)) in declared:
+        if isinstance(port.target, int) or (port.target, protocol_of(entry)) in declared:
             continue
-        missing = f"{_protocol(entry)} port named {port.target}"
+        missing = f"{protocol_of(entry)} port named {port.target}"
         is_injected = any(_may_get_sidecar(workload) for workload in workloads)
         yield Problem(
             service,
@@ -137,10 +137,6 @@ def _find_unknown_names(service: Object, workloads: Sequence[Workload]) -> Itera
             note=is_injected or port.for_metrics or ports.is_headless(service),
             field=("spec", "ports", index, "targetPort"),
         )
-
-
-def _protocol(port: Object) -> str:
-    return str(port.get("protocol", "TCP"))
 
 
 def _list_ports(workload: Workload) -> Iterator[Object]:
@@ -173,7 +169,7 @@ def wrong_port(inventory: Inventory) -> Iterator[Problem]:
     for service in inventory.services:
         workloads = inventory.behind(service)
         for index, entry in enumerate(service["spec"].get("ports", ())):
-            if not workloads or _protocol(entry) != "TCP":
+            if not workloads or protocol_of(entry) != "TCP":
                 continue
             port = Port(service, entry, workloads[0].template)
             if port.container or isinstance(port.target, str) or not port.for_clients:

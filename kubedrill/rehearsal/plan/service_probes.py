@@ -51,6 +51,8 @@ def of(
     for name, service in services.items():
         chosen = [probe for probe in given if service_of(probe) == name]
         port = inventory.best_port(service)
+        if port and ports.tcp(service["spec"]) != service["spec"]["ports"]:
+            notes.append(f"{name} is probed only over TCP, and not on its other ports")
         if chosen:
             probes += [_mark_health_check(probe, service, inventory) for probe in chosen]
         elif any(workload.canary for workload in inventory.behind(service)):

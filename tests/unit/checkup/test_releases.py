@@ -68,6 +68,8 @@ CRD["spec"] = {"group": "a.example", "scope": "Namespaced", "versions": [VERSION
 CRD["spec"]["names"] = {"kind": "Db", "plural": "dbs"}
 PORT = "spec__ports__0__"
 POD_PORT = "spec__template__spec__containers__0__ports"
+BOTH_PORTS = [{"name": "a", "port": 80}, {"name": "b", "port": 80, "protocol": "UDP"}]
+UDP, SCTP = (changed(SERVICE, **{f"{PORT}protocol": name}) for name in ("UDP", "SCTP"))
 STORAGE = "spec__resources__requests__storage"
 
 
@@ -121,6 +123,14 @@ HARMFUL = {
         [],
         [changed(WEB, spec__template__metadata__labels__v="2"), changed(SERVICE, spec__selector__v="2")],
     ),
+    "the new version lacks this Service": ([WEB, SERVICE, *application("old", 2)], []),
+    "its UDP port 80 is removed": ([changed(SERVICE, spec__ports=BOTH_PORTS)], []),
+    "its SCTP port 80 is removed": ([SCTP], [UDP]),
+    "lacks this Service, but": ([SERVICE, changed(UDP, metadata__name="dns")], []),
+    "misses the old pods, by v": (
+        [UDP],
+        [changed(WEB, spec__template__metadata__labels__v="2"), changed(UDP, spec__selector__v="2")],
+    ),
     "its Deployment web is removed or renamed": ([], [changed(WEB, metadata__name="www")]),
     "its port 80 is removed": ([], [changed(SERVICE, **{f"{PORT}port": 81, f"{PORT}targetPort": 80})]),
     "leads to 8080, which the old pods lack": (
@@ -143,7 +153,8 @@ HARMLESS = {
     "a hook": ([changed(JOB, **HOOK)], [changed(NEW_JOB, **HOOK)]),
     "a Job that is gone": ([changed(JOB, spec__ttlSecondsAfterFinished=0)], [NEW_JOB]),
     "a Secret in another form": ([SECRET], [changed(SECRET, stringData=None, data={"a": "Yg=="})]),
-    "a removed part": ([WEB, SERVICE, *application("old", 2)], []),
+    "a removed worker": ([WEB, application("old", 2)[0]], []),
+    "a UDP port beside one for TCP": ([], [changed(SERVICE, spec__ports=BOTH_PORTS)]),
     "a second Service for the same pods": (
         [route("web")],
         [SERVICE, changed(SERVICE, metadata__name="www"), route("www")],
@@ -258,3 +269,26 @@ def test_a_guess_is_a_warning(capsys: pytest.CaptureFixture[str], words: str, un
 def test_versions_without_a_common_object_are_no_pass() -> None:
     elsewhere = [changed(item, metadata__namespace="other") for item in (WEB, SERVICE)]
     assert check(elsewhere, [], "--namespace=shop", "--fail-on=error") == 2
+
+
+LONE = changed(WEB, spec__replicas=1)
+CONTAINER = "spec__template__spec__containers__0__"
+RENAMED = changed(LONE, metadata__name="www", **{f"{CONTAINER}name": "www", f"{CONTAINER}image": "mirror/web:2"})
+
+
+def test_a_rename_keeps_old_findings_known_and_warns_of_the_lost_name(capsys: pytest.CaptureFixture[str]) -> None:
+    new = [RENAMED, changed(SERVICE, metadata__name="www"), CONFIG]
+    assert check([LONE, CONFIG], new, "--only-new", "--fail-on=error", "--format=json") == 0
+    findings = json.loads(capsys.readouterr().out)["findings"]
+    assert "one-replica" in [finding["rule"] for finding in findings]
+    found = [(finding["severity"], finding["message"]) for finding in findings if not finding["known"]]
+    assert found == [("warning", "the new version lacks this Service")]
+
+
+def test_another_program_in_the_place_of_a_workload_is_new() -> None:
+    assert check([LONE, CONFIG], [*application("www", 1), CONFIG], "--only-new", "--fail-on=error") == 1
+
+
+def test_the_summary_counts_only_what_it_shows(capsys: pytest.CaptureFixture[str]) -> None:
+    check([LONE, changed(SERVICE, spec__ports=BOTH_PORTS)], [LONE], "--only-new")
+    assert "\n1 new finding (1 warning), 0 with a patch\n" in capsys.readouterr().out

@@ -1,0 +1,39 @@
+"""Find the objects that a release only renames. Pure."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections import defaultdict
+
+from kubedrill.application.metadata import key_of
+from kubedrill.application.workloads import Inventory
+from kubedrill.kube.objects import Object
+
+# Names that are compared with an old one. A release mostly keeps the order of its objects.
+_COMPARED = 20
+
+
+def find_new_names(old: Inventory, new: Inventory) -> dict[tuple[str, ...], str]:
+    """Return the new name of each renamed object, by its old kind, namespace and name."""
+    added: dict[object, list[str]] = defaultdict(list)
+    for key, item in new.by_key.items():
+        if key not in old.by_key:
+            added[_describe_essence(item)].append(key[2])
+    new_names = {}
+    for key, item in old.by_key.items():
+        heirs = [] if key in new.by_key else added[_describe_essence(item)]
+        if heirs:
+            (new_names[key],) = difflib.get_close_matches(key[2], heirs[:_COMPARED], n=1, cutoff=0)
+            heirs.remove(new_names[key])
+    return new_names
+
+
+def _describe_essence(item: Object) -> tuple[object, ...]:
+    """Return what a renamed object keeps: a workload its programs, and a Service its ports."""
+    programs = set()
+    for container in item["spec"].get("template", {}).get("spec", {}).get("containers", ()):
+        image = re.split("[:@]", str(container.get("image")).rpartition("/")[2])[0]
+        programs.add((image, *container.get("command", ())))
+    ports = item["spec"].get("ports", ()) if item["kind"] == "Service" else ()
+    return *key_of(item)[:2], frozenset(programs), frozenset(port["port"] for port in ports)
