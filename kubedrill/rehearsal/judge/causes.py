@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Flag, auto
@@ -21,6 +22,8 @@ UNKNOWN = "no cause is known; the timeline shows what happened at the first fail
 _APART = 1.5
 # Seconds for which a pod that got ready in an event may still be starting.
 _WARM_UP = 15
+# What a StatefulSet or a Deployment appends to its name for a pod.
+_POD_SUFFIX = r"-\d{1,4}$|-\w+-\w{5}$"
 
 
 class RequestSymptom(Flag):
@@ -70,6 +73,7 @@ _EITHER = (
     "a stopping pod did not finish the work that it had taken, or a new pod was ready before it "
     "could work; your client's results do not tell which"
 )
+_OR_UNFINISHED = f"or else {_UNFINISHED}"
 _TOO_EARLY = (
     "a new pod was ready before it could serve; fix: a readiness probe that fails until then"
 )
@@ -136,6 +140,8 @@ class FailedRequests:
     def match_advice(self, advice: Sequence[Advice]) -> list[Advice]:
         """Return the findings of the check-up that can have caused some of the failures."""
         names, disruption = {self._row.service, self._row.controller}, self._event.kind.disruption
+        if self._is_client:  # it may name the broker of its workers
+            names |= {re.sub(_POD_SUFFIX, "", pod.name) for pod in self._pods}
         about_row = [item for item in advice if names & set(item.services)]
         possible = select_advice(about_row, disruption)
         if disruption is Disruption.RELEASE:  # it may harm any row, and is a rollout, too
@@ -151,9 +157,13 @@ class FailedRequests:
         if advice or not causes:
             others = [item for item in self._bursts if not any(map(item.is_explained_by, advice))]
             causes += self._describe_moments(others)
+        if _EITHER in causes and any(item.rule == "no-readiness" for item in advice):
+            causes[causes.index(_EITHER)] = _OR_UNFINISHED.format(program="program")
         return causes or [UNKNOWN]
 
     def _can_cause(self, advice: Advice) -> bool:
+        if advice.rule == "no-readiness" and _EITHER in map(self._choose_sentence, self._bursts):
+            return True  # of two possible causes, the manifest shows this one
         return any(burst.is_explained_by(advice) for burst in self._bursts)
 
     def _find_bursts(self, failed: Sequence[Sample]) -> Iterator[Burst]:

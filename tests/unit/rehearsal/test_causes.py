@@ -106,7 +106,7 @@ def test_a_slow_start_is_not_blamed_on_a_pod_that_stops_meanwhile() -> None:
     ("failure", "new", "rules"),
     [
         (failures.OPERATION, NEW, ("no-readiness",)),
-        (failures.TIMEOUT, NEW, ()),
+        (failures.TIMEOUT, NEW, ("no-readiness",)),
         (failures.OPERATION, LATE, ("all-at-once",)),
     ],
 )
@@ -122,4 +122,21 @@ def test_a_worker_gets_the_findings_that_its_client_supports(
     pods = [replace(OLD, pre_stop=None), new]
     found = cell(samples, "rollout", pods=pods, application=manifests(worker), kind=RowKind.CLIENT)
     assert found.rules == rules
-    assert ("did not finish" in str(found.causes)) == (not rules)
+    assert ("did not finish" in str(found.causes)) == (failure == failures.TIMEOUT)
+
+
+@pytest.mark.parametrize("has_probe", [False, True])
+def test_of_two_causes_of_lost_work_that_of_the_manifest_comes_first(has_probe: bool) -> None:
+    probe = {"readinessProbe": {"exec": {"command": ["true"]}}} if has_probe else {}
+    worker = manifests(deployment(2, containers=[{**BARE, **probe}]))
+    samples = requests([155], failure=failures.OPERATION)
+    pods = [replace(OLD, pre_stop=None), NEW]
+    first, *others = cell(
+        samples, "rollout", pods=pods, application=worker, kind=RowKind.CLIENT
+    ).causes
+    if has_probe:
+        assert (first.endswith("do not tell which"), others) == (True, [])
+    else:
+        assert "it has no readiness probe" in first
+        assert "fix: a readiness probe" in first
+        assert [cause[:37] for cause in others] == ["or else a stopping pod did not finish"]
