@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from kubedrill.application import operators, pods, schemas, shapes, validation, workloads
+from kubedrill.application import operators, pods, schemas, shapes, validation, webhooks, workloads
 from kubedrill.application.budgets import Budget
 from kubedrill.application.metadata import api_group, key_of, labels_of, named
 from kubedrill.application.objects import Located
@@ -55,6 +55,7 @@ def inventory(
     related = workloads.inventory(operators.add_created_objects(modelled, rest))
     _fill_in_budgets(related)
     rest += _lacking_templates(related)
+    valid = [item for item in rest if schemas.is_built_in(item) and not item.refusals]
     return replace(
         related,
         of_files=True,
@@ -64,6 +65,7 @@ def inventory(
         mixed_namespaces=_find_mixed_namespaces(modelled),
         unexamined=tuple(item for item in rest if not schemas.is_built_in(item)),
         later_hooks=tuple(_store_object(hook, namespace or "default") for hook in later_hooks),
+        webhooks=tuple(webhooks.list_webhooks([*modelled, *valid])),
     )
 
 

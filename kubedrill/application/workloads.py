@@ -16,6 +16,7 @@ from kubedrill.application.objects import Located
 from kubedrill.application.omissions import Omission
 from kubedrill.application.ports import Port
 from kubedrill.application.requests import Request
+from kubedrill.application.webhooks import Webhook
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
@@ -232,6 +233,7 @@ class Inventory:
     previous: Inventory | None = None
     unexamined: tuple[Located, ...] = ()
     later_hooks: tuple[Located, ...] = ()
+    webhooks: tuple[Webhook, ...] = ()
 
     @cached_property
     def serving(self) -> list[Workload]:
@@ -264,7 +266,7 @@ class Inventory:
     def everything(self) -> list[Object]:
         """The `items`, and all other objects that the API may refuse."""
         if not self.of_files:
-            return self.items
+            return [*self.items, *(webhook.configuration for webhook in self.webhooks)]
         return [*self.items, *self.pods, *self.quotas, *self.cron_jobs, *self.others]
 
     @cached_property

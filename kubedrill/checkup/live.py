@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill.application import workloads
+from kubedrill.application import webhooks, workloads
 from kubedrill.application.metadata import labels_of
 from kubedrill.application.workloads import AUTOSCALERS, Inventory, Workload
 from kubedrill.config.spec import nearest
@@ -19,6 +19,7 @@ from kubedrill.remote.rights import Kubectl
 KINDS = ("deployments", "statefulsets", "services", "pods", "poddisruptionbudgets")
 # Roles that older releases printed do not allow reading all of these.
 _OPTIONAL = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas", "ingresses", "nodes")
+_OF_WEBHOOKS = (*webhooks.RESOURCES, "namespaces")
 
 
 def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
@@ -38,7 +39,12 @@ def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
         if not is_system or _concerns_dns(item):
             examined.append(item)
     inventory = workloads.inventory(examined)
-    return replace(inventory, unread=tuple(unread), skipped=tuple(sorted(skipped)))
+    inventory = replace(inventory, unread=tuple(unread), skipped=tuple(sorted(skipped)))
+    # A webhook in a namespace of the system blocks the user's pods all the same.
+    served = [hook for hook in webhooks.list_webhooks(items) if namespace in ("", hook.namespace)]
+    for webhook in served:  # a finding names its subject by a namespace
+        webhook.configuration["metadata"].setdefault("namespace", webhook.namespace)
+    return replace(inventory, webhooks=tuple(served))
 
 
 def read_workloads(kubectl: Kubectl, namespace: str = "") -> list[Workload]:
@@ -68,12 +74,12 @@ def find_workload(workloads: Sequence[Workload], name: str) -> Workload:
 
 def _list_permitted(kubectl: Kubectl, namespace: str) -> tuple[list[Object], list[str]]:
     """Return the objects that the user may read, and the optional kinds that are forbidden."""
-    everything = _list_unless_forbidden(kubectl, KINDS + _OPTIONAL, namespace)
+    everything = _list_unless_forbidden(kubectl, KINDS + _OPTIONAL + _OF_WEBHOOKS, namespace)
     if everything is not None:
         return everything, []
     items = _list_objects(kubectl, KINDS, namespace)
     forbidden = []
-    for kind in _OPTIONAL:
+    for kind in _OPTIONAL + _OF_WEBHOOKS:
         optional = _list_unless_forbidden(kubectl, [kind], namespace)
         if optional is None:
             forbidden.append(kind)

@@ -17,6 +17,8 @@ class EventCategory(StrEnum):
     CRASH = "crash"
     # A Service fails on purpose. Each fault is judged alone, by its effect on the other Services.
     DEPENDENCY = "dependency"
+    # All pods of a Service are killed on purpose. They must come back.
+    OUTAGE = "outage"
     # A drill that `--event` names. It has requirements of its own.
     DRILL = "drill"
 

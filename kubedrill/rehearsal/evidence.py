@@ -179,6 +179,8 @@ class EventFailure(StrEnum):
     STILL_FAILING = "still-failing"
     # A release has deleted data, or changed a Secret under running pods.
     HARMED = "harmed"
+    # A webhook has blocked the return of its own pods.
+    DEADLOCK = "deadlock"
 
 
 @dataclass(frozen=True)

@@ -117,9 +117,10 @@ OPTIONAL = (
     Rule("apps", ("daemonsets",), _READ),
     Rule("autoscaling", ("horizontalpodautoscalers",), _READ),
     Rule("batch", ("cronjobs",), _READ),
-    Rule("", ("resourcequotas",), _READ),
+    Rule("", ("namespaces", "resourcequotas"), _READ),
     Rule("networking.k8s.io", ("ingresses", "networkpolicies"), _READ),
     Rule("discovery.k8s.io", ("endpointslices",), _READ),
+    Rule("admissionregistration.k8s.io", ("mutatingwebhookconfigurations", "validatingwebhookconfigurations"), _READ),
     Rule("", ("secrets",), ("create",), manifest.NAMESPACE),
     Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, ("probe-requests",)),
 )

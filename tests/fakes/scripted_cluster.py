@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from kubedrill import report
-from kubedrill.api import Drain, KillNode, NodeSnapshot, Partition
+from kubedrill.api import Drain, FreezePod, KillNode, NodeSnapshot, Partition
 from kubedrill.errors import TimedOut
 from kubedrill.faults.changes import Script
 from kubedrill.faults.needs import TRIALS
@@ -58,6 +58,15 @@ def application(name: str, replicas: int, kind: str = "Deployment", **pod: Any) 
     ]
 
 
+def webhook(name: str, **fields: Any) -> Item:
+    """Return a configuration whose webhook checks all new pods, and calls the Service of this name."""
+    rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
+    hook = {"name": "pods.a.example", "sideEffects": "None", "admissionReviewVersions": ["v1"], "rules": [rule]}
+    hook["clientConfig"] = {"service": {"namespace": "shop", "name": name}}
+    about = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    return {**about, "metadata": {"name": name}, "webhooks": [{**hook, **fields}]}
+
+
 def _title(item: Item) -> str:
     return f"{item['kind']} {item['metadata']['name']}"
 
@@ -91,6 +100,7 @@ class ScriptedCluster:
         status_for_nodes: the status of each request that a node sends.
         log: what each container has printed.
         lacks: by node, the needs of faults whose trials fail there.
+        is_deadlocked: whether no pod is created once one has been frozen.
     """
 
     namespace = "drill"
@@ -123,6 +133,7 @@ class ScriptedCluster:
         self.status_for_nodes = "200"
         self.log = "starting\nno database\n"
         self.lacks: dict[str, list[str]] = {}
+        self.is_deadlocked = False
         self.runner_parts: list[runner.Parts | None] = []
         self.controllers = ControllerDemands()
         self._numbers = itertools.count()
@@ -213,6 +224,9 @@ class ScriptedCluster:
         self._tenths = 0
         self._objects: list[Item] = []
         self._groups = ["apps", "batch", "policy", "apiextensions.k8s.io", "networking.k8s.io", "scheduling.k8s.io"]
+        self._groups.append("admissionregistration.k8s.io")
+        self._created: list[Item] = []
+        self._frozen: set[str] = set()
         self._lost: set[str] = set()
         self._history = pod_history.PodHistory()
         self._told: dict[str, Item] = {}
@@ -281,6 +295,9 @@ class ScriptedCluster:
         for workload in self._of_kind("Deployment", "StatefulSet"):
             name = workload["metadata"]["name"]
             pods = self._pods(name)
+            if self.is_deadlocked and self._frozen:
+                workload["status"]["conditions"] = [{"type": "ReplicaFailure", "message": "failed calling webhook"}]
+                continue
             for _ in range(workload["spec"]["replicas"] - len(pods)):
                 used = [pod["spec"]["nodeName"] for pod in self._pods(name)]
                 spec = workload["spec"]["template"]["spec"]
@@ -315,6 +332,8 @@ class ScriptedCluster:
             status = {"allocatable": {"cpu": self.cores, "memory": "8Gi"}}
             labels = {"plane": {CONTROL_PLANE: ""}, **{name: {"node": name} for name in WORKERS}}
             return [{"metadata": {"name": name, "labels": labels[name]}, "status": status} for name in labels]
+        if path.endswith("/kubedrill/pods"):
+            return self._created
         objects = self._objects if query else [*self._objects, *self.system]
         return [item for item in objects if path.endswith(f"/{item['kind'].lower()}s")]
 
@@ -328,6 +347,7 @@ class ScriptedCluster:
 
     def _serves(self, name: str) -> bool:
         running = [pod for pod in self._pods(name) if pod["spec"]["nodeName"] not in self._lost]
+        running = [pod for pod in running if pod["metadata"]["name"] not in self._frozen]
         needed = self.needs.get(name)
         has_pod = bool(running) or name == "front-door"
         return has_pod and self._down != name and (not needed or self._serves(needed))
@@ -397,6 +417,9 @@ class ScriptedCluster:
             if isinstance(fault, Drain | KillNode | Partition):
                 self.did.append(f"{type(fault).__name__} {fault.node}")
                 self._lost.add(fault.node)
+            elif isinstance(fault, FreezePod):
+                self.did.append(f"FreezePod {fault.pod}")
+                self._frozen.add(fault.pod)
             else:
                 self.did.append(" ".join(fault))
                 self._down = fault[1].removeprefix("shop/") if fault[0] == "down" else ""
@@ -440,6 +463,8 @@ class ScriptedCluster:
             output = self.log
         else:
             self.did.append(" ".join([verb, *arguments]))
+        if verb == "create":
+            self._created = [{**yaml.safe_load(stdin), "status": self.statuses.get("created", READY)}]
         if verb == "delete":
             stateful = {item["metadata"]["name"] for item in self._of_kind("StatefulSet")}
             self._replace([pod for pod in arguments if pod.split("-")[0] not in stateful], after=2)

@@ -99,6 +99,7 @@ TESTS: dict[str, float] = {
     "test_refused_releases.py": 4,
     "test_rehearse.py*planted": 420,
     "test_rehearse.py": 170,
+    "test_rehearse_applications.py*a_webhook": 90,
     "test_rehearse_applications.py": 60,
     "test_rehearse_charts.py*the_chart_itself": 150,
     "test_rehearse_charts.py*repeats_keys": 150,

@@ -60,6 +60,7 @@ BASICS = (
 _LABS = [lab.name for lab in catalogue.repairs()]
 _LESSON = "test_course_commands.py*[{}: "
 _LAB = "test_repairs.py*[{}: "
+_WEBHOOK = "test_rehearse_applications.py*a_webhook"
 _APPLICATION = "test_rehearse_applications.py*[{}-"
 _CONTROLLERS = "test_controller_drills.py*[{}]"
 _HELM = "test_rehearse_charts.py*the_chart_itself"
@@ -103,6 +104,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/judge/": ("test_drills.py*fails[drain", "test_released_drills.py"),
     "kubedrill/_compat/": ("test_released_drills.py",),
     "kubedrill/probes/": ("test_probe_pod.py",),
+    "kubedrill/rehearsal/play/webhook_": (_WEBHOOK,),
     "kubedrill/rehearsal/": (
         *(_APPLICATION.format(name) for name in ("orders", "mailer")),
         "test_rehearse_release.py",
@@ -232,6 +234,7 @@ PARTS: dict[str, tuple[str, ...]] = {
     "control-plane-lost": (_LOST,),
     "operators on kopf": (_KOPF,),
     "Helm releases a chart": (_HELM,),
+    "webhook-failure": (_WEBHOOK,),
     "a frozen operator": ("test_rehearse_operators.py*frozen",),
     "a fake provider": ("contract/*[fake",),
     "the provider docker": ("contract/*[docker",),

@@ -8,9 +8,10 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
-from kubedrill.application import ports
+from kubedrill.application import ports, webhooks
 from kubedrill.application.metadata import labels_of, named
 from kubedrill.application.pods import all_containers
 from kubedrill.bootstrap import init_phases, kubeadm_config
@@ -18,7 +19,7 @@ from kubedrill.config.quantities import parse_quantity
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.injection import inject
 from kubedrill.faults.journal import Journal
-from kubedrill.faults.model import Fault, Map, Plan
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, Map, Plan
 from kubedrill.kube import rbac, unreachable
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
@@ -40,6 +41,12 @@ _SYN_SENT = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent"
 _SAVED_SYN_SENT = "/run/kubedrill-syn-sent"
 # Twice the request of the API server, which shares its node.
 _PROBE_MILLICORES = 500
+# A line for each Service that a webhook calls, between the UID and the name of its configuration.
+_CALLS = (
+    "{{range $item := .items}}{{range .webhooks}}{{with .clientConfig.service}}"
+    "{{$item.metadata.uid}} {{.namespace}}/{{.name}} {{$item.kind}}/{{$item.metadata.name}}"
+    '{{"\\n"}}{{end}}{{end}}{{end}}'
+)
 
 
 def journalled(lab: Lab, change: Fault) -> AbstractContextManager[object]:
@@ -52,14 +59,39 @@ class _Removal(Objects):
     """Deletes objects when it is undone. The journal has only their names: they may be Secrets."""
 
     sentence = "apply the application of a rehearsal"
+    unhook: str = ""
 
     def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
-        return tuple(replace(plan, inject=()) for plan in super().plans(cluster, mark))
+        (plan,) = super().plans(cluster, mark)
+        # A controller may register its webhook anew until it has ended.
+        unhook = [Command.shell(ANY_CONTROL_PLANE, self.unhook)] if self.unhook else []
+        return (replace(plan, inject=(), undo=(*unhook, *plan.undo, *unhook)),)
 
 
-def remove_afterwards(lab: Lab, stubs: Sequence[Object]) -> AbstractContextManager[object]:
+def remove_afterwards(
+    lab: Lab, stubs: Sequence[Object], unhook: str = ""
+) -> AbstractContextManager[object]:
     """Delete objects at the end of a block. The block is refused if one exists before it."""
-    return journalled(lab, _Removal(as_yaml(stubs)))
+    return journalled(lab, _Removal(as_yaml(stubs), unhook))
+
+
+def build_unhook(lab: Lab, stubs: Sequence[Object]) -> str:
+    """Return the script that deletes each new webhook configuration that calls these objects.
+
+    No file names one that was registered at run time. Without its pods, it may block the cluster.
+    """
+    services = [shlex.quote(named(item)) for item in stubs if item["kind"] == "Service"]
+    spaces = [item["metadata"]["name"] for item in stubs if item["kind"] == "Namespace"]
+    services += [f"{shlex.quote(name)}/*" for name in spaces]
+    old = []
+    for path in webhooks.PATHS.values():
+        old += [item["metadata"]["uid"] for item in lab.read(partial(lab.api.items, path))]
+    return f"""set -e
+calls=$(kubectl get {",".join(webhooks.RESOURCES)} --output=go-template='{_CALLS}')
+echo "$calls" | while read -r uid service name; do
+    case $uid in {"|".join(old) or "none"}) continue;; esac
+    case $service in {"|".join(services) or "none"}) kubectl delete --ignore-not-found $name;; esac
+done"""
 
 
 @contextlib.contextmanager

@@ -51,6 +51,13 @@ class Applier:
         self._frees_dns = site.borrowed or plan.tests_controllers
         self._stays = stays
         self._is_first = True
+        self._unhook = ""
+
+    def delete_webhooks(self) -> None:
+        """Delete the webhooks of an application that is to be removed. They may block any undo."""
+        if self._unhook:
+            with contextlib.suppress(KubedrillError):  # the removal tries again
+                self._lab.control_planes()[0].run(["sh", "-c", self._unhook], timeout=30)
 
     def install(self, manifests: Manifests, *, is_judged: bool) -> tuple[Application, Startup]:
         """Install manifests, and wait until their workloads are ready."""
@@ -152,7 +159,8 @@ class Applier:
             objects = [item for item in objects if not guards.exists(item, existing)]
         new = [item for item in stubs if not guards.exists(item, existing)]
         if new and not self._stays:
-            self._undo.enter_context(adjustments.remove_afterwards(self._lab, new))
+            self._unhook = adjustments.build_unhook(self._lab, new)
+            self._undo.enter_context(adjustments.remove_afterwards(self._lab, new, self._unhook))
         return objects
 
     def _list_releases(self, helm: Helm) -> set[ObjectKey]:

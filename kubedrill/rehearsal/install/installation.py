@@ -45,6 +45,7 @@ class Installed:
     application: Application
     start: Startup
     plan: RehearsalPlan
+    is_on_named_cluster: bool
     doubtful: frozenset[str] = frozenset()
 
 
@@ -93,10 +94,12 @@ def install(
         raise Unmet("; ".join(plan.doors.broken))
     if site.borrowed:
         guards.require_no_data_loss(_lost_in_a_drain(lab))
-    with contextlib.ExitStack() as undo, _acknowledging_ctrl_c(lab, stays=stays):
+    with contextlib.ExitStack() as undo, contextlib.ExitStack() as first_undo:
+        first_undo.enter_context(_acknowledging_ctrl_c(lab, stays=stays))
         if site.borrowed:  # last of all: kube-proxy restarts while the application is removed
             undo.callback(kube_proxy.await_restart, lab)
         installer = Applier(lab, site, undo, plan, stays=stays)
+        first_undo.callback(installer.delete_webhooks)
         if plan.needs.objects and not kept:
             installer.install(plan.needs, is_judged=False)
         if kept:
@@ -114,7 +117,7 @@ def install(
             raise Inconclusive(f"with all that operators have created, {error.what}") from error
         with start.blaming():
             plan = _aim(lab, plan, site, application, undo)
-        yield Installed(application, start, plan)
+        yield Installed(application, start, plan, site.borrowed)
 
 
 @contextlib.contextmanager

@@ -41,6 +41,7 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
             else:
                 remove = _remove_request()
                 undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
+                await_restart(lab)  # a webhook may block the very pods that lead to it
         yield
 
 

@@ -30,8 +30,9 @@ def list_given(limits: UserLimits, row: str, event: str) -> dict[str, float]:
 
 def list_users(limits: UserLimits, row: str, event: EventKind) -> dict[str, float]:
     """Return the user's limits of a cell, by their kinds."""
-    # The application does not decide how long a dependency is down.
-    general = {} if event.nature is EventCategory.DEPENDENCY else list_given(limits, row, "")
+    # The application does not decide how long a Service is down on purpose.
+    is_on_purpose = event.nature in (EventCategory.DEPENDENCY, EventCategory.OUTAGE)
+    general = {} if is_on_purpose else list_given(limits, row, "")
     return general | list_given(limits, row, event.name)
 
 

@@ -102,8 +102,8 @@ class _EventJudge:
 
         wanted = limits.list_wanted(self._limits, row, self._kind)
         claims = list(judge.claim(wanted))
-        # A drill may kill containers on purpose.
-        if row.kind is RowKind.PODS and self._kind.nature is not EventCategory.DRILL:
+        kills_containers = self._kind.nature in (EventCategory.DRILL, EventCategory.OUTAGE)
+        if row.kind is RowKind.PODS and not kills_containers:
             wanted[CONTAINERS] = 0
             claims += self._claim_containers(measured, ended)
         if not (is_hit or failed or ended):  # a row that was not watched may have been harmed

@@ -85,6 +85,10 @@ class RehearsalPlan:
         limited = {limit.event for limit in self.limits.given}
         return event.kind.name in (*self.settings.event, *limited)
 
+    def is_optional(self, event: Event) -> bool:
+        """Return whether an event is played only if the application turns out to need it."""
+        return event.needs_webhook and not self.is_asked_for(event)
+
     def kernel_needs(self) -> dict[str, tuple[str, ...]]:
         """Return what each event and drill that must not be left out needs of the kernel."""
         wanted = {}

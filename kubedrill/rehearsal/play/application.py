@@ -8,11 +8,12 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Protocol
 
-from kubedrill.application import workloads
+from kubedrill.application import webhooks, workloads
 from kubedrill.application.label_index import selector_of
 from kubedrill.application.metadata import is_deleting, named, selects_pod
 from kubedrill.application.pods import grace_period
-from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.application.webhooks import Webhook
+from kubedrill.application.workloads import Inventory, Workload, sends_to
 from kubedrill.errors import TimedOut
 from kubedrill.judge.failures import kind_of
 from kubedrill.judge.verdict import Inconclusive, Unmet
@@ -82,7 +83,7 @@ class Application:
         # By row, the Services or the workload whose pods it measures.
         self._selecting: dict[str, list[Object]] = {}
         self._operated_pods = 0
-        everything = {**_PATHS, **_MORE_PATHS, **_SERVICES}
+        everything = {**_PATHS, **_MORE_PATHS, **_SERVICES, **webhooks.PATHS}
         self._foreign = {_uid(item) for item in lab.read(lambda: self._list(everything))}
 
     def in_run(self, lab: Lab) -> Application:
@@ -141,6 +142,19 @@ class Application:
     def workloads(self) -> Sequence[Workload]:
         """Return the Deployments, StatefulSets and DaemonSets."""
         return self._lab.read(self.inventory).workloads
+
+    def find_webhooks(self) -> tuple[list[Webhook], list[Object]]:
+        """Return the webhooks that the application serves, and their ready pods."""
+        items = self._lab.read(lambda: self._list_own({**_PATHS, **_SERVICES, **webhooks.PATHS}))
+        spaces = self._lab.read(lambda: self._lab.api.items("/api/v1/namespaces"))
+        items += [{**space, "kind": "Namespace"} for space in spaces]
+        inventory = workloads.inventory(items)
+        services = {named(service): service for service in inventory.services}
+        served = [hook for hook in webhooks.list_webhooks(items) if hook.service in services]
+        ready = [pod for pod in inventory.pods if objects.is_ready(pod) and not is_deleting(pod)]
+        return served, [
+            pod for pod in ready if any(sends_to(services[hook.service], pod) for hook in served)
+        ]
 
     def pods_on(self, nodes: Sequence[str]) -> list[Object]:
         """Return the application's pods on some nodes."""
@@ -244,6 +258,17 @@ class Application:
 
         if not check(self._lab.read(self.inventory))[0]:
             self._await("enough of the new pods are ready", check)
+
+    def await_replacements(self, old_pods: Sequence[Object]) -> None:
+        """Wait until some pods are gone, and all workloads are ready, or raise Unsettled."""
+
+        def check(inventory: Inventory) -> CheckResult:
+            is_whole, why = self._is_whole(inventory)
+            if is_whole and set(map(_uid, old_pods)) & set(map(_uid, inventory.pods)):
+                return False, "the old pods are still there"
+            return is_whole, why
+
+        self._await("new pods replace the old ones", check)
 
     def await_normal(self, what: str) -> None:
         """Wait until all workloads are ready and each probe succeeds, or raise Unsettled."""

@@ -32,7 +32,7 @@ from kubedrill.faults import needs
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
-from kubedrill.rehearsal.play import node_loss, readiness
+from kubedrill.rehearsal.play import node_loss, readiness, webhook_loss
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unplayable
 
@@ -63,6 +63,11 @@ class Event:
     def needs_old_version(self) -> bool:
         """Whether the event is played only with `--from`."""
         return self.kind.disruption is Disruption.RELEASE
+
+    @property
+    def needs_webhook(self) -> bool:
+        """Whether the event is only for an application with an admission webhook."""
+        return self.play is webhook_failure
 
 
 EVENTS: dict[str, Event] = {}
@@ -277,3 +282,15 @@ def _hold_fault(lab: Lab, app: Application, part: EventPart, fault: Fault) -> No
         lab.hold(_DEPENDENCY_SECONDS)
         part.held = start, lab.now()
     app.await_normal("all Services respond")
+
+
+@event(
+    "webhook-failure", nature=EventCategory.OUTAGE, default_limit=None, disruption=Disruption.OTHER
+)
+def webhook_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
+    """Remove all pods of the webhooks at once; they must come back, and admit a new pod."""
+    webhooks, pods = app.find_webhooks()
+    if not pods:
+        raise Unplayable("no pod of the application serves an admission webhook")
+    yield EventPart("its webhooks have no pod", lab.now(), hit=app.rows_with(pods))
+    webhook_loss.lose(lab, app, webhooks, pods)

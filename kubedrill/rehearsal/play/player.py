@@ -74,7 +74,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         try:
             if drill is None:
                 _take_baseline(lab, installed)
-                events, left_out = _play_events(lab, application, installed.plan)
+                events, left_out = _play_events(lab, installed)
             else:
                 events = [_play_drill(lab, application, drill, settings)]
             sources = application.sources.values()
@@ -165,16 +165,16 @@ def _list_lasting_services(installed: Installed) -> list[Object]:
     return [item for item in services if key_of(item) in upgrade.manifests.inventory.by_key]
 
 
-def _play_events(
-    lab: Lab, application: Application, plan: RehearsalPlan
-) -> tuple[list[PlayedEvent], dict[str, str]]:
+def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dict[str, str]]:
     """Return the events of the table, and why each of the others is left out."""
-    events = plan.events
-    settings = plan.settings
+    application, plan = installed.application, installed.plan
+    events, settings = plan.events, plan.settings
     played: list[PlayedEvent] = []
     left_out: dict[str, str] = {}
     calm_since = lab.now() - _LEAD * lab.cluster.slow  # the baseline
     for number, event in enumerate(events, 1):
+        if plan.is_optional(event) and not _may_lose_webhooks(lab, installed, event):
+            continue
         is_planned = event.kind.nature is EventCategory.PLANNED
         if is_planned and played and played[-1].kind.nature is not EventCategory.PLANNED:
             application.await_slow_requests()  # the last event may have left some hanging
@@ -192,7 +192,8 @@ def _play_events(
             continue
         calm_since = lab.now()
         if not can_go_on:
-            not_played = [PlayedEvent(later.kind, None) for later in events[number:]]
+            due = [later for later in events[number:] if not plan.is_optional(later)]
+            not_played = [PlayedEvent(later.kind, None) for later in due]
             return [*played, _add_check(result, problem_before), *not_played], left_out
         if is_planned:
             application.await_slow_requests()  # the next event must not cut them off
@@ -200,6 +201,15 @@ def _play_events(
             _add_check(result, problem_before or _verify_after(lab, settings, event.kind))
         )
     return played, left_out
+
+
+def _may_lose_webhooks(lab: Lab, installed: Installed, event: Event) -> bool:
+    """Only the cluster knows of a webhook that is registered at run time."""
+    has_webhooks = bool(installed.application.find_webhooks()[1])
+    if has_webhooks and installed.is_on_named_cluster:
+        name = event.kind.name
+        lab.note(f"{name} is left out: it may block your other pods; to play it: --event {name}")
+    return has_webhooks and not installed.is_on_named_cluster
 
 
 def _play_parts(

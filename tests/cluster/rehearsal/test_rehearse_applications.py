@@ -5,6 +5,8 @@ With --update-golden, the evidence of each run is recorded for the unit tests.
 
 from __future__ import annotations
 
+import base64
+import json
 import shutil
 from pathlib import Path
 
@@ -13,7 +15,9 @@ import pytest
 import shop
 from known_applications import FOLDER, FORMS, Form
 from rehearsing import rehearse
+from scripted_cluster import webhook
 from verdicts import demand
+from workload import kubectl
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.cluster import Cluster
@@ -28,6 +32,9 @@ from kubedrill.terminal.console import Console
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": TUNED}
 PACKAGES = ("nodejs", "python3-redis", "ruby-redis", "ruby-webrick", "redis-server")
+WEBHOOK = FOLDER.with_name("webhook")
+NOT_IN_SHOP = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["shop"]}
+ON_EVERYTHING = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
 PROGRAMS = ("Dockerfile", "server.go", "*/*.js", "*/*.py", "*/*.rb")
 
 
@@ -64,6 +71,37 @@ def test_an_application(loaded: Cluster, form: Form, tmp_path: Path, request: py
     form.check_cause(run)
     published = [file for file in (tmp_path / "out").rglob("*") if file.is_file()]
     assert not [file for file in published if b"opensesame" in file.read_bytes()]
+
+
+def write_webhook(directory: Path, **fields: object) -> list[str]:
+    """Write an application that registers its webhook at run time. Return the flags that name it."""
+    key, certificate = directory / "tls.key", directory / "tls.crt"
+    names = ["-subj", "/CN=guard", "-addext", "subjectAltName=DNS:guard.shop.svc"]
+    shell.run(["openssl", "req", "-x509", "-nodes", *names, "-keyout", str(key), "-out", str(certificate)])
+    configuration = webhook("guard", **fields)
+    configuration["webhooks"][0]["clientConfig"]["caBundle"] = base64.b64encode(certificate.read_bytes()).decode()
+    files = {file.name: file.read_text() for file in (key, certificate, WEBHOOK / "guard.py")}
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "guard", "namespace": "shop"}}
+    secret["stringData"] = {**files, "configuration.json": json.dumps(configuration)}
+    (directory / "secret.json").write_text(json.dumps(secret))
+    return [f"--filename={directory / 'secret.json'}", f"--filename={WEBHOOK / 'app.yaml'}"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "problems"),
+    [
+        pytest.param({}, ["deadlock"], id="on all pods"),
+        pytest.param({"namespaceSelector": {"matchExpressions": [NOT_IN_SHOP]}}, [], id="exempted"),
+        pytest.param({"rules": [ON_EVERYTHING]}, ["deadlock"], id="on everything"),
+    ],
+)
+def test_a_webhook(loaded: Cluster, tmp_path: Path, fields: dict[str, object], problems: list[str]) -> None:
+    flags = [*write_webhook(tmp_path, **fields), f"--name={loaded.spec.name}", "--timeout=45s"]
+    run = rehearse(tmp_path / "out", *flags, "--event=webhook-failure")
+    demand(run, "failed" if problems else "passed")
+    assert [cell.problem for cell in run.cells if cell.problem] == problems
+    left = kubectl(loaded, "get", "validatingwebhookconfigurations,namespaces", "--output=name").stdout
+    assert ("guard" in left, "shop" in left) == (False, False)
 
 
 def test_two_images_with_a_common_base_come_from_docker(tmp_path: Path) -> None:

@@ -322,3 +322,13 @@ spec:
       labels: {helm.sh/chart: shop-1.2.0}
     spec:
       containers: [{name: packer, image: packer, envFrom: [{configMapRef: {name: queues}}]}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: policy}
+webhooks:
+  - name: pods.shop.example
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    clientConfig: {service: {namespace: shop, name: web}}
+    rules: [{operations: [CREATE], apiGroups: [""], apiVersions: [v1], resources: [pods]}]

@@ -320,7 +320,7 @@ def test_a_wrong_event_tells_which_events_need_an_old_version(
     file.write_text(yaml.safe_dump_all(WEB))
     with pytest.raises(SystemExit):
         program().run(["kubedrill", "rehearse", "--filename", str(file), "--event=drian", "--dry"])
-    assert "dependency; with --from, also release and rollback" in capsys.readouterr().err
+    assert "webhook-failure; with --from, also release and rollback" in capsys.readouterr().err
 
 
 def test_dry_tells_what_would_stop_the_rehearsal(tmp_path: Path) -> None:

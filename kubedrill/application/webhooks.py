@@ -1,0 +1,178 @@
+"""Admission webhooks, and the requests that their own return depends on. Pure.
+
+https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import product
+from typing import Any, NamedTuple
+
+from kubedrill.application.label_index import selector_of
+from kubedrill.application.metadata import key_of, labels_of, named
+from kubedrill.kube.objects import Object
+from kubedrill.kube.selectors import Labels, match_labels, match_selector
+
+KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
+RESOURCES = tuple(f"{kind.lower()}s" for kind in KINDS)
+PATHS = {kind: f"/apis/admissionregistration.k8s.io/v1/{kind.lower()}s" for kind in KINDS}
+_WITH_PODS = ("Deployment", "StatefulSet", "DaemonSet", "Pod")
+# The API gives each namespace this label.
+_NAME = "kubernetes.io/metadata.name"
+# Each is an operation, an API group and a resource, as the rules of a webhook write them.
+_OF_PODS = (("CREATE", "", "pods"), ("DELETE", "", "pods"), ("UPDATE", "", "pods/status"))
+_OF_NODES = (("CREATE", "", "nodes"), ("UPDATE", "", "nodes"), ("UPDATE", "", "nodes/status"))
+_OF_LEASES = (("UPDATE", "coordination.k8s.io", "leases"),)
+
+
+class VitalObjects(NamedTuple):
+    """Objects that Kubernetes must write to bring a webhook back.
+
+    Args:
+        namespace: '' for cluster-wide objects.
+        labels: None if they are unknown.
+    """
+
+    title: str
+    requests: Sequence[tuple[str, ...]]
+    namespace: str
+    labels: Labels | None
+
+
+class Deadlock(NamedTuple):
+    """Objects that a webhook blocks while it is down. `unknown` has words after 'whether'."""
+
+    what: str
+    fix: str
+    unknown: str
+    is_of_own_pods: bool
+
+
+@dataclass(frozen=True)
+class Webhook:
+    """One webhook of a configuration that calls a Service.
+
+    Args:
+        fields: the entry of the configuration's `webhooks` with this `index`.
+        pod_labels: those of the pods that serve it; None if they are unknown.
+        namespaces: the labels of the namespaces that are known.
+    """
+
+    configuration: Object
+    index: int
+    fields: Object
+    pod_labels: Labels | None
+    namespaces: Mapping[str, Labels]
+
+    @property
+    def service(self) -> str:
+        """NAMESPACE/NAME of the Service that the API calls."""
+        return named({"metadata": self.fields["clientConfig"]["service"]})
+
+    @property
+    def namespace(self) -> str:
+        """The namespace of the webhook's pods."""
+        return self.service.partition("/")[0]
+
+    def find_deadlocks(self) -> Iterator[Deadlock]:
+        """Yield what the webhook blocks while it is down, although its return needs that."""
+        if self.fields.get("failurePolicy", "Fail") != "Fail":
+            return
+        for vital in (
+            VitalObjects("its own pods", _OF_PODS, self.namespace, self.pod_labels),
+            VitalObjects("the nodes", _OF_NODES, "", None),
+            VitalObjects("the nodes' heartbeats", _OF_LEASES, "kube-node-lease", {}),
+            VitalObjects("the leases of kube-system", _OF_LEASES, "kube-system", {}),
+        ):
+            if self._selects(vital):
+                what = f"while the webhook {self.fields['name']} is down, it blocks {vital.title}"
+                unknown = self._describe_doubt(vital)
+                yield Deadlock(what, _describe_fix(vital), unknown, vital.requests is _OF_PODS)
+
+    def _selects(self, vital: VitalObjects) -> bool:
+        """An unknown label counts as missing, so a webhook that one must opt in to is spared."""
+        rules = self.fields.get("rules", ())
+        scopes = ("*", "Namespaced" if vital.namespace else "Cluster")
+        in_scope = [rule for rule in rules if rule.get("scope", "*") in scopes]
+        if not any(_matches(*pair) for pair in product(in_scope, vital.requests)):
+            return False
+        labels = {**self.namespaces.get(vital.namespace, {}), _NAME: vital.namespace}
+        of_namespace = self.fields.get("namespaceSelector", {}) if vital.namespace else {}
+        of_object = self.fields.get("objectSelector", {})
+        return match_selector(of_namespace, labels) and match_selector(
+            of_object, vital.labels or {}
+        )
+
+    def _describe_doubt(self, vital: VitalObjects) -> str:
+        if self.fields.get("matchConditions"):
+            return "its matchConditions exempt them"
+        if self.pod_labels is None:
+            return f"pods of this cluster serve {self.service}"
+        is_namespace_unknown = vital.namespace and vital.namespace not in self.namespaces
+        if is_namespace_unknown and self._list_keys("namespaceSelector") - {_NAME}:
+            return f"a label of the namespace {vital.namespace} exempts them"
+        if vital.labels is None and self._list_keys("objectSelector"):
+            return "their labels exempt them"
+        return ""
+
+    def _list_keys(self, selector: str) -> set[str]:
+        fields = self.fields.get(selector, {})
+        terms = fields.get("matchExpressions", ())
+        return {*fields.get("matchLabels", ()), *(term["key"] for term in terms)}
+
+
+def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
+    """Return the webhooks among valid objects. One that runs outside the cluster is left out."""
+    services = {named(item): item for item in items if item["kind"] == "Service"}
+    spaces = [item for item in items if item["kind"] == "Namespace"]
+    namespaces = {item["metadata"]["name"]: labels_of(item) for item in spaces}
+    found = []
+    for configuration in (item for item in items if item["kind"] in KINDS):
+        for index, fields in enumerate(_drop_nulls(configuration).get("webhooks", ())):
+            if "service" not in fields["clientConfig"]:
+                continue
+            service = services.get(named({"metadata": fields["clientConfig"]["service"]}))
+            if service is None or selector_of(service):
+                pod_labels = _find_pod_labels(service, items) if service else None
+                found.append(Webhook(configuration, index, fields, pod_labels, namespaces))
+    return found
+
+
+def _drop_nulls(value: Any) -> Any:
+    """Unlike that of shapes.py, this also drops the empty entries of lists."""
+    if isinstance(value, dict):
+        return {key: _drop_nulls(field) for key, field in value.items() if field is not None}
+    if isinstance(value, list):
+        return [_drop_nulls(entry) for entry in value if entry is not None]
+    return value
+
+
+def _find_pod_labels(service: Object, items: Sequence[Object]) -> Labels | None:
+    for item in items:
+        if item["kind"] in _WITH_PODS and key_of(item)[1] == key_of(service)[1]:
+            labels = labels_of(item["spec"].get("template", item))
+            if match_labels(service["spec"]["selector"], labels):
+                return labels
+    return None
+
+
+def _matches(rule: Object, request: tuple[str, ...]) -> bool:
+    """Match a request as k8s.io/apiserver does, in admission/plugin/webhook/predicates/rules."""
+    operation, group, path = request
+    resource, _, subresource = path.partition("/")
+    for key, value in (("operations", operation), ("apiGroups", group), ("apiVersions", "v1")):
+        if {"*", value}.isdisjoint(rule.get(key, ())):
+            return False
+    written = [str(entry).partition("/") for entry in rule.get("resources", ())]
+    return any(name in ("*", resource) and sub in ("*", subresource) for name, _, sub in written)
+
+
+def _describe_fix(vital: VitalObjects) -> str:
+    """An objectSelector would exempt less, but anybody could evade the policy with that label."""
+    if not vital.namespace:
+        return "give its rules `scope: Namespaced`, which exempts all cluster-wide objects from it"
+    term = f"{{key: {_NAME}, operator: NotIn, values: [{vital.namespace}]}}"
+    exempts = f"which exempts everything in the namespace {vital.namespace} from it"
+    return f"add {term} to the matchExpressions of its namespaceSelector, {exempts}"

@@ -1,0 +1,31 @@
+"""The rule about admission webhooks. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup.declaration import Problem, rule
+
+
+@rule(
+    "webhook-deadlock",
+    rank=9,
+    severity="error",
+    about="A webhook blocks its own return",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def webhook_deadlock(inventory: Inventory) -> Iterator[Problem]:
+    """Find webhooks that fail closed on their own pods, on nodes, or on the system's leases."""
+    for webhook in inventory.webhooks:
+        for deadlock in webhook.find_deadlocks():
+            yield Problem(
+                webhook.configuration,
+                what=deadlock.what,
+                hurts="if all its pods are lost, none may return, and what it guards is refused",
+                hazard=deadlock.fix,
+                field=("webhooks", webhook.index),
+                unknown=deadlock.unknown,
+            )

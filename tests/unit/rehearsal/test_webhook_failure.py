@@ -1,0 +1,96 @@
+"""The event `webhook-failure`: when it is played, its verdict, and its undo."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from kubedrill.rehearsal.install import adjustments
+from kubedrill.rehearsal.play import webhook_loss
+from kubedrill.rehearsal.report.result_files import RehearsalResult
+from kubedrill.system import shell
+from scripted_cluster import ScriptedCluster, application, webhook
+
+EVENT = "webhook-failure"
+SERVER = application("guard", 2)
+HOOK = webhook("guard")
+
+
+def states(result: RehearsalResult) -> dict[str, str]:
+    return {cell.service: cell.state for cell in result.run.cells if cell.event == EVENT}
+
+
+def test_all_pods_are_frozen_before_any_is_deleted(cluster: ScriptedCluster) -> None:
+    result = cluster.rehearse(*SERVER, HOOK, event=(EVENT,), within=("shop/guard 0s",))
+    assert (result.run.verdict, states(result)) == ("passed", {"shop/guard": "no limit"})
+    verbs = [line.split()[0] for line in cluster.did]
+    assert verbs == ["FreezePod", "FreezePod", "delete", "delete", "create", "delete"]
+
+
+def test_a_deadlock_fails_with_its_fix(cluster: ScriptedCluster) -> None:
+    cluster.is_deadlocked = True
+    result = cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s")
+    check = result.run.cells[-1]
+    assert (result.run.verdict, check.problem) == ("failed", "deadlock")
+    assert "it blocks its own pods; fix: add" in check.causes[0]
+
+
+@pytest.mark.parametrize(
+    ("reason", "verdict"), [("CrashLoopBackOff", "failed"), ("ErrImagePull", "inconclusive")]
+)
+def test_no_pass_without_a_new_pod(cluster: ScriptedCluster, reason: str, verdict: str) -> None:
+    sidecar = {"name": "injected", "state": {"waiting": {"reason": reason, "message": "no"}}}
+    cluster.statuses["created"] = {"containerStatuses": [sidecar]}
+    assert cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s").run.verdict == verdict
+
+
+def test_a_webhook_that_is_registered_at_run_time_is_found(cluster: ScriptedCluster) -> None:
+    assert states(cluster.rehearse(*SERVER)) == {}
+    cluster.operator = lambda item: [dict(HOOK)] if item["kind"] == "Service" else []
+    assert list(states(cluster.rehearse(*SERVER))) == ["shop/guard"]
+
+
+def test_a_named_cluster_needs_the_flag(cluster: ScriptedCluster) -> None:
+    result = cluster.rehearse(*SERVER, HOOK, name="mine")
+    assert states(result) == {}
+    assert any(f"--event {EVENT}" in note for note in result.run.notes)
+    assert states(cluster.rehearse(*SERVER, HOOK, name="mine", event=(EVENT,)))
+
+
+def test_it_cannot_pass_without_a_webhook(cluster: ScriptedCluster) -> None:
+    result = cluster.rehearse(*SERVER, event=(EVENT,))
+    assert (result.run.verdict, states(result)) == ("inconclusive", {"shop/guard": "not played"})
+
+
+def run_script(script: str, directory: Path, calls: str = "") -> list[str]:
+    """Return the deletions of a script, whose kubectl lists these calls of webhooks."""
+    log = directory / "deletions"
+    log.write_text("")
+    kubectl = directory / "kubectl"
+    kubectl.write_text(f"#!/bin/sh\n[ $1 = get ] && echo '{calls}' || echo \"$*\" >>{log}\n")
+    kubectl.chmod(0o755)
+    shell.run(["sh", "-c", script], env={"PATH": f"{directory}:{os.environ['PATH']}"})
+    return [line.split()[-1] for line in log.read_text().splitlines()]
+
+
+def test_the_undo_deletes_only_webhooks_that_are_not_back(
+    cluster: ScriptedCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(webhook_loss, "_ARE_DOWN", str(tmp_path / "down"))
+    cluster.rehearse(*SERVER, HOOK, event=(EVENT,))
+    change, undo = cluster.scripts[-1]
+    assert run_script(undo, tmp_path) == []
+    assert run_script(f"{change}; {undo}; {undo}", tmp_path) == [f"{HOOK['kind']}/guard"]
+
+
+def test_only_new_webhooks_of_the_application_are_deleted_with_it(
+    cluster: ScriptedCluster, tmp_path: Path
+) -> None:
+    cluster.system = [{**HOOK, "metadata": {"uid": "old"}}]
+    cluster.rehearse(*SERVER, event=("rollout",), name="mine")
+    (unhook,) = [script for _, script in cluster.shell_scripts if "webhook" in script]
+    calls = "old shop/guard a\n1 shop/guard b\n2 shop/other c\n3 shopping/guard d"
+    assert run_script(unhook, tmp_path, calls) == ["b", "c"]
+    (plan,) = adjustments._Removal("", unhook).plans(cluster, "mark")
+    assert [step.argv[-1] for step in plan.undo] == [unhook, "-", unhook]
