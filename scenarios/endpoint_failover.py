@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Collection
 
-from kubedrill.api import FailoverCheck, Harm, Lab, scenario, workload
+from kubedrill.api import FailoverCheck, Harm, KubedrillError, Lab, scenario, workload
 
 # Seconds. A controller gives its Lease up after so long without the API (--leader-elect-renew-deadline).
 RECOVERY = 10
@@ -27,6 +28,7 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
         lab.note("not all faults were played")
     with check.judging():
         play_faults(lab, check, harms)
+    remove_hello(lab)
 
 
 def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None:
@@ -49,3 +51,10 @@ def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None
         lab.note("the drill keeps the proxy down; after a mere crash, systemd or the kubelet may restart it")
     if Harm.CUT_OFF in harms and has_standby:
         check.play("the holder loses its peers", Harm.CUT_OFF, check.active_node())
+
+
+def remove_hello(lab: Lab) -> None:
+    """End the pod now. Once the endpoint is swapped back, its kubelet needs 10 s to find the API again."""
+    flags = (f"--namespace={lab.namespace}", "--all", "--now", "--wait=false", "--request-timeout=5s")
+    with contextlib.suppress(KubedrillError):  # the endpoint may be broken, and the clean-up follows
+        lab.kubectl("delete", "deployments,replicasets,pods", *flags, timeout=10)

@@ -59,7 +59,7 @@ TESTS: dict[str, float] = {
     "test_containerd_store.py": 90,
     "test_endpoints.py*the_drill_passes": 180,
     "test_endpoints.py*one_setting": 90,
-    "test_endpoints.py*advice_leads": 120,
+    "test_endpoints.py*advice_leads": 220,
     "test_endpoints.py*a_stall": 120,
     "test_endpoints.py": 40,
     "test_control_plane_drills.py*[configuration-change": 420,

@@ -29,14 +29,7 @@ from kubedrill.terminal.console import Console
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.usefixtures("as_before")]
 SPEC = {"controlPlanes": 3, "workers": 2}
 DRILL = "endpoint-failover"
-# The faults that each set-up fails before its advice. nginx has no setting against a hung server.
-ADVISED = {
-    "port-check": [Harm.API_HANGS, Harm.PROXY_DIES],
-    "nopreempt": [Harm.API_HANGS],
-    "owner": [Harm.API_STOPS],
-    "sync-group": [Harm.API_STOPS],
-    "nginx": [Harm.POWER],
-}
+ADVISED = ("port-check", "nopreempt", "owner", "sync-group", "nginx")
 Play = Callable[[str, Callable[[Lab], None]], tuple[Run, Path]]
 
 _STATE = """
@@ -247,7 +240,9 @@ def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str, tmp_
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ADVISED)
 def test_advice_leads_to_a_pass(play: Play, name: str) -> None:
-    run, _ = play(f"advised-{name}", partial(function(DRILL), harms=ADVISED[name]))
+    # nginx has no setting against a hung server.
+    harms = [harm for harm in Harm if (name, harm) != ("nginx", Harm.API_HANGS)]
+    run, _ = play(f"advised-{name}", partial(function(DRILL), harms=harms))
     demand(run, "passed")
 
 
