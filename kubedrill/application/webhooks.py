@@ -21,8 +21,12 @@ PATHS = {kind: f"/apis/admissionregistration.k8s.io/v1/{kind.lower()}s" for kind
 _WITH_PODS = ("Deployment", "StatefulSet", "DaemonSet", "Pod")
 # The API gives each namespace this label.
 _NAME = "kubernetes.io/metadata.name"
+# A Deployment gives each pod this label.
+_HASH = "pod-template-hash"
 # Each is an operation, an API group and a resource, as the rules of a webhook write them.
 _OF_PODS = (("CREATE", "", "pods"), ("DELETE", "", "pods"), ("UPDATE", "", "pods/status"))
+_OF_SCHEDULING = (("CREATE", "", "pods/binding"),)
+_OF_ENDPOINTS = (("UPDATE", "discovery.k8s.io", "endpointslices"),)
 _OF_NODES = (("CREATE", "", "nodes"), ("UPDATE", "", "nodes"), ("UPDATE", "", "nodes/status"))
 _OF_LEASES = (("UPDATE", "coordination.k8s.io", "leases"),)
 
@@ -80,16 +84,20 @@ class Webhook:
         """Yield what the webhook blocks while it is down, although its return needs that."""
         if self.fields.get("failurePolicy", "Fail") != "Fail":
             return
+        told = set()  # the objects of one namespace have one fix
         for vital in (
             VitalObjects("its own pods", _OF_PODS, self.namespace, self.pod_labels),
+            VitalObjects("the scheduling of its own pods", _OF_SCHEDULING, self.namespace, {}),
+            VitalObjects("the endpoints of its own pods", _OF_ENDPOINTS, self.namespace, None),
             VitalObjects("the nodes", _OF_NODES, "", None),
             VitalObjects("the nodes' heartbeats", _OF_LEASES, "kube-node-lease", {}),
             VitalObjects("the leases of kube-system", _OF_LEASES, "kube-system", {}),
         ):
-            if self._selects(vital):
+            if vital.namespace not in told and self._selects(vital):
+                told.add(vital.namespace)
                 what = f"while the webhook {self.fields['name']} is down, it blocks {vital.title}"
-                unknown = self._describe_doubt(vital)
-                yield Deadlock(what, _describe_fix(vital), unknown, vital.requests is _OF_PODS)
+                is_own = vital.namespace == self.namespace and vital.requests is not _OF_LEASES
+                yield Deadlock(what, _describe_fix(vital), self._describe_doubt(vital), is_own)
 
     def _selects(self, vital: VitalObjects) -> bool:
         """An unknown label counts as missing, so a webhook that one must opt in to is spared."""
@@ -137,6 +145,8 @@ def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
             if service is None or selector_of(service):
                 pod_labels = _find_pod_labels(service, items) if service else None
                 found.append(Webhook(configuration, index, fields, pod_labels, namespaces))
+    for webhook in found:  # findings name their subject by a namespace, in files as in a cluster
+        webhook.configuration["metadata"]["namespace"] = webhook.namespace
     return found
 
 
@@ -154,7 +164,7 @@ def _find_pod_labels(service: Object, items: Sequence[Object]) -> Labels | None:
         if item["kind"] in _WITH_PODS and key_of(item)[1] == key_of(service)[1]:
             labels = labels_of(item["spec"].get("template", item))
             if match_labels(service["spec"]["selector"], labels):
-                return labels
+                return {_HASH: "", **labels} if item["kind"] == "Deployment" else labels
     return None
 
 
@@ -172,7 +182,10 @@ def _matches(rule: Object, request: tuple[str, ...]) -> bool:
 def _describe_fix(vital: VitalObjects) -> str:
     """An objectSelector would exempt less, but anybody could evade the policy with that label."""
     if not vital.namespace:
-        return "give its rules `scope: Namespaced`, which exempts all cluster-wide objects from it"
+        return (
+            "give its rules `scope: Namespaced`, which exempts all cluster-wide objects from it; "
+            "check those in a second webhook, with `failurePolicy: Ignore` for nodes"
+        )
     term = f"{{key: {_NAME}, operator: NotIn, values: [{vital.namespace}]}}"
     exempts = f"which exempts everything in the namespace {vital.namespace} from it"
     return f"add {term} to the matchExpressions of its namespaceSelector, {exempts}"

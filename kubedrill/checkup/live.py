@@ -42,8 +42,6 @@ def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
     inventory = replace(inventory, unread=tuple(unread), skipped=tuple(sorted(skipped)))
     # A webhook in a namespace of the system blocks the user's pods all the same.
     served = [hook for hook in webhooks.list_webhooks(items) if namespace in ("", hook.namespace)]
-    for webhook in served:  # a finding names its subject by a namespace
-        webhook.configuration["metadata"].setdefault("namespace", webhook.namespace)
     return replace(inventory, webhooks=tuple(served))
 
 

@@ -6,8 +6,7 @@ import difflib
 import re
 from collections import defaultdict
 
-from kubedrill.application.metadata import key_of
-from kubedrill.application.workloads import Inventory
+from kubedrill.application.workloads import CONTROLLERS, CUSTOM_CONTROLLERS, Inventory
 from kubedrill.kube.objects import Object
 
 # Names that are compared with an old one. A release mostly keeps the order of its objects.
@@ -31,9 +30,12 @@ def find_new_names(old: Inventory, new: Inventory) -> dict[tuple[str, ...], str]
 
 def _describe_essence(item: Object) -> tuple[object, ...]:
     """Return what a renamed object keeps: a workload its programs, and a Service its ports."""
-    programs = set()
-    for container in item["spec"].get("template", {}).get("spec", {}).get("containers", ()):
-        image = re.split("[:@]", str(container.get("image")).rpartition("/")[2])[0]
-        programs.add((image, *container.get("command", ())))
-    ports = item["spec"].get("ports", ()) if item["kind"] == "Service" else ()
-    return *key_of(item)[:2], frozenset(programs), frozenset(port["port"] for port in ports)
+    kind, spec = item["kind"], item["spec"]
+    essence: set[object] = set()
+    if kind == "Service":
+        essence.update(port["port"] for port in spec.get("ports", ()))
+    elif kind in (*CONTROLLERS, *CUSTOM_CONTROLLERS) and "template" in spec:
+        for container in spec["template"]["spec"]["containers"]:
+            image = re.split("[:@]", str(container.get("image")).rpartition("/")[2])[0]
+            essence.add((image, *container.get("command", ())))
+    return kind, item["metadata"]["namespace"], frozenset(essence)

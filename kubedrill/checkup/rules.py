@@ -10,16 +10,15 @@ from __future__ import annotations
 import importlib
 import pkgutil
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 
 from kubedrill import checkup
 from kubedrill.application.metadata import key_of
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import patch_file, renames
 from kubedrill.checkup.declaration import CheckupRule, by_name
-from kubedrill.checkup.findings import Finding
+from kubedrill.checkup.findings import SEVERITIES, Finding
 from kubedrill.checkup.placement import takes_pods
 
 __all__ = ["RULES", "Finding", "changed", "examine", "findings_of", "takes_pods"]
@@ -41,26 +40,28 @@ def findings_of(inventory: Inventory) -> list[Finding]:
     for rule in RULES.values():
         findings += rule.findings(inventory)
     if inventory.previous:
-        new_names = renames.find_new_names(inventory.previous, inventory)
-        changing = {*new_names.values(), *(name for _, _, name in new_names)}
-        identify = partial(_identify, new_names=new_names, changing=changing)
-        old = set(map(identify, findings_of(inventory.previous)))
-        # A finding about the step between both versions is new, even if each step has it.
-        findings = [
-            replace(finding, known=identify(finding) in old and not finding.before)
-            for finding in findings
-        ]
+        findings = list(_mark_known(findings, inventory.previous, inventory))
     return sorted(findings, key=lambda finding: finding.note)
 
 
-def _identify(
-    finding: Finding, new_names: Mapping[tuple[str, ...], str], changing: Collection[str]
-) -> tuple[str, ...]:
-    """Return what stays the same when a finding moves to another file, line or name."""
-    what = re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", finding.what)
-    words = [word for word in re.findall(r"[\w.-]+", what) if word not in changing]
-    key = key_of(finding.subject)
-    return finding.rule, *key[:2], new_names.get(key, key[2]), *words
+def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> Iterator[Finding]:
+    """Mark the findings that the old version has, too, and that have not got worse."""
+    new_names = renames.find_new_names(old, new)
+    changing = {*new_names.values(), *(name for _, _, name in new_names)}
+
+    def identify(finding: Finding) -> tuple[str, ...]:
+        """Return what stays the same when a finding moves to another file, line or name."""
+        what = re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", finding.what)
+        words = [word for word in re.findall(r"[\w.-]+", what) if word not in changing]
+        key = key_of(finding.subject)
+        return finding.rule, *key[:2], new_names.get(key, key[2]), *words
+
+    known = {(identify(finding), finding.severity) for finding in findings_of(old)}
+    for finding in findings:
+        as_bad = SEVERITIES[: SEVERITIES.index(finding.severity) + 1]
+        was_there = any((identify(finding), severity) in known for severity in as_bad)
+        # A finding about the step between both versions is new, even if each step has it.
+        yield replace(finding, known=was_there and not finding.before)
 
 
 def examine(workloads: Sequence[Workload], nodes: int) -> list[Finding]:

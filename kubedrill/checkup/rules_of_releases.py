@@ -234,11 +234,9 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
 
 def _list_serving(service: Object, inventory: Inventory) -> list[Workload]:
     """Return the workloads that serve the clients of a Service, over any protocol."""
-    serving = []
+    serving, entries = [], service["spec"].get("ports", ())
     for workload in inventory.workload_index.selected_by(service):
-        ports = [
-            Port(service, port, workload.template) for port in service["spec"].get("ports", ())
-        ]
+        ports = [Port(service, entry, workload.template) for entry in entries]
         if workload.replicas and any(port.for_clients for port in ports):
             serving.append(workload)
     return serving
@@ -284,7 +282,7 @@ def _find_service_changes(
         if name not in entries:
             what = f"its {name} is removed or renumbered"
             hurts = "that port is gone at once"
-            hazard = "keep it beside the new port for one release"
+            hazard = "keep it for one release, until its clients have moved"
             yield Problem(
                 new,
                 what,

@@ -90,7 +90,9 @@ def build_unhook(lab: Lab, stubs: Sequence[Object]) -> str:
 calls=$(kubectl get {",".join(webhooks.RESOURCES)} --output=go-template='{_CALLS}')
 echo "$calls" | while read -r uid service name; do
     case $uid in {"|".join(old) or "none"}) continue;; esac
-    case $service in {"|".join(services) or "none"}) kubectl delete --ignore-not-found $name;; esac
+    case $service in {"|".join(services) or "none"})
+        kubectl delete --ignore-not-found "$name"
+    esac
 done"""
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from kubedrill.judge import failures
+from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import ContainerEnd, PlayedEvent, PodLife
 from kubedrill.rehearsal.judge.measured_row import LAG
 
@@ -18,7 +19,9 @@ class FailedContainer(NamedTuple):
 
 
 def list_failed(pods: Sequence[PodLife], event: PlayedEvent) -> list[FailedContainer]:
-    """Return the containers that failed during an event, except on the nodes that it took away."""
+    """Return the containers that failed during an event, except those that it took away."""
+    if event.kind.nature is EventCategory.OUTAGE:
+        return []
     start, end = event.window
     found = []
     for pod in pods:

@@ -45,6 +45,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     installation = [f"--needs, {place}: {_count(needs)}"] if needs else []
     installation += _describe_installation(plan.manifests, objects)
     has_webhooks = bool(plan.manifests.inventory.webhooks)
+    events = [event for event in plan.events if has_webhooks or not plan.is_optional(event)]
     sections = {
         "images": plan.images(),
         "installation": installation,
@@ -53,11 +54,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
         "release": list(_describe_release(plan.release)),
         "events": [
             *(event.kind.name for event in (plan.release.events if plan.release else ())),
-            *(
-                event.kind.name
-                for event in plan.events
-                if has_webhooks or not plan.is_optional(event)
-            ),
+            *(event.kind.name for event in events),
             *(drill.name for drill in plan.drills),
         ],
         "left out": [line.removeprefix("left out, ") for line in omissions],

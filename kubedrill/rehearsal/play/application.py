@@ -152,9 +152,8 @@ class Application:
         services = {named(service): service for service in inventory.services}
         served = [hook for hook in webhooks.list_webhooks(items) if hook.service in services]
         ready = [pod for pod in inventory.pods if objects.is_ready(pod) and not is_deleting(pod)]
-        return served, [
-            pod for pod in ready if any(sends_to(services[hook.service], pod) for hook in served)
-        ]
+        called = [services[hook.service] for hook in served]
+        return served, [pod for pod in ready if any(sends_to(service, pod) for service in called)]
 
     def pods_on(self, nodes: Sequence[str]) -> list[Object]:
         """Return the application's pods on some nodes."""

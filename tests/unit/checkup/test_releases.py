@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 import yaml
-from scripted_cluster import application
+from scripted_cluster import application, webhook
 from sound_files import edit
 
 from kubedrill.cli.main import program
@@ -292,3 +292,9 @@ def test_another_program_in_the_place_of_a_workload_is_new() -> None:
 def test_the_summary_counts_only_what_it_shows(capsys: pytest.CaptureFixture[str]) -> None:
     check([LONE, changed(SERVICE, spec__ports=BOTH_PORTS)], [LONE], "--only-new")
     assert "\n1 new finding (1 warning), 0 with a patch\n" in capsys.readouterr().out
+
+
+def test_a_warning_that_has_become_an_error_is_new() -> None:
+    conditional = webhook("web", matchConditions=[{"name": "a", "expression": "true"}])
+    assert check([conditional], [webhook("web")], "--only-new") == 1
+    assert check([webhook("web")], [conditional], "--only-new") == 0

@@ -63,6 +63,12 @@ def summarize(findings: list[Finding]) -> dict[str, str]:
         ({"rules": rule("pods", operation="UPDATE")}, {}),
         ({"rules": rule("pods", operation="DELETE")}, {PODS: "error"}),
         ({"rules": rule("pods/exec", "pods/eviction", "services")}, {}),
+        ({"rules": rule("pods/binding")}, {f"the scheduling of {PODS}": "error"}),
+        ({"rules": rule("endpointslices")}, {f"the endpoints of {PODS}": "error"}),
+        (
+            {"objectSelector": {"matchExpressions": [{"key": "pod-template-hash", "operator": "Exists"}]}},
+            {PODS: "error"},
+        ),
         ({"rules": rule("pods/*")}, {PODS: "error"}),
         ({"rules": rule("*", group="a.example")}, {}),
         ({"rules": rule("*", scope="Cluster"), "namespaceSelector": without(NAME, "shop")}, {"the nodes": "error"}),
@@ -82,6 +88,10 @@ def test_the_selectors_decide(tmp_path: Path, fields: Item, blocked: dict[str, s
 def test_a_namespace_in_the_files_shows_its_labels(tmp_path: Path, labels: Item, blocked: dict[str, str]) -> None:
     hook = webhook("guard", namespaceSelector=without("exempt"))
     assert summarize(find(tmp_path, namespace(**labels), *SERVER, hook)) == blocked
+
+
+def test_a_finding_has_the_name_that_it_has_in_a_cluster(tmp_path: Path) -> None:
+    assert [finding.workload for finding in find(tmp_path, *SERVER, webhook("guard"))] == ["shop/guard"]
 
 
 def test_a_service_without_a_selector_has_no_pods_to_block(tmp_path: Path) -> None:

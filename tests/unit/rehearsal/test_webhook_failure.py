@@ -94,3 +94,9 @@ def test_only_new_webhooks_of_the_application_are_deleted_with_it(
     assert run_script(unhook, tmp_path, calls) == ["b", "c"]
     (plan,) = adjustments._Removal("", unhook).plans(cluster, "mark")
     assert [step.argv[-1] for step in plan.undo] == [unhook, "-", unhook]
+
+
+def test_a_pod_that_the_event_kills_gets_no_advice_on_sigterm(cluster: ScriptedCluster) -> None:
+    cluster.exit_codes["guard"] = 137
+    run = cluster.rehearse(*SERVER, HOOK, event=(EVENT,)).run
+    assert "SIGTERM" not in str((run.cells, run.notes))
