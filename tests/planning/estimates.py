@@ -114,6 +114,7 @@ TESTS: dict[str, float] = {
     "test_repairs.py*an_exam": 480,
     "test_repairs.py": 30,
     "test_rolling_reboot.py*the_drill_passes": 360,
+    "test_rolling_reboot.py*kill_9": 90,
     "test_saved_builds.py": 8,
     "test_selfhosting_single.py": 420,
     "test_several_control_planes.py": 25,
