@@ -1,4 +1,4 @@
-"""Admission webhooks, and the requests that their own return depends on. Pure.
+"""Admission webhooks, and the requests that their own return depends on.
 
 https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/
 """
@@ -109,9 +109,8 @@ class Webhook:
         labels = {**self.namespaces.get(vital.namespace, {}), _NAME: vital.namespace}
         of_namespace = self.fields.get("namespaceSelector", {}) if vital.namespace else {}
         of_object = self.fields.get("objectSelector", {})
-        return match_selector(of_namespace, labels) and match_selector(
-            of_object, vital.labels or {}
-        )
+        selects_namespace = match_selector(of_namespace, labels)
+        return selects_namespace and match_selector(of_object, vital.labels or {})
 
     def _describe_doubt(self, vital: VitalObjects) -> str:
         if self.fields.get("matchConditions"):

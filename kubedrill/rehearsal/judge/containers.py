@@ -20,8 +20,7 @@ class FailedContainer(NamedTuple):
 
 def list_failed(pods: Sequence[PodLife], event: PlayedEvent) -> list[FailedContainer]:
     """Return the containers that failed during an event, except those that it took away."""
-    if event.kind.nature is EventCategory.OUTAGE:
-        return []
+    kills_pods = event.kind.nature is EventCategory.OUTAGE
     start, end = event.window
     found = []
     for pod in pods:
@@ -29,7 +28,8 @@ def list_failed(pods: Sequence[PodLife], event: PlayedEvent) -> list[FailedConta
             # A node tells of its containers when it is back, which may be in a later part.
             earlier = [part for part in event.parts or () if part.start <= failed.time]
             is_lost = any(pod.node in part.lost_nodes for part in earlier)
-            if start <= failed.time <= end and not is_lost:
+            is_killed_on_purpose = kills_pods and failed.failure == failures.KILLED
+            if start <= failed.time <= end and not (is_lost or is_killed_on_purpose):
                 found.append(FailedContainer(pod, failed))
     return found
 

@@ -40,10 +40,10 @@ def lose(lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence
             with lab.fault(*freezes, role="serves a webhook"):
                 _delete_pods(lab, pods)
                 app.await_replacements(pods)
+            _start_a_pod(lab, app)
         except Unsettled as error:
             lab.note("the application's webhooks are deleted, so that they block nothing more")
-            raise _blame_webhooks(error, webhooks) from error
-        _start_a_pod(lab, app)
+            raise _blame_webhooks(error, webhooks) from None
         node.run(["rm", _ARE_DOWN])
     app.await_normal("all Services respond")
 
@@ -66,6 +66,8 @@ def _delete_pods(lab: Lab, pods: Sequence[Object]) -> None:
 
 def _blame_webhooks(error: Unsettled, webhooks: Sequence[Webhook]) -> Unsettled:
     """Return the error with its cause. No busy host excuses a deadlock."""
+    if error.setback is EventFailure.NO_ROOM:
+        return error
     deadlocks = [deadlock for webhook in webhooks for deadlock in webhook.find_deadlocks()]
     deadlocks = [deadlock for deadlock in deadlocks if deadlock.is_of_own_pods] or deadlocks
     causes = [f"{deadlock.what}; fix: {deadlock.fix}" for deadlock in deadlocks]

@@ -42,7 +42,9 @@ def test_a_deadlock_fails_with_its_fix(cluster: ScriptedCluster) -> None:
 def test_no_pass_without_a_new_pod(cluster: ScriptedCluster, reason: str, verdict: str) -> None:
     sidecar = {"name": "injected", "state": {"waiting": {"reason": reason, "message": "no"}}}
     cluster.statuses["created"] = {"containerStatuses": [sidecar]}
-    assert cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s").run.verdict == verdict
+    run = cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s").run
+    assert run.verdict == verdict
+    assert any("webhooks are deleted" in note for note in run.notes)
 
 
 def test_a_webhook_that_is_registered_at_run_time_is_found(cluster: ScriptedCluster) -> None:
