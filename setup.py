@@ -10,7 +10,7 @@ from setuptools.command.build_py import build_py
 
 ROOT = Path(__file__).resolve().parent
 # pyproject.toml has the settings of pytest, which runs the drills.
-SHIPPED = ("images", "scenarios", "tasks.py", "Vagrantfile", "pyproject.toml")
+SHIPPED = ("images", "scenarios", "examples/runbook", "tasks.py", "Vagrantfile", "pyproject.toml")
 
 
 class WithShipped(build_py):

@@ -76,11 +76,14 @@ from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.results.run import Restored
+from kubedrill.runbooks.runbook import EXAMPLE as EXAMPLE_RUNBOOK
+from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario import scenario, workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.checks.containers import Container, containers
 from kubedrill.scenario.checks.disk_check import DiskCheck
 from kubedrill.scenario.checks.failover_check import FailoverCheck
+from kubedrill.scenario.checks.runbook_check import RunbookCheck
 from kubedrill.scenario.controllers import dns_placement
 from kubedrill.scenario.controllers.controller_check import ControllerCheck, check_controllers
 from kubedrill.scenario.controllers.demands import Reaction
@@ -97,6 +100,7 @@ from kubedrill.terminal.console import Console
 __all__ = [
     "ANY_CONTROL_PLANE",
     "API_PORT",
+    "EXAMPLE_RUNBOOK",
     "HELLO_IMAGE",
     "HOLLOW_LABEL",
     "NODE_GRACE",
@@ -172,6 +176,8 @@ __all__ = [
     "RestoreSnapshot",
     "Restored",
     "Result",
+    "Runbook",
+    "RunbookCheck",
     "Scale",
     "Script",
     "SelfHosted",

@@ -35,24 +35,29 @@ tar --create --file programs.tar --directory out .
 
 
 def fetch(node: Node, say: Callable[[str], None]) -> Path:
-    """Return a tar with the binaries, and with the libraries that this node lacks.
+    """Return a tar with the binaries, and with the libraries that this node lacks."""
+    return fetch_tar(node, say, "endpoint", _FETCH, "keepalived and nginx")
+
+
+def fetch_tar(node: Node, say: Callable[[str], None], name: str, script: str, what: str) -> Path:
+    """Return the cached /build/programs.tar that a script makes in a container of a node's image.
 
     Raises:
         BuildFailed: the distribution's archive does not respond.
     """
     image = Engine().inspect_container(node.name)["Image"]
-    target = paths.cache() / "packages" / f"endpoint-{digest.content_address(image, _FETCH)}.tar"
-    report = cache.timed(say, "fetching keepalived and nginx", "fetched them")
+    target = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
+    report = cache.timed(say, f"fetching {what}", f"fetched {what}")
 
     def make(file: Path) -> None:
-        argv = ["sh", "-c", _FETCH]
+        argv = ["sh", "-c", script]
         workshop.run(argv, {}, say, fetch="/build/programs.tar", into=file, base=image)
 
     try:
         return cache.ensure(target, make, report)
     except CommandFailed as error:
         raise BuildFailed(
-            "keepalived and nginx could not be fetched; nothing was changed",
+            f"{what} could not be fetched; nothing was changed",
             evidence=error.output.splitlines()[-5:],
             todo=["check that containers reach the distribution's archive, or set HTTP_PROXY"],
         ) from error

@@ -31,6 +31,8 @@ from kubedrill.terminal.console import several
 ON_REQUESTS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
 # Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and the run cannot pass.
 AWAKE, ANSWERED = "awake", "answered"
+# The kind of the requirement that a runbook leaves its cluster whole.
+WHOLE = "whole"
 # Seconds between two requests of a probe. The interval is longer only if the host cannot bear as many requests.
 USUAL = 0.1
 # Why a limit that was kept is undecided.

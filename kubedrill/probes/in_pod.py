@@ -198,9 +198,10 @@ def log_lines(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[str]:
 def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list[str]]:
     """Return the lines of `log_lines`, in one list for each process: a container that restarts begins a new one."""
     found: dict[str, list[str]] = {}
+    directory = re.compile(rf"/{namespace}_{re.escape(pod)}(-\w{{5}})?_")  # a DaemonSet appends five characters
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         for member in tar:
-            opened = tar.extractfile(member) if f"/{namespace}_{pod}_" in f"/{member.name}" else None
+            opened = tar.extractfile(member) if directory.search(f"/{member.name}") else None
             if opened is None:
                 continue
             content = opened.read()

@@ -67,7 +67,11 @@ class _Row:
 def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
     """Draw a run: phases, faults (also shaded across all rows), probes, and the cluster's events."""
     end = extent(run, samples)
-    rows = [_phases(run)]
+    events = rehearsed_events(run)
+    phases = [replace(phase, name=stored_words.current(phase.name)) for phase in events or run.phases]
+    rows = [_phases("Rehearsed events" if events else "Phases", phases, 0)]
+    if run.tasks:
+        rows.append(_phases("Tasks of the runbook", run.tasks, 1))
     if run.cells and run.faults:
         # A rehearsal has so many faults that a row for each would push the Services out of sight.
         bars = [_fault(fault, number, 1, end) for number, fault in enumerate(run.faults, 1)]
@@ -129,13 +133,10 @@ def fault_name(fault: FaultSpan) -> str:
     return f"{fault.name} {fault.target}" + (f" ({fault.role})" if fault.role else "")
 
 
-def _phases(run: Run) -> _Row:
-    events = rehearsed_events(run)
-    title = "Rehearsed events" if events else "Phases"
-    phases = events or run.phases
-    phases = [replace(phase, name=stored_words.current(phase.name)) for phase in phases]
+def _phases(title: str, phases: Sequence[Phase], row: int) -> _Row:
     lines = [[phase.name, f"{moment(phase.start)} to {moment(phase.end)}"] for phase in phases]
-    bars = _bars("phases", [(phase.start, phase.end) for phase in phases], lines, 0, _NAMED, "$phase")
+    spans = [(phase.start, phase.end) for phase in phases]
+    bars = _bars("tasks" if row else "phases", spans, lines, row, _NAMED, "$phase")
     bars["marker"]["color"] = ["$phase" if number % 2 else "$phase-other" for number in range(len(phases))]
     named = _with_texts(bars, [phase.name for phase in phases])
     return _Row(title, "" if phases else "none", [named])

@@ -32,7 +32,7 @@ Window = tuple[float, float]
 OWN = "own-"
 # Keys that are left out of a report if they are empty.
 _OF_REHEARSALS = ("cells", "with_fixes", "left_out", "later_controllers")
-_OF_SOME_DRILLS = ("summary", "readings", "endpoint", "holders", "failovers", "placement")
+_OF_SOME_DRILLS = ("summary", "readings", "endpoint", "holders", "failovers", "placement", "tasks")
 _OPTIONAL = (*_OF_REHEARSALS, *_OF_SOME_DRILLS, "failed_requests", "lanes_in_reason", "overload")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
@@ -118,7 +118,7 @@ class ClusterEvent:
 
 @dataclass(frozen=True)
 class Phase:
-    """The time that one of PHASES took."""
+    """The time that one of PHASES took, or a task of a runbook."""
 
     name: str
     start: float
@@ -404,6 +404,7 @@ class Run:
         later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
         overload: who took the cores, if `cause` is 'busy' and that is known.
         placement: by watched Service and node, the number of ready pods before the first fault.
+        tasks: those of the user's runbook.
     """
 
     drill: str
@@ -444,6 +445,7 @@ class Run:
     later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
     overload: Overload = ""
     placement: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    tasks: tuple[Phase, ...] = ()
 
 
 def save(run: Run, folder: Path) -> Path:

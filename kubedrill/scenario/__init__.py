@@ -42,6 +42,7 @@ class Scenario:
         kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
         reuse: whether the drill may take a running cluster that the user has not named.
         endpoint: whether the drill can run behind the set-up of `--endpoint`.
+        runbook: whether the drill runs the file of `--runbook`, and so changes its cluster for good.
     """
 
     name: str
@@ -57,6 +58,7 @@ class Scenario:
     kernel: tuple[str, ...] = ()
     reuse: bool = True
     endpoint: bool = False
+    runbook: bool = False
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
@@ -129,6 +131,7 @@ def scenario(
     kernel: Sequence[str] = (),
     reuse: bool = True,
     endpoint: bool = False,
+    runbook: bool = False,
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Declare a drill.
@@ -146,6 +149,7 @@ def scenario(
         reuse: whether the drill may take a running cluster that the user has not named. False if it
             can lose writes, or changes the control plane's settings, as drills of controllers do.
         endpoint: whether the drill can run behind the set-up of `--endpoint`, as drills of controllers can.
+        runbook: whether its function takes the `runbook` of that flag. Such a drill runs only if it is named.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
 
     Raises:
@@ -171,8 +175,9 @@ def scenario(
             prefers=tuple(prefers),
             controllers=controllers,
             kernel=of_kernel,
-            reuse=reuse and not controllers,
+            reuse=reuse and not controllers and not runbook,
             endpoint=endpoint or controllers,
+            runbook=runbook,
         )
 
     return declare

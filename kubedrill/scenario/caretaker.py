@@ -140,7 +140,8 @@ class Caretaker:
         if manifest.NAMESPACE not in self._ours:  # an administrator has created it, for `measure` or for a pull Secret
             account = [f"{kind}/{in_pod.ACCOUNT}" for kind in ("rolebinding", "role", "serviceaccount")]
             secret, read = f"secret/{in_pod.SECRET}", f"configmap/{manifest.READ}"
-            probes = (f"pod/{POD}", f"pod/{SECOND_POD}", secret, read, *account, "--ignore-not-found")
+            pods = (f"daemonset/{POD}", f"pod/{POD}", f"pod/{SECOND_POD}")
+            probes = (*pods, secret, read, *account, "--ignore-not-found")
             writes = ("configmaps", f"--selector={manifest.RUN_LABEL}")
             first += [(*what, "--namespace", manifest.NAMESPACE) for what in (probes, writes)]
         for what in first:

@@ -30,7 +30,7 @@ from kubedrill.probes import own_service
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Computers, Node
 from kubedrill.providers.base import names as names
-from kubedrill.results.run import DrillFigure, FaultSpan, LaneFigures, Requirement, Restored
+from kubedrill.results.run import DrillFigure, FaultSpan, LaneFigures, Phase, Requirement, Restored
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.checks import dns as resolving
@@ -99,6 +99,7 @@ class Lab:
         self.controllers = ControllerDemands()
         self.requirements: list[Requirement] = []
         self.spans: list[FaultSpan] = []
+        self.tasks: list[Phase] = []
         self.doubts: list[str] = []
         self.excuses: list[str] = []
         self.notes: list[str] = []

@@ -6,7 +6,9 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -104,6 +106,8 @@ class DrillItem(pytest.Item):
         asked = self.config.getoption("--drill-slow") or self.drill.name in self.config.getoption("--drill")
         if self.drill.slow and not asked:
             pytest.skip(f"slow; to run it: invoke scenario {self.drill.name}")
+        if self.drill.runbook and self.drill.name not in self.config.getoption("--drill"):
+            pytest.skip(f"has no undo; to run it: invoke scenario {self.drill.name}")
         named = self.drill.name in self.config.getoption("--drill") or self.config.getoption("--drill-cluster")
         if KINDS[self.drill.needs.get("provider", CONTAINERS)].virtual and not named:
             pytest.skip(f"needs VMs; to run it: invoke scenario {self.drill.name}")
@@ -246,6 +250,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--drill-config", default="", help="file with the settings of new clusters")
     group.addoption("--drill-endpoint", default="", help="name or directory of the API's load balancer")
     group.addoption("--drill-fault", default="", help="the only fault that endpoint-failover plays")
+    group.addoption("--drill-runbook", default="", help="the user's runbook, as `invoke scenario` passes it on")
     group.addoption("--drill-watching", default="", help="services of the user's, as `invoke scenario` passes them on")
     group.addoption("--drill", action="append", default=[], help="run only this drill; repeatable")
 
@@ -282,13 +287,19 @@ def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) 
         from kubedrill.scenario.endpoint_swap import with_fault
 
         obj = with_fault(obj, fault)
+    if obj.runbook and (flags := collector.config.getoption("--drill-runbook")):
+        from kubedrill.runbooks.runbook import Runbook
+
+        body: Callable[..., object] = obj.body
+        obj = replace(obj, body=wraps(body)(partial(body, runbook=Runbook.loads(flags))))
     return [DrillItem.from_parent(collector, name=obj.name, drill=obj)]
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out drills of kubedrill that the user has replaced, and move those that need hollow nodes to the end.
 
-    The cluster of hollow nodes stays until pytest ends, beside the clusters of later drills.
+    The cluster of hollow nodes stays until pytest ends, beside the clusters of later drills. No drill may get a
+    cluster after a runbook.
     """
     drills = [item for item in items if isinstance(item, DrillItem)]
     kept = discovery.without_replaced(drills, lambda item: item.drill)
@@ -296,6 +307,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.hook.pytest_deselected(items=replaced)
         items[:] = [item for item in items if item not in replaced]
     items.sort(key=lambda item: isinstance(item, DrillItem) and bool(item.drill.needs.get("hollow")))
+    items.sort(key=lambda item: isinstance(item, DrillItem) and item.drill.runbook)
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

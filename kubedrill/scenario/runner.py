@@ -21,6 +21,7 @@ from kubedrill.faults.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
+from kubedrill.judge.requirements import WHOLE
 from kubedrill.judge.verdict import Ending, Inconclusive, InterruptedWithResults, Unmet, judge
 from kubedrill.judge.words import notes
 from kubedrill.kube.static_manifest import SettingsClash
@@ -205,16 +206,19 @@ def _sample_and_judge(
         raise
     monitor.stop()
     stopped, is_interrupted = lab.now(), ending.is_interrupted
+    # If the drill has judged a broken cluster, that is its result, and no doubt about it.
+    is_broken = any(item.kind == WHOLE and not item.ok for item in lab.requirements)
     with live_line.running("the cluster to be healthy again"):
         not_undone = _healed(lab, journal, console)
-        left = [*not_undone, *caretaker.unhealthy(lab)]
+        left = [*not_undone, *([] if is_broken else caretaker.unhealthy(lab))]
     for loss in lab.rollbacks.describe():
         lab.note(loss)
     # If the API was down when the drill ended, it is back now.
     monitor.complete()
     sampled = bool(monitor.names()) or not ending.untrustworthy
     with live_line.running("the API, to look at the probe's pod"):
-        doubts = [*probe_pod.examine(lab), *(monitor.doubts() if sampled else []), *lab.doubts, *left]
+        of_probes = [] if is_broken else [*probe_pod.examine(lab), *(monitor.doubts() if sampled else [])]
+    doubts = [*of_probes, *lab.doubts, *left]
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
         doubts.append(ending.error)
     # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only have
@@ -260,6 +264,7 @@ def _sample_and_judge(
         holders=tuple(lab.endpoint.holders),
         failovers=tuple(lab.endpoint.failovers),
         readings=tuple(lab.readings),
+        tasks=tuple(lab.tasks),
         placement=lab.services.watched.placement,
     )
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from kubedrill import report as reports
 from kubedrill.cli.commands import dropping, operations
 from kubedrill.cli.commands import endpoint as endpoints
+from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
@@ -29,6 +30,7 @@ from kubedrill.remote.switch import SelfHealing
 from kubedrill.report import changes, formatting, trends
 from kubedrill.results import history
 from kubedrill.results.run import Run
+from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario import Scenario, caretaker, discovery
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.judging.rejudge import rejudge
@@ -157,6 +159,7 @@ def scenario(
     compare: str | None = None,
     config: str = "",
     fault: str | None = None,
+    runbook: Runbook | None = None,
 ) -> int:
     """Run drills through pytest, and print a summary.
 
@@ -193,6 +196,9 @@ def scenario(
         variants = series.plan(repeat, compare, settings, endpoint or "").variants if compare else ()
         endpoints.check_fault(fault, names, [variant.endpoint for variant in variants] or [endpoint or ""])
         arguments.append(f"--drill-fault={fault}")
+    if runbook:
+        runbooks.check(runbook, [drill for drill in there if drill.name in names], settings, config)
+        arguments.append(f"--drill-runbook={runbook.dumps()}")
     if checkpoint:
         operations.require_checkpoint(console, checkpoint, name)
         arguments.append(f"--drill-from-checkpoint={checkpoint}")

@@ -81,4 +81,7 @@ def _drills(events: Sequence[str]) -> list[Scenario]:
                 f"there is no event or drill '{name}'{guess}",
                 todo=[_list_events(), "see all drills: invoke scenario --list"],
             )
+        if known[name].runbook:
+            todo = [f"run it as a drill: invoke scenario {name} --name CLUSTER --service NAMESPACE/NAME"]
+            raise InvalidSpec(f"{name} has no undo, so it cannot be an event", todo=todo)
     return [known[name] for name in wanted]

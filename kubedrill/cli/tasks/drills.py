@@ -44,6 +44,10 @@ def _explain_event() -> str:
 
 def _print_set_up(flags: Mapping[str, Any]) -> None:
     print_config_changes(flags, console().line)
+    if flags["runbook"] is not None:
+        from kubedrill.cli.commands import runbook
+
+        runbook.show(console(), flags)
     if flags["endpoint"] is not None or flags["fault"] is not None:
         from kubedrill.cli.commands import endpoint
 
@@ -72,10 +76,11 @@ def _print_set_up(flags: Mapping[str, Any]) -> None:
         context=_DRILLED,
         kubeconfig=_DRILLED,
         endpoint="create a cluster, and run drills that break it",
+        runbook="create a cluster, and run {runbook} on it",
     ),
     klass=DrillNames,
     plan=_print_set_up,
-    iterable=["drill", "setting", *_REPEATED],
+    iterable=["drill", "setting", "variable", "group", *_REPEATED],
     help={
         "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
@@ -101,6 +106,12 @@ def _print_set_up(flags: Mapping[str, Any]) -> None:
         "compare": "run variants in turn, and say which is better: endpoint=kubeadm,keepalived, or a key of --setting",
         "verbose": VERBOSE,
         **_WATCHING,
+        "runbook": "with maintenance, run this playbook or script of yours",
+        "arguments": "for the runbook, as in a shell: --arguments='--tags reboot'",
+        "variable": "extra variable of a playbook, or environment variable of a script; repeatable",
+        "group": "add a group to the inventory: cp=control-planes, or =workers, =etcd, =all, =none; repeatable",
+        "on_control_planes": "run the script on each control plane in turn",
+        "report_output": "keep the runbook's output in the report",
     },
     values={
         **ANY_CLUSTER_VALUES,
@@ -116,6 +127,10 @@ def _print_set_up(flags: Mapping[str, Any]) -> None:
         "fault": "NAME",
         "repeat": "N",
         "compare": "KEY=A,B",
+        "runbook": "FILE",
+        "arguments": "WORDS",
+        "variable": "NAME=VALUE",
+        "group": "NAME=NODES",
     },
 )
 def scenario(
@@ -149,6 +164,12 @@ def scenario(
     compare: str | None = None,
     config: str = "",
     fault: str | None = None,
+    runbook: str | None = None,
+    arguments: str = "",
+    variable: _Texts = None,
+    group: _Texts = None,
+    on_control_planes: bool = False,
+    report_output: bool = False,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -159,10 +180,12 @@ def scenario(
         invoke scenario ha-failover
         invoke scenario ha-failover --config kubeadm-config.yaml
         invoke scenario endpoint-failover --endpoint ./my-load-balancer
+        invoke scenario maintenance --runbook ops/patch-nodes.yml
         invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
     from kubedrill.cli.commands import drills
     from kubedrill.errors import InvalidSpec
+    from kubedrill.runbooks.runbook import from_flags
     from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
     from kubedrill.scenario.user_services.watching import Watching
 
@@ -187,6 +210,7 @@ def scenario(
         compare=compare,
         config=config,
         fault=fault,
+        runbook=from_flags(runbook, arguments, variable or (), group or (), on_control_planes, report_output),
         elsewhere=there if context or kubeconfig else None,
         watching=Watching.of(
             url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target

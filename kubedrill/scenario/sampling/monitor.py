@@ -73,6 +73,7 @@ class Monitor:
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
         dense: whether `hello` is requested as often as the drill wants, even on a busy host. That costs little.
         comfort: of the pod that samples from inside.
+        standby_node: the node of a second pod, which counts while the first does not sample; '' for none.
         waits: for how long the nodes waited for a core. Its log goes on until the run ends.
     """
 
@@ -102,7 +103,7 @@ class Monitor:
         # Probes that ended before the others: when, and what they recorded.
         self._ended: dict[str, float] = {}
         self._early: dict[str, Recording] = {}
-        self._inside, self._pod = "", POD
+        self._inside, self._pod, self.standby_node = "", POD, ""
         # When the present pod took over, and what the one before it had sampled by then.
         self._handover = 0.0
         self._of_first_pod: list[in_pod.PodSamples] = []
@@ -151,7 +152,8 @@ class Monitor:
         self.waits = wait_log.of_containers(self._containers(), self._now)
         self.waits.start()
         why = self._fit(way, every)
-        self._create(service_lanes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else "")
+        pod = service_lanes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else ""
+        self._create(service_lanes.as_daemon_set(pod, [inside, self.standby_node]) if self.standby_node else pod)
         for probe in self._probes(way, self._run):
             self._sampler(probe)
         self._noting = Sampler(Cores(self.cores), RunPace(self._now))
@@ -471,9 +473,15 @@ class Monitor:
 
     def _read_pod(self) -> list[in_pod.PodSamples]:
         """Return the samples of each process of the pod, in seconds of the run."""
-        node, logs = self._cluster.node(self._inside), self._pod_logs()
+        found = self._place(self._inside, self._pod_logs())
+        if not self.standby_node:
+            return found
+        tree = self._cluster.node(self.standby_node).read_tree(in_pod.LOGS)
+        return service_lanes.fill_gaps(found, self._place(self.standby_node, in_pod.process_logs(tree, self._pod)))
+
+    def _place(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
         shared = self._clock if self._cluster.shares_kernel else None
-        place = pod_time.placing(node, shared, self._now, self._started)
+        place = pod_time.placing(self._cluster.node(node), shared, self._now, self._started)
         return [in_pod.placed(in_pod.parse(lines, 0.0), place(lines)) for lines in logs]
 
     def _pod_logs(self) -> list[list[str]]:

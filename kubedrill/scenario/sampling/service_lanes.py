@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from itertools import dropwhile
+
+import yaml
 
 from kubedrill.config.spec import DOMAIN
+from kubedrill.judge.outages import is_within
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import api_from_pod, in_pod
 from kubedrill.probes.base import Probe
 from kubedrill.probes.in_pod import PodLane, ProbePodTuning
 from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
-from kubedrill.results.run import OWN, Lane, Sample
+from kubedrill.results.run import OWN, Lane, Sample, Window
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
 ADMITTED = 2.0
@@ -46,6 +51,36 @@ def pod(name: str, node: str, probes: Sequence[PodLane], timeout: float, comfort
         needed += api_from_pod.permissions()
     manifest = in_pod.pod_manifest(name, node, probes, timeout=timeout, comfort=comfort)
     return f"{to_yaml(needed)}---\n{manifest}" if needed else manifest
+
+
+def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
+    """Return the result of `pod` with a DaemonSet on some nodes in place of the pod, which would block a drain."""
+    *needed, single = yaml.safe_load_all(manifest)
+    labels, spec = single["metadata"]["labels"], single["spec"]
+    del spec["nodeName"]
+    terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]} for node in nodes]
+    spec["affinity"] = {
+        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+    }
+    of_set = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}}
+    return to_yaml([*needed, single | {"apiVersion": "apps/v1", "kind": "DaemonSet", "spec": of_set}])
+
+
+def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSamples]) -> list[in_pod.PodSamples]:
+    """Return the samples of a pod's processes, and those of a standby for the times in between.
+
+    A process counts from its first success. Before that, its own node may still have been booting.
+    """
+    filled, covered = [], dict[str, list[Window]]()
+    for process in (*main, *standby):
+        lanes = {}
+        for probe, samples in process.lanes.items():
+            working = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
+            windows = covered.setdefault(probe, [])
+            lanes[probe] = tuple(sample for sample in working if not is_within(sample.start, windows))
+            windows += [(working[0].start, working[-1].start)] if working else []
+        filled.append(replace(process, lanes=lanes))
+    return filled
 
 
 def of_pod(probe: str, found: in_pod.PodSamples) -> Sequence[Sample]:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from drilling import DRILLS, control, function
 from endpoint_setups import variant, written
+from production import PRODUCTION, has_reached_production
 from verdicts import demand
 
 from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status, until
@@ -37,16 +38,6 @@ find /etc/systemd/system /etc/keepalived /etc/nginx /var/lib/kubedrill-* /var/*/
 cat /etc/passwd /etc/group /etc/haproxy/haproxy.cfg /proc/sys/net/ipv4/ip_nonlocal_bind /proc/sys/net/ipv4/ip_forward
 nft list tables | grep kubedrill; ip -4 -oneline address show eth0 | awk '{ print $4 }'
 systemctl is-active haproxy keepalived nginx
-"""
-# The only foreign addresses of these tests are in a network namespace that the test creates.
-_PRODUCTION = """set -e
-ip netns add production
-ip link add outside type veth peer name inside netns production
-ip address add 198.51.100.1/24 dev outside; ip link set outside up
-for last in 5 6 7 8; do ip -n production address add 198.51.100.$last/24 dev inside; done
-ip -n production link set inside up
-ip netns exec production nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }
-    add rule ip t c ip daddr 198.51.100.0/24 counter'
 """
 PASSWORD = "s3same"
 _TALKATIVE = {
@@ -126,15 +117,10 @@ def play(lab: Cluster, console: Console, tmp_path: Path) -> Play:
 def production(lab: Cluster) -> Iterator[list[Node]]:
     workers = [lab.node("worker-1"), lab.node("worker-2")]
     for node in workers:
-        node.run(["sh", "-c", _PRODUCTION])
+        node.run(["sh", "-c", PRODUCTION])
     yield workers
     for node in workers:
         node.run(["sh", "-c", "ip link delete outside; ip netns delete production; rm -f /tmp/called"])
-
-
-def has_reached_production(node: Node) -> bool:
-    rules = node.run(["ip", "netns", "exec", "production", "nft", "list", "ruleset"]).stdout
-    return "packets 0 " not in rules
 
 
 def test_the_guard_lets_no_packet_and_no_password_out(play: Play, production: list[Node], tmp_path: Path) -> None:

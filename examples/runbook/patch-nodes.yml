@@ -1,0 +1,53 @@
+# Patches and reboots the nodes of a kubeadm cluster, one at a time. Kubernetes must know each node by its name in
+# the inventory. Try it: kubedrill scenario maintenance --runbook examples/runbook/patch-nodes.yml
+- name: Patch all nodes
+  hosts: control_plane:workers
+  become: true
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  tasks:
+    - name: Drain the node
+      ansible.builtin.command: kubectl drain {{ inventory_hostname }} --ignore-daemonsets --timeout=5m
+      delegate_to: localhost
+      become: false
+
+    - name: Upgrade its packages
+      ansible.builtin.apt:
+        update_cache: true
+        upgrade: safe
+
+    - name: See whether it needs a reboot
+      ansible.builtin.stat:
+        path: /var/run/reboot-required
+      register: marker
+
+    - name: Reboot
+      ansible.builtin.reboot:
+      when: marker.stat.exists
+
+    # A node shows Ready all through a short reboot, so ask etcd and the API server themselves.
+    - name: Wait for etcd and the API server
+      ansible.builtin.shell: |
+        cd /etc/kubernetes
+        etcdctl --cacert pki/etcd/ca.crt --cert pki/etcd/peer.crt --key pki/etcd/peer.key endpoint health --cluster &&
+          curl --fail --silent --insecure --max-time 5 https://127.0.0.1:6443/readyz
+      when: "'control_plane' in group_names"
+      changed_when: false
+      register: health
+      until: health is succeeded
+      retries: 100
+      delay: 3
+
+    - name: Read its boot ID
+      ansible.builtin.command: cat /proc/sys/kernel/random/boot_id
+      changed_when: false
+      register: boot
+
+    - name: Wait until its kubelet reports that ID, and uncordon the node
+      ansible.builtin.shell: |
+        node=node/{{ inventory_hostname }}
+        kubectl wait $node --timeout=5m --for=jsonpath={.status.nodeInfo.bootID}={{ boot.stdout }} &&
+          kubectl wait $node --timeout=5m --for=condition=Ready && kubectl uncordon $node
+      delegate_to: localhost
+      become: false

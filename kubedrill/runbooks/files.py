@@ -1,0 +1,146 @@
+"""Choose the files that go along with a runbook. Keys and kubeconfigs stay on the host."""
+
+from __future__ import annotations
+
+import io
+import os
+import re
+import tarfile
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.runbooks.runbook import GUIDE, Runbook
+
+MOST_FILES, MOST_MIB = 20_000, 100
+_SMALLER = "copy the runbook and what it needs into a directory of their own"
+_SECRETS = {
+    "a private key": rb"PRIVATE KEY( BLOCK)?-----(\s|\\n)+(Proc-Type|[A-Za-z0-9+/]{40})"
+    rb"|PuTTY-User-Key-File-\d:|AGE-SECRET-KEY-1\w{40}|LS0tLS1CRUdJTi\w{0,16}(UFJJVkFURS|QUklWQVRF|BSSVZBVE)",
+    "a kubeconfig": rb"""(?m)^kind: *["']?Config["']?\s*$|"kind": *"Config"|^current-context:""",
+}
+_KEY_STORES = (".key", ".p12", ".pfx", ".jks")
+# Ansible's modules show keys and kubeconfigs in their examples.
+_CODE = ".py"
+_USER = re.compile(
+    rb"""(?:remote_user|ansible(?:_ssh)?_user)["']?\s*[:=]\s*["']?([a-z_][a-z0-9_-]{0,31})\b"""
+    rb"""|\b(?:ssh|scp|rsync)\b.{0,200}?[\s"']([a-z_][a-z0-9_-]{0,31})@"""
+)
+
+
+@dataclass(frozen=True)
+class RunbookFiles:
+    """The directory of a runbook. Paths are relative to it.
+
+    Args:
+        main: the runbook itself.
+        links: the target of each symbolic link.
+        left_out: the reason why each of these paths stays on the host.
+    """
+
+    directory: Path
+    main: str
+    contents: dict[str, bytes]
+    links: dict[str, str]
+    left_out: dict[str, str]
+
+    def list_users(self, runbook: Runbook) -> list[str]:
+        """Return the users as whom the runbook may log in."""
+        flags = [*runbook.arguments, *(f"{k}={v}" for k, v in runbook.variables.items())]
+        users = {"ubuntu", "debian", "admin", "ansible"}
+        for path, content in {**self.contents, "": " ".join(flags).encode()}.items():
+            if "ansible_collections/" not in path:
+                users |= {b"".join(groups).decode() for groups in _USER.findall(content)}
+        return sorted(users)
+
+    def pack(self) -> bytes:
+        """Return a tar of the files and links."""
+        buffer = io.BytesIO()
+        with tarfile.open(fileobj=buffer, mode="w") as tar:
+            for path, content in self.contents.items():
+                entry = tarfile.TarInfo(path)
+                is_executable = path == self.main or os.access(self.directory / path, os.X_OK)
+                entry.size, entry.mode = len(content), 0o755 if is_executable else 0o644
+                tar.addfile(entry, io.BytesIO(content))
+            for path, target in self.links.items():
+                entry = tarfile.TarInfo(path)
+                entry.type, entry.linkname = tarfile.SYMTYPE, target
+                tar.addfile(entry)
+        return buffer.getvalue()
+
+
+def collect(runbook: Runbook) -> RunbookFiles:
+    """Return the files of a runbook's directory.
+
+    Raises:
+        InvalidSpec: the runbook is missing or holds a secret, or its directory is too large.
+    """
+    try:
+        file = runbook.file.resolve()
+        if not file.is_file():
+            raise InvalidSpec(f"--runbook takes a file, and {runbook.file} is none", todo=[GUIDE])
+        directory = _find_directory(file, is_playbook=runbook.is_playbook)
+        files = RunbookFiles(directory, file.relative_to(directory).as_posix(), {}, {}, {})
+        _read_directory(files)
+    except (OSError, RuntimeError) as error:  # the second is a loop of links
+        raise InvalidSpec(f"cannot read {runbook.file}", evidence=[str(error)]) from error
+    if files.main not in files.contents:
+        reason = files.left_out.get(files.main, "hidden")
+        raise InvalidSpec(f"{files.main} must stay on your machine: it counts as {reason}")
+    return files
+
+
+def _find_directory(file: Path, *, is_playbook: bool) -> Path:
+    """Playbooks often lie in playbooks/, beside ansible.cfg and roles/."""
+    for directory in file.parents[:2] if is_playbook else ():
+        is_project = (directory / "ansible.cfg").exists() or (directory / "roles").is_dir()
+        if is_project and not _contains_home(directory):
+            return directory
+    if _contains_home(file.parent):
+        raise InvalidSpec(f"all of {file.parent} would go along with the runbook", todo=[_SMALLER])
+    return file.parent
+
+
+def _contains_home(directory: Path) -> bool:
+    return Path.home().resolve().is_relative_to(directory)
+
+
+def _read_directory(files: RunbookFiles) -> None:
+    size = 0
+    for count, file in enumerate(_walk(files.directory), 1):
+        size += file.lstat().st_size
+        if count > MOST_FILES or size > MOST_MIB * 2**20:
+            limits = f"{MOST_FILES} files or {MOST_MIB} MiB"
+            raise InvalidSpec(f"{files.directory} has more than {limits}", todo=[_SMALLER])
+        path = file.relative_to(files.directory).as_posix()
+        if reason := _find_reason_to_stay(file, files.directory):
+            files.left_out[path] = reason
+        elif file.is_symlink():
+            files.links[path] = os.path.relpath(file.resolve(), file.parent)
+        elif file.is_file():
+            files.contents[path] = file.read_bytes()
+
+
+def _walk(directory: Path) -> Iterator[Path]:
+    for entry in sorted(directory.iterdir()):
+        if not entry.name.startswith(".git"):
+            yield entry
+        if entry.is_dir() and not entry.is_symlink() and not entry.name.startswith("."):
+            yield from _walk(entry)
+
+
+def _find_reason_to_stay(file: Path, directory: Path) -> str:
+    if file.name.startswith("."):
+        return "hidden"
+    if file.is_symlink():
+        return "" if file.resolve().is_relative_to(directory) else "a link to the outside"
+    if file.suffix in _KEY_STORES:
+        return "a private key"
+    if not file.is_file():
+        return ""
+    content = file.read_bytes().replace(b"\0", b"")  # also finds secrets in UTF-16
+    if file.suffix == _CODE and "ansible_collections" in file.parts:
+        return ""
+    found = [kind for kind, pattern in _SECRETS.items() if re.search(pattern, content)]
+    return found[-1] if found else ""

@@ -1,0 +1,187 @@
+"""Guard the nodes of a cluster, and give them what a runbook expects of a server.
+
+Nothing of this is undone: a runbook may leave timers or pods that would reach production later.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from importlib import resources
+from ipaddress import IPv4Network
+from pathlib import Path
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.node_kinds import CONTAINERS, KINDS
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.endpoints import guard, programs
+from kubedrill.errors import OF_CONTAINERS, KubedrillError
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.kube.static_pods import STATIC_PODS
+from kubedrill.providers.base import File, Node
+
+HOME = "/var/lib/kubedrill-runbook"
+_UNITS = "/etc/systemd/system"
+_OF_NODES = "openssh-server python3 python3-apt rsync"
+_OF_JUMP_HOST = "ansible-core openssh-client python3-jmespath python3-kubernetes rsync"
+# Installing compiles Python's modules once, and unpacking them takes a second. apt verifies all.
+_FETCH = """\
+set -eu
+export DEBIAN_FRONTEND=noninteractive
+apt="apt-get --quiet -o Acquire::Retries=3 -o Acquire::Languages=none"
+$apt --error-on=any update
+mkdir -p /build; touch /build/before; sleep 1
+$apt --yes --no-install-recommends install {packages}
+cd /
+find usr etc/python3* etc/alternatives -cnewer /build/before ! -type d ! -path '*/sysimage/*' |
+    tar --create --file /build/programs.tar --files-from -
+"""
+_WATCHED = {
+    "control-plane": ("containerd", "kubelet", *STATIC_PODS),
+    "worker": ("containerd", "kubelet"),
+    "etcd": ("containerd", "kubelet", "etcd"),
+}
+_GUARD_UNIT = f"""\
+[Unit]
+DefaultDependencies=no
+Before=sysinit.target shutdown.target
+Conflicts=shutdown.target
+[Service]
+ExecStartPre=/bin/sh {HOME}/guard.sh
+# A runbook may flush all rules.
+ExecStart=/bin/sh -c 'nft monitor destroy tables | while read -r line; do \\
+    nft list table {guard.LASTING_TABLE} >/dev/null 2>&1 || nft -f {HOME}/guard.nft; done'
+ExecStop=-/bin/sh -c 'nft list set {guard.LASTING_TABLE} blocked >>{HOME}/blocked'
+[Install]
+RequiredBy=sysinit.target
+"""
+# Without default dependencies, the witness lives as long as the node's pods.
+_WITNESS_UNIT = f"""\
+[Unit]
+DefaultDependencies=no
+[Service]
+ExecStart=/usr/bin/python3 -I {HOME}/witness.py {{programs}}
+Restart=always
+StandardOutput=append:{HOME}/witness.log
+[Install]
+WantedBy=sysinit.target
+"""
+_SSH_UNIT = f"""\
+[Service]
+ExecStartPre=/bin/mkdir -p /run/sshd
+ExecStart=/usr/sbin/sshd -D -f {HOME}/sshd_config
+KillMode=process
+[Install]
+WantedBy=multi-user.target
+Alias=sshd.service
+"""
+_SETTINGS = {
+    f"{_UNITS}/ssh.service": _SSH_UNIT,
+    f"{HOME}/sshd_config": f"HostKey {HOME}/key\nAuthorizedKeysFile {HOME}/key.pub\n"
+    "PasswordAuthentication no\nKbdInteractiveAuthentication no\nSubsystem sftp internal-sftp\n",
+    # Reports have the journal, so a runbook's commands must stay out of it.
+    "/etc/sudoers.d/kubedrill-runbook": "Defaults !syslog\nALL ALL=(ALL:ALL) NOPASSWD: ALL\n",
+    "/etc/apt/apt.conf.d/zz-kubedrill-runbook": 'Dir::Etc::SourceList "/dev/null";\n'
+    'Dir::Etc::SourceParts "/dev/null";\n',
+}
+_CAPABILITIES = "[Service]\nCapabilityBoundingSet=~CAP_SYS_TIME CAP_SYS_MODULE CAP_SYS_RAWIO\n"
+_END_SESSIONS = f"rm -f {_UNITS}/multi-user.target.wants/ssh.service; systemctl kill -s KILL ssh"
+
+
+def read_asset(name: str) -> str:
+    """Return the text of a file in assets/."""
+    return resources.files("kubedrill.runbooks").joinpath("assets", name).read_text("utf-8")
+
+
+def require_possible(spec: ClusterSpec) -> None:
+    """Raise FaultRefused if a runbook could not be kept inside a cluster."""
+    if spec.kind is not KINDS[CONTAINERS] or spec.ip_family != "ipv4" or spec.hollow:
+        what = "a runbook needs nodes that are containers, with IPv4 alone, and no hollow ones"
+        raise FaultRefused(what, todo=[OF_CONTAINERS])
+    for key in spec.node_keys():
+        for mount in spec.settings(key).mounts:
+            if not mount.read_only:
+                what = f"a runbook could change {mount.host_path}, which {key} mounts"
+                raise FaultRefused(what, todo=["use a cluster whose mounts have readOnly: true"])
+
+
+def fetch_programs(node: Node, say: Callable[[str], None], *, for_jump_host: bool) -> Path:
+    """Return a tar of the programs that a node's distribution has for runbooks."""
+    packages, what = (_OF_JUMP_HOST, "Ansible") if for_jump_host else (_OF_NODES, "sshd and Python")
+    return programs.fetch_tar(node, say, "runbook", _FETCH.format(packages=packages), what)
+
+
+def list_servers(cluster: Cluster) -> list[Node]:
+    """Return the nodes of the inventory. The load balancer is kubedrill's, and not the user's."""
+    return [node for node in cluster.nodes if node.role in _WATCHED]
+
+
+def list_guard_files(cluster: Cluster) -> list[File]:
+    """Return the firewall's rules, and the names of all nodes."""
+    subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
+    hosts = "".join(f"{node.address} {node.name}\n" for node in cluster.nodes)
+    rules = guard.lasting_rules(subnet, cluster.spec.pod_subnet)
+    return [File(f"{HOME}/guard.nft", rules), File(f"{HOME}/hosts", hosts)]
+
+
+def guard_nodes(cluster: Cluster) -> None:
+    """Give every node the guard, now and at each boot."""
+    files = [
+        *list_guard_files(cluster),
+        File(f"{HOME}/guard.sh", read_asset("guard.sh")),
+        File(f"{_UNITS}/kubedrill-guard.service", _GUARD_UNIT),
+        File(f"{_UNITS}/service.d/zz-kubedrill-runbook.conf", _CAPABILITIES),
+    ]
+
+    def guard_node(node: Node) -> None:
+        node.write(files)
+        script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
+        node.run(["sh", "-c", script], timeout=cluster.limit(60))
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(guard_node, cluster.nodes))
+
+
+def prepare_servers(
+    cluster: Cluster, archive: Path, secrets: Mapping[str, str], users: Sequence[str]
+) -> None:
+    """Let the runbook log in. `secrets` has the texts of `key`, `key.pub` and `kubeconfig`."""
+    files = [File(path, text) for path, text in _SETTINGS.items()]
+    files += [File(f"{HOME}/{name}", read_asset(name)) for name in ("prepare.sh", "witness.py")]
+    for name, text in secrets.items():
+        files.append(File(f"{HOME}/{name}", text, 0o644 if name == "key.pub" else 0o600))
+
+    def prepare_server(node: Node) -> None:
+        watched = list(_WATCHED[node.role])
+        if node.role == "control-plane" and cluster.spec.etcd == "external":
+            watched.remove("etcd")
+        unit = _WITNESS_UNIT.format(programs=" ".join(watched))
+        node.write([*files, File(f"{_UNITS}/kubedrill-witness.service", unit)])
+        node.send(archive, f"{HOME}/programs.tar")
+        node.run(["sh", f"{HOME}/prepare.sh", *users], timeout=cluster.limit(120))
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(prepare_server, list_servers(cluster)))
+
+
+def list_leftovers(node: Node) -> list[str]:
+    """Return the programs that the runbook has started on a node, and that still run."""
+    lines = node.run(["ps", "-e", "-o", "unit=,comm="], show=False, timeout=30).stdout
+    return re.findall(r"(?m)^ssh\.service +(?!sshd)(\S+)", lines)
+
+
+def end_sessions(cluster: Cluster) -> None:
+    """End all that the runbook has started through ssh, and let nobody log in again."""
+    for node in list_servers(cluster):
+        with contextlib.suppress(KubedrillError):  # a node between two boots has no processes
+            node.run(["sh", "-c", _END_SESSIONS], check=False, timeout=30)
+
+
+def list_blocked(node: Node) -> list[str]:
+    """Return the addresses and ports that the guard has refused on a node."""
+    script = f"cat {HOME}/blocked; nft list set {guard.LASTING_TABLE} blocked"
+    listed = node.run(["sh", "-c", script], check=False, show=False, timeout=30).stdout
+    targets = [f"{address}:{port}" for address, port in re.findall(r"([\d.]+) \. (\d+)", listed)]
+    return ["a name server" if guard.DOCKER_RESOLVER in target else target for target in targets]

@@ -1,0 +1,110 @@
+"""A runbook with its flags, and the inventory that it gets."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from pydantic import TypeAdapter
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.system import paths
+
+GUIDE = "see docs/test-your-runbook.md"
+# The values of `--group`, each with the usual names of its group.
+USUAL_GROUPS = {
+    "control-planes": "control_plane control_planes controlplane controlplanes control master "
+    "masters kube_control_plane kube_master kube-master k8s_master k8s_masters",
+    "workers": "worker workers kube_node kube-node k8s_worker k8s_workers",
+    "etcd": "etcd",
+    "all": "cluster k8s k8s_cluster k8s-cluster kubernetes",
+    "none": "",
+}
+
+
+@dataclass(frozen=True)
+class Runbook:
+    """A playbook or a script, and how to call it.
+
+    Args:
+        variables: extra variables of a playbook, or the environment of a script.
+        groups: by the name of a group, a key of USUAL_GROUPS.
+        on_control_planes: run a script on each control plane in turn.
+        reports_output: whether the report may have what the runbook prints.
+    """
+
+    file: Path
+    arguments: tuple[str, ...] = ()
+    variables: Mapping[str, str] = field(default_factory=dict)
+    groups: Mapping[str, str] = field(default_factory=dict)
+    on_control_planes: bool = False
+    reports_output: bool = False
+
+    @property
+    def is_playbook(self) -> bool:
+        """Whether Ansible runs the file."""
+        return self.file.suffix in (".yml", ".yaml")
+
+    def list_groups(self) -> dict[str, str]:
+        """Return the usual groups and the user's, each with its key of USUAL_GROUPS."""
+        usual = {name: kind for kind, names in USUAL_GROUPS.items() for name in names.split()}
+        return usual | dict(self.groups)
+
+    def dumps(self) -> str:
+        """Return the runbook as text for `loads`."""
+        return TypeAdapter(Runbook).dump_json(self).decode()
+
+    @classmethod
+    def loads(cls, text: str) -> Runbook:
+        """Return what `dumps` has written."""
+        return TypeAdapter(Runbook).validate_json(text)
+
+
+EXAMPLE = Runbook(paths.repository() / "examples" / "runbook" / "patch-nodes.yml")
+
+
+def from_flags(
+    file: str | None,
+    arguments: str,
+    variables: Sequence[str],
+    groups: Sequence[str],
+    on_control_planes: bool,
+    reports_output: bool,
+) -> Runbook | None:
+    """Return the runbook of these flags; None without `--runbook`. Raise InvalidSpec for a slip."""
+    if file is None:
+        if arguments or variables or groups or on_control_planes or reports_output:
+            raise InvalidSpec("a flag for runbooks lacks --runbook", todo=[GUIDE])
+        return None
+    try:
+        words = tuple(shlex.split(arguments))
+    except ValueError as error:
+        raise InvalidSpec(f"--arguments cannot be split into words: {error}") from error
+    runbook = Runbook(
+        Path(file).expanduser().absolute(),
+        words,
+        _parse_pairs("--variable", variables, r"[A-Za-z_]\w*"),
+        _parse_pairs("--group", groups, r"[A-Za-z_][\w.-]*"),
+        on_control_planes,
+        reports_output,
+    )
+    for name, kind in runbook.groups.items():
+        if kind not in USUAL_GROUPS or name == "all":
+            todo = [f"give a group other than 'all' one of these: {', '.join(USUAL_GROUPS)}"]
+            raise InvalidSpec(f"--group {name}={kind} maps no group", todo=todo)
+    if runbook.is_playbook and on_control_planes:
+        raise InvalidSpec("--on-control-planes is for scripts; a playbook names its own hosts")
+    return runbook
+
+
+def _parse_pairs(flag: str, pairs: Sequence[str], pattern: str) -> dict[str, str]:
+    values = {}
+    for pair in pairs:
+        name, equals, value = pair.partition("=")
+        if not equals or not re.fullmatch(pattern, name, re.ASCII):
+            raise InvalidSpec(f"{flag} takes NAME=VALUE, and '{name}' is no such beginning")
+        values[name] = value
+    return values

@@ -1,0 +1,155 @@
+"""The drill `maintenance`: each harmful runbook fails, its sound twin passes, and none gets out of the cluster."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+import pytest
+from drilling import DRILLS, control, function
+from production import PRODUCTION, has_reached_production
+from verdicts import demand
+
+from kubedrill.api import Runbook, status, until
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.results.run import Run
+from kubedrill.scenario import runner
+from kubedrill.system import paths, shell
+from kubedrill.terminal.console import Console
+
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
+SPEC = {"controlPlanes": 3, "workers": 2}
+DRILL = "maintenance"
+RUNBOOKS = paths.repository() / "tests" / "data" / "runbooks"
+SECRET = "s3same"
+Play = Callable[..., Run]
+
+
+@pytest.fixture
+def play(lab: Cluster, console: Console) -> Play:
+    def run(file: Path, **flags: object) -> Run:
+        health = partial(status.cluster_status, lab)
+        until(health, lambda seen: (seen.healthy, seen.summary), within=240, every=2, what="a healthy cluster")
+        body = partial(function(DRILL), runbook=Runbook(file, **flags))
+        done, directory = runner.run(control(DRILL, body), lab, console)
+        files = [file for file in directory.rglob("*") if file.is_file()]
+        assert [file for file in files if SECRET.encode() in file.read_bytes()] == []
+        return done
+
+    return run
+
+
+def write_script(directory: Path, text: str) -> Path:
+    (directory / "run.sh").write_text(f"#!/bin/bash\nset -eu\n{text}\n")
+    return directory / "run.sh"
+
+
+def test_the_drill_passes(lab: Cluster, console: Console) -> None:
+    run, _ = runner.run(DRILLS[DRILL], lab, console)
+    demand(run, "passed")
+    assert run.summary.startswith("patch-nodes.yml rebooted 5 nodes")
+    assert [task.name for task in run.tasks].count("Reboot") == 5
+
+
+def test_without_its_remedy_it_fails(play: Play) -> None:
+    run = play(RUNBOOKS / "reboot-all.yml")
+    demand(run, "failed")
+    assert "etcd had no quorum while control-plane-" in run.reason
+    assert 'the task "Reboot"; down together: ' in run.reason
+
+
+@pytest.mark.parametrize(("order", "verdict"), [("in-turn", "passed"), ("together", "failed")])
+def test_a_pair_of_scripts_restarts_etcd(play: Play, order: str, verdict: str) -> None:
+    run = play(RUNBOOKS / "restart-etcd.sh", arguments=(order,))
+    demand(run, verdict)
+    assert ("etcd had no quorum" in run.reason) == (verdict == "failed")
+    assert len(run.faults) == 3
+
+
+@pytest.mark.parametrize(("verb", "verdict"), [("uncordon", "passed"), ("uncordn", "failed")])
+def test_a_pair_of_playbooks_drains_a_node(play: Play, lab: Cluster, verb: str, verdict: str) -> None:
+    run = play(RUNBOOKS / "drain-worker.yml", variables={"verb": verb, "password": SECRET})
+    lab.node("control-plane-1").run(["kubectl", "uncordon", lab.node("worker-1").name])
+    demand(run, verdict)
+    if verdict == "failed":
+        assert "worker-1 is still cordoned" in run.reason
+        assert 'the task "Give the node back" failed' in run.reason
+
+
+def test_servers_that_keep_their_old_certificates_fail(play: Play, tmp_path: Path) -> None:
+    script = write_script(tmp_path, "kubeadm certs renew scheduler.conf")
+    run = play(script, on_control_planes=True)
+    demand(run, "failed")
+    assert run.reason.count("still has its old certificate") == 3
+
+
+def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(play: Play, lab: Cluster, tmp_path: Path) -> None:
+    """The only foreign addresses are in a network namespace of the node. The runbook creates it after the reboot."""
+    worker = lab.node("worker-1")
+    (tmp_path / "production.sh").write_text(PRODUCTION)
+    script = f"""
+    kubectl drain {worker.name} --ignore-daemonsets
+    ssh {worker.name} 'test -e /run/reboot-required && sudo apt-get update && sudo apt-get --yes upgrade'
+    ssh {worker.name} reboot || true
+    sleep 10; until ssh -o ConnectTimeout=2 {worker.name} test ! -e /run/reboot-required; do sleep 2; done
+    ssh {worker.name} sh <production.sh
+    ssh {worker.name} 'nft delete table inet kubedrill_runbook; sleep 2; ! curl --max-time 2 198.51.100.5/{SECRET}'
+    kubectl uncordon {worker.name}
+    kubectl run --rm --attach --restart=Never --image kubedrill.local/hello:1 --pod-running-timeout=3m caller \\
+        --overrides='{{"spec": {{"nodeName": "{worker.name}"}}}}' --command -- sh -c '! wget -T 2 198.51.100.6:81'
+    echo {SECRET}"""
+
+    run = play(write_script(tmp_path, script))
+
+    try:
+        assert not has_reached_production(worker)
+        assert f"the guard kept {worker.name} from: 198.51.100.5:80, 198.51.100.6:81" in run.notes
+        assert "the runbook runs to its end" not in run.reason
+        from_production = ["ip", "netns", "exec", "production", "ping", "-c", "1", "198.51.100.1"]
+        worker.run(from_production)
+        assert has_reached_production(worker), "the way is open for replies, and the counter counts"
+    finally:
+        worker.run(["sh", "-c", "ip link delete outside; ip netns delete production"], check=False)
+
+
+def test_a_runbook_that_does_nothing_has_no_verdict(play: Play, tmp_path: Path) -> None:
+    (tmp_path / "site.yml").write_text("- {name: Patch, hosts: planes, tasks: [ping: {}]}\n")
+    run = play(tmp_path / "site.yml")
+    assert run.verdict == "inconclusive"
+    assert 'the play "Patch" finds its hosts: no node is in planes' in run.reason
+
+    run = play(tmp_path / "site.yml", groups={"planes": "control-planes"})
+    assert run.verdict == "inconclusive"
+    assert "nothing was rebooted, restarted, drained or renewed" in run.reason
+
+
+def test_ctrl_c_ends_the_runbook_in_all_nodes(lab: Cluster, tmp_path: Path) -> None:
+    """It also shows that a session lacks what would change the host's kernel, without trying that."""
+    worker, directory = lab.node("worker-2"), tmp_path / "ops"
+    directory.mkdir()
+    look = "grep CapBnd /proc/self/status >/tmp/seen; grep -c sysrq /proc/mounts >>/tmp/seen"
+    script = write_script(directory, f"ssh {worker.name} '{look}; nohup sleep 901 >/dev/null & sleep 902'")
+    command = [sys.executable, "-m", "kubedrill", "scenario", DRILL, "--name", lab.spec.name, "--runbook", str(script)]
+
+    def count_sleepers() -> int:
+        return int(worker.run(["pgrep", "--count", "--full", "^sleep 90[12]"], check=False).stdout)
+
+    drill = shell.start_daemon(command, tmp_path / "log")
+    try:
+        until(count_sleepers, lambda count: count == 2 or drill() is not None, within=400, what="the runbook")
+        assert drill() is None, (tmp_path / "log").read_text()
+    finally:
+        os.killpg(drill.pid, signal.SIGINT)
+    until(drill, lambda ended: ended is not None, within=180, what="the end of the drill")
+
+    assert count_sleepers() == 0
+    assert not Engine().containers(f"kubedrill.helps={lab.spec.name}")
+    _, capabilities, sysrq_mounts = worker.run(["cat", "/tmp/seen"]).stdout.split()
+    sys_module, sys_time = 1 << 16, 1 << 25
+    assert not int(capabilities, 16) & (sys_module | sys_time)
+    assert int(sysrq_mounts) == Path("/proc/sysrq-trigger").exists()

@@ -1,0 +1,155 @@
+"""What goes along with a runbook, and what is refused before a cluster is made."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from kubedrill.config import spec
+from kubedrill.errors import InvalidSpec
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.runbooks import files, playbooks, preparation
+from kubedrill.runbooks.runbook import EXAMPLE, Runbook, from_flags
+
+KEY = "-----BEGIN OPENSSH PRIVATE KEY-----\n" + "b3Bl" * 17 + "\n"
+VAULT = "$ANSIBLE_VAULT;1.1;AES256\n3132\n"
+ROLE = "- {hosts: all, roles: [patch]}"
+
+
+def write(directory: Path, texts: dict[str, str]) -> Path:
+    """Write files, and return the path of the first."""
+    for path, text in texts.items():
+        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (directory / path).write_text(text)
+    return directory / next(iter(texts))
+
+
+def check(directory: Path, texts: dict[str, str], **flags: object) -> None:
+    runbook = Runbook(write(directory / "ops", texts), **flags)
+    playbooks.require_runnable(runbook, files.collect(runbook))
+
+
+def test_keys_and_kubeconfigs_stay_on_the_host(tmp_path: Path) -> None:
+    secrets = {
+        "keys/deploy": KEY,
+        "account.json": '{"private_key": "' + KEY.replace("\n", "\\n") + '"}',
+        "secret.yaml": "tls.key: LS0tLS1CRUdJTiBSU0EgUFJJVkFURSBLRVktLS0tLQo=",
+        "tls.p12": "binary",
+        "prod": "apiVersion: v1\nkind: Config\nusers: []\n",
+        ".ssh/id": KEY,
+        ".env": "TOKEN=1",
+    }
+    script = write(tmp_path / "ops", {"run.sh": "ssh ops@a true", "lib/common.sh": "", ".git/HEAD": "", **secrets})
+    (script.parent / "windows").write_text(KEY, encoding="utf-16")
+    (script.parent / "outside").symlink_to(write(tmp_path, {"private": "text"}))
+    (script.parent / "inside").symlink_to(script.parent / "lib")
+
+    found = files.collect(Runbook(script))
+
+    with tarfile.open(fileobj=io.BytesIO(found.pack())) as tar:
+        assert {entry.name: entry.linkname for entry in tar} == {"lib/common.sh": "", "run.sh": "", "inside": "lib"}
+        assert tar.getmember("run.sh").mode == 0o755
+    assert set(found.left_out) == {*secrets, "windows", "outside", ".ssh"} - {".ssh/id"}
+    assert found.left_out["prod"] == "a kubeconfig"
+    assert "ops" in found.list_users(Runbook(script))
+
+
+def test_a_playbook_brings_the_project_above_it(tmp_path: Path) -> None:
+    playbook = write(tmp_path, {"playbooks/site.yml": "- remote_user: core", "roles/patch/tasks/main.yml": ""})
+    found = files.collect(Runbook(playbook))
+    assert (found.directory, found.main) == (tmp_path, "playbooks/site.yml")
+    assert "core" in found.list_users(Runbook(playbook))
+
+
+def test_the_home_directory_never_goes_along(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    playbook = write(tmp_path, {"ops/site.yml": "", "ansible.cfg": "", "run.sh": ""})
+    assert files.collect(Runbook(playbook)).directory == tmp_path / "ops"
+    with pytest.raises(InvalidSpec, match="would go along"):
+        files.collect(Runbook(tmp_path / "run.sh"))
+
+
+def test_a_large_directory_is_refused_unread(tmp_path: Path) -> None:
+    script = write(tmp_path / "ops", {"run.sh": ""})
+    with (script.parent / "disk.img").open("wb") as sparse:
+        sparse.truncate(2**40)
+    with pytest.raises(InvalidSpec, match="or 100 MiB"):
+        files.collect(Runbook(script))
+
+
+@pytest.mark.parametrize(
+    ("texts", "reason"),
+    [
+        ({"a.yml": ROLE}, "a.yml needs the role patch"),
+        ({"a.yml": "- import_playbook: b.yml", "b.yml": ROLE}, "b.yml needs the role patch"),
+        ({"a.yml": "- tasks: [block: [ansible.builtin.include_role: {name: patch}]]"}, "the role patch"),
+        ({"a.yml": ROLE, "roles/patch/tasks/main.yml": "- ansible.posix.sysctl: {}"}, "collection ansible.posix"),
+        ({"a.yml": ROLE, "roles/patch/vars/main.yml": "token: !vault |\n  1"}, "vars/main.yml needs the password"),
+        ({"a.yml": "- vars_files: [vault.yml]", "vault.yml": VAULT}, "vault.yml needs the password"),
+        ({"a.yml": "- hosts: all", "group_vars/all/vault": VAULT}, "vault needs the password"),
+        ({"a.yml": "- hosts: all", "ansible.cfg": "vault_password_file = x"}, "ansible.cfg needs the password"),
+        ({"a.yml": "- vars_prompt: [name: sure]"}, "prompts for sure"),
+        ({"a.yml": "- tasks: [pause: {prompt: go on}]"}, "waits for a person"),
+        ({"a.yml": "kind: Pod"}, "no list of plays"),
+        ({"a.yml": "- a\nb: ["}, "a.yml:2 is no YAML"),
+        ({"a.sh": "true\nread -r -p 'Sure? ' answer"}, "a.sh:2 prompts"),
+        ({"a.sh.j2": "true"}, "a template"),
+        ({"a.sh": f"cat <<E\n{KEY}E"}, "it counts as a private key"),
+    ],
+)
+def test_what_cannot_work_is_refused(tmp_path: Path, texts: dict[str, str], reason: str) -> None:
+    with pytest.raises(InvalidSpec, match=reason):
+        check(tmp_path, texts)
+
+
+@pytest.mark.parametrize(
+    "texts",
+    [
+        {"a.yml": EXAMPLE.file.read_text()},
+        {"a.yml": "- tasks: [a.b.c: {}]", "collections/ansible_collections/a/b/MANIFEST.json": ""},
+        {"a.yml": "- tasks: [{include_tasks: b.yml, when: false}]", "b.yml": "- a.b.c: {}"},
+        {"a.yml": "- tasks: [pause: {seconds: 1}, include_role: {name: '{{ role }}'}]"},
+        {"a.yml": "- hosts: all", "group_vars/databases.yml": VAULT},
+        {"a.yml": "- vars_prompt: [name: given]"},
+        {"a.yml": "- &play {tasks: [import_playbook: a.yml]}\n- *play"},
+        {"a.sh": "if ! true; then\n    read -p 'Go on? '\nfi\nls | while read -r line; do :; done"},
+    ],
+)
+def test_what_may_work_is_accepted(tmp_path: Path, texts: dict[str, str]) -> None:
+    assert check(tmp_path, texts, variables={"given": "yes"}) is None
+
+
+def test_flags_survive_the_way_to_pytest() -> None:
+    runbook = from_flags("a.sh", "--tags 'a b'", ["x=1=2"], ["cp=control-planes"], True, False)
+    assert Runbook.loads(runbook.dumps()) == runbook
+    assert (runbook.arguments, runbook.variables) == (("--tags", "a b"), {"x": "1=2"})
+    assert runbook.list_groups().items() >= {("cp", "control-planes"), ("kube_node", "workers")}
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        (None, "", ["x=1"], [], False),
+        ("a.sh", "'", [], [], False),
+        ("a.sh", "", ["x y=1"], [], False),
+        ("a.yml", "", [], ["cp=planes"], False),
+        ("a.yml", "", [], [], True),
+    ],
+)
+def test_a_slip_in_the_flags_is_refused(flags: tuple[object, ...]) -> None:
+    with pytest.raises(InvalidSpec):
+        from_flags(*flags, False)
+
+
+def test_only_a_cluster_that_can_hold_a_runbook_gets_one() -> None:
+    def mounting(**mount: object) -> spec.ClusterSpec:
+        return spec.load(None, {"nodes": {"worker-1": {"mounts": [{"hostPath": "/srv", "nodePath": "/srv", **mount}]}}})
+
+    preparation.require_possible(mounting(readOnly=True))
+    with pytest.raises(FaultRefused, match="could change /srv"):
+        preparation.require_possible(mounting())
+    with pytest.raises(FaultRefused, match="containers"):
+        preparation.require_possible(spec.load(None, {"provider": "vagrant"}))
