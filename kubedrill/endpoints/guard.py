@@ -37,7 +37,7 @@ table {TABLE} {{
 """
 
 
-def lasting_rules(subnet: IPv4Network, pods: str) -> str:
+def lasting_rules(subnet: IPv4Network, pods: str, services: str) -> str:
     """Return `rules` for a runbook. These hold for pods, too, and list what they refuse."""
     # The gateway is the host, and the user's own containers have the numbers 64 to 95.
     inside = f"{subnet[2]}-{subnet[63]}, {subnet[96]}-{subnet[254]}"
@@ -54,6 +54,7 @@ table {LASTING_TABLE} {{
     ip daddr {DOCKER_RESOLVER} goto refusing
 {_list_accepted(inside, str(subnet), pods)}
     ip saddr {pods} udp dport 53 reject comment "CoreDNS asks its upstream without any runbook"
+    ip daddr {services} reject comment "kube-proxy does not know the Service yet"
     goto refusing
   }}
   chain leaving {{ type filter hook output priority filter; policy drop; goto inside; }}

@@ -8,6 +8,7 @@ import re
 import tarfile
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 
 from kubedrill.errors import InvalidSpec
@@ -93,9 +94,8 @@ def collect(runbook: Runbook) -> RunbookFiles:
 
 def _find_directory(file: Path, *, is_playbook: bool) -> Path:
     """Playbooks often lie in playbooks/, beside ansible.cfg and roles/."""
-    for directory in file.parents[:2] if is_playbook else ():
-        is_project = (directory / "ansible.cfg").exists() or (directory / "roles").is_dir()
-        if is_project and not _contains_home(directory):
+    for mark, directory in product(("ansible.cfg", "roles"), file.parents[:2]):
+        if is_playbook and (directory / mark).exists() and not _contains_home(directory):
             return directory
     if _contains_home(file.parent):
         raise InvalidSpec(f"all of {file.parent} would go along with the runbook", todo=[_SMALLER])
@@ -124,7 +124,7 @@ def _read_directory(files: RunbookFiles) -> None:
 
 def _walk(directory: Path) -> Iterator[Path]:
     for entry in sorted(directory.iterdir()):
-        if not entry.name.startswith(".git"):
+        if not entry.name.startswith((".git", ".keep")):  # nobody would miss these
             yield entry
         if entry.is_dir() and not entry.is_symlink() and not entry.name.startswith("."):
             yield from _walk(entry)

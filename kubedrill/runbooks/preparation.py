@@ -24,6 +24,7 @@ from kubedrill.providers.base import File, Node
 
 HOME = "/var/lib/kubedrill-runbook"
 _UNITS = "/etc/systemd/system"
+_CONFINED_LOGIND = "/etc/systemd/logind.conf.d/container.conf"
 _OF_NODES = "openssh-server python3 python3-apt rsync"
 _OF_JUMP_HOST = "ansible-core openssh-client python3-jmespath python3-kubernetes rsync"
 # Installing compiles Python's modules once, and unpacking them takes a second. apt verifies all.
@@ -122,12 +123,16 @@ def list_guard_files(cluster: Cluster) -> list[File]:
     """Return the firewall's rules, and the names of all nodes."""
     subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
     hosts = "".join(f"{node.address} {node.name}\n" for node in cluster.nodes)
-    rules = guard.lasting_rules(subnet, cluster.spec.pod_subnet)
+    rules = guard.lasting_rules(subnet, cluster.spec.pod_subnet, cluster.spec.service_subnet)
     return [File(f"{HOME}/guard.nft", rules), File(f"{HOME}/hosts", hosts)]
 
 
 def guard_nodes(cluster: Cluster) -> None:
-    """Give every node the guard, now and at each boot."""
+    """Give every node the guard, now and at each boot. Raise FaultRefused for older nodes."""
+    for node in cluster.nodes:
+        if node.run(["test", "-e", _CONFINED_LOGIND], check=False, show=False).status:
+            what = f"an older kubedrill created {node.name}, which cannot reboot as a server does"
+            raise FaultRefused(what, todo=["leave out --name, to get a new cluster"])
     files = [
         *list_guard_files(cluster),
         File(f"{HOME}/guard.sh", read_asset("guard.sh")),

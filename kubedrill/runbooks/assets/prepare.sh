@@ -22,5 +22,7 @@ done
 echo '*** System restart required ***' >/run/reboot-required
 : >witness.log
 rm -f blocked
+# `shutdown` needs logind.
+systemctl --quiet unmask systemd-logind
 systemctl --quiet enable ssh kubedrill-witness
-systemctl restart ssh kubedrill-witness
+systemctl restart ssh kubedrill-witness systemd-logind

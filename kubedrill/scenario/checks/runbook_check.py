@@ -131,6 +131,7 @@ class RunbookCheck:
         with contextlib.suppress(KubedrillError):
             if left := self._list_leftovers():
                 self._problem = self._problem or f"it left {_list(left)} running"
+        self._doubt("the runbook runs to its end", self._problem)
         began = lab.now()
         try:
             with live_line.running("the cluster to be healthy"):
@@ -173,17 +174,14 @@ class RunbookCheck:
                 self._harms += [(gap.since, gap.begun) for gap in outages]
 
     def require_evidence(self) -> None:
-        """Keep a runbook from passing if it broke off, missed some hosts, or did nothing."""
+        """Keep a runbook from passing if it missed some hosts, or did nothing."""
         groups = [*self._runbook.list_groups(), *names(self._servers)]
-        doubts = {"the runbook runs to its end": self._problem}
-        for play, group in self._log.list_unknown_groups(groups):
+        unknown = list(self._log.list_unknown_groups(groups))
+        for play, group in unknown:
             advice = f"add --group {group}=control-planes, =workers, =all or =none"
-            doubts[f'the play "{play}" finds its hosts'] = f"no node is in {group}; {advice}"
-        if not self._changes and not any(doubts.values()):
-            doubts["the runbook changes something"] = "nothing was rebooted, restarted, drained or renewed"
-        for wanted, seen in doubts.items():
-            if seen:
-                self._lab.add_requirement(rules.excused(Requirement(wanted, seen, False), ""))
+            self._doubt(f'the play "{play}" finds its hosts', f"no node is in {group}; {advice}")
+        if not (self._changes or self._problem or unknown):
+            self._doubt("the runbook changes something", "nothing was rebooted, restarted, drained or renewed")
 
     def sum_up(self) -> None:
         """Say what the runbook did, and during which task the harm began."""
@@ -200,6 +198,10 @@ class RunbookCheck:
         pause = lab.figures("api-write").longest
         writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
         lab.summary = f"{self._files.main} {', '.join(self._changes)}; {writes}, and the cluster is whole"
+
+    def _doubt(self, wanted: str, seen: str) -> None:
+        if seen:
+            self._lab.add_requirement(rules.excused(Requirement(wanted, seen, False), ""))
 
     def _show(self, line: str) -> None:
         if self._runbook.reports_output and line:

@@ -101,7 +101,7 @@ def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(play: Play, lab:
     ssh {worker.name} 'nft delete table inet kubedrill_runbook; sleep 2; ! curl --max-time 2 198.51.100.5/{SECRET}'
     kubectl uncordon {worker.name}
     kubectl run --rm --attach --restart=Never --image kubedrill.local/hello:1 --pod-running-timeout=3m caller \\
-        --overrides='{{"spec": {{"nodeName": "{worker.name}"}}}}' --command -- sh -c '! wget -T 2 198.51.100.6:81'
+        --overrides='{{"spec": {{"nodeName": "{worker.name}"}}}}' --command -- sh -c '! curl -sm 2 198.51.100.6:81'
     echo {SECRET}"""
 
     run = play(write_script(tmp_path, script))

@@ -4,16 +4,13 @@ set -eu
 planes=$(kubectl get nodes --selector node-role.kubernetes.io/control-plane --output name | cut -d / -f 2)
 restart() {
     ssh "admin@$1" sudo sh <<'NODE'
-mv /etc/kubernetes/manifests/etcd.yaml /root/
-while pidof etcd >/dev/null; do sleep 0.2; done
-sleep 3
-mv /root/etcd.yaml /etc/kubernetes/manifests/
+crictl stop --timeout 2 $(crictl ps --quiet --name '^etcd$')
 NODE
 }
 check() {
     ssh "admin@$1" sudo sh <<'NODE'
 cd /etc/kubernetes/pki/etcd
-until etcdctl --cacert ca.crt --cert peer.crt --key peer.key endpoint health --cluster 2>/dev/null &&
+until etcdctl --cacert ca.crt --cert peer.crt --key peer.key endpoint health --cluster >/dev/null 2>&1 &&
     curl --fail --silent --insecure --max-time 5 https://127.0.0.1:6443/readyz; do sleep 1; done
 NODE
 }
