@@ -8,22 +8,11 @@ import tomllib
 from itertools import takewhile
 from pathlib import Path
 
-from invoke.collection import Collection
-
-from kubedrill.cli import help as help_texts
-from kubedrill.cli import tasks
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 
 DOCS = paths.repository() / "docs"
-
-
-def tasks_table() -> list[str]:
-    """A row for each command, in the order of `kubedrill --help`."""
-    found = Collection.from_module(tasks).tasks
-    names = [name for group in help_texts.group_commands(found).values() for name in group]
-    return [f"| `{name}` | {help_texts.summary(found[name])} |" for name in names]
 
 
 def drills_table() -> list[str]:

@@ -53,6 +53,7 @@ table {LASTING_TABLE} {{
   chain inside {{
     ip daddr {DOCKER_RESOLVER} goto refusing
 {_list_accepted(inside, str(subnet), pods)}
+    ip daddr {subnet} tcp flags & ack == ack accept comment "a late response to a probe"
     ip saddr {pods} udp dport 53 reject comment "CoreDNS asks its upstream without any runbook"
     ip daddr {services} reject comment "kube-proxy does not know the Service yet"
     goto refusing

@@ -119,7 +119,7 @@ class JumpHost:
             "run.sh": f"set -e\ncd {_FILES}\n{call}\n",
         }
         self.node.write([File(f"{HOME}/{name}", text) for name, text in texts.items()])
-        script = f"cd {HOME}; sh run.sh </dev/null >output 2>&1; echo $? >status"
+        script = f"cd {HOME}; echo $$ >session; sh run.sh </dev/null >output 2>&1; echo $? >status"
         self.node.run(["sh", "-c", f"setsid --fork sh -c '{script}' >/dev/null 2>&1"], timeout=60)
 
     def follow(self, show: Callable[[str], None]) -> int | None:
@@ -133,6 +133,11 @@ class JumpHost:
         for line in [*lines, unfinished] if has_ended and unfinished else lines:
             show(line)
         return int(status) if has_ended else None
+
+    def list_leftovers(self) -> list[str]:
+        """Return the programs that the runbook has started here, and that still run."""
+        script = f"touch {_ALIVE}; ps -o comm= --sid $(cat {HOME}/session)"
+        return self.node.run(["sh", "-c", script], check=False, timeout=60).stdout.split()
 
     def _make_inventory(self, groups: Mapping[str, str]) -> dict[str, object]:
         nodes = self._cluster.nodes

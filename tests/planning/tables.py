@@ -84,12 +84,14 @@ _USED_GROUPS = (
 _HARDENED = "test_hardened_cluster.py*{}"
 _FAILING = "test_failing_nodes.py*[{}]"
 _GUARD = "test_endpoints.py*the_guard"
+_RUNBOOK_GUARD = "test_maintenance.py*the_guard"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
 # The start of a changed path, and the tests that it asks for; the most important first. A changed
 # test file asks for its own tests, after all these.
 CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/endpoints/": (_GUARD,),
+    "kubedrill/runbooks/": (_RUNBOOK_GUARD,),
     "kubedrill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
     "kubedrill/kube/static_manifest.py": ("test_used_cluster.py*kill_9",),
     "kubedrill/clusters/container_images/load": ("test_loaded_images.py",),
@@ -174,6 +176,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "scenarios/hello.py": ("test_drills.py*fails[hello",),
     "scenarios/images.py": ("test_operations_drills.py",),
     "scenarios/lost_heartbeats.py": (_FAILING.format("lost-heartbeats"),),
+    "scenarios/maintenance.py": ("test_maintenance.py",),
     "scenarios/many_nodes.py": ("test_many_nodes_drill.py",),
     "scenarios/memory_pressure.py": ("test_production_cluster.py",),
     "scenarios/network_policy.py": ("test_application_drills.py",),
@@ -204,6 +207,8 @@ PARTS: dict[str, tuple[str, ...]] = {
     "the drills of the mission": (*MISSION, "test_drills.py*a_saved_run"),
     "a slow load balancer": ("test_drills.py*slow_load_balancer",),
     "the guard of endpoints": (_GUARD,),
+    "the guard of runbooks": (_RUNBOOK_GUARD,),
+    "maintenance": ("test_maintenance.py*the_drill_passes", "test_maintenance.py*its_remedy"),
     "endpoint-failover": ("test_endpoints.py*the_drill_passes",),
     "advice on endpoints": ("test_endpoints.py*advice_leads",),
     "endpoints before a slow etcd": ("test_endpoints.py*a_stall",),

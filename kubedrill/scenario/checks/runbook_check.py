@@ -126,11 +126,7 @@ class RunbookCheck:
     def await_whole_cluster(self) -> None:
         """Wait for all that heals by itself, and require that nothing else is left."""
         lab = self._lab
-        with contextlib.suppress(TimedOut), live_line.running("the runbook's background jobs to end"):
-            lab.expect_quietly(self._list_leftovers, lambda left: not left, within=_HEALING, every=2)
-        with contextlib.suppress(KubedrillError):
-            if left := self._list_leftovers():
-                self._problem = self._problem or f"it left {_list(left)} running"
+        self._problem = self._problem or self._await_background_jobs()
         self._doubt("the runbook runs to its end", self._problem)
         began = lab.now()
         try:
@@ -221,8 +217,21 @@ class RunbookCheck:
     def _list_pods(self) -> set[str]:
         return {f"{pod.uid} {pod.restarts}" for pod in self._lab.read(self._lab.api.pods) if pod.ready}
 
-    def _list_leftovers(self) -> list[str]:
-        return [f"{name} on {node.name}" for node in self._servers for name in preparation.list_leftovers(node)]
+    def _await_background_jobs(self) -> str:
+        """Return a problem if some do not end. One of them may be about to reboot a node."""
+        left: list[str] = []
+
+        def list_leftovers() -> list[str]:
+            left[:] = self._jump_host.list_leftovers()
+            for node in self._servers:
+                with contextlib.suppress(KubedrillError):  # a node between two boots has no processes
+                    left.extend(f"{name} on {node.name}" for name in preparation.list_leftovers(node))
+            return left
+
+        with contextlib.suppress(TimedOut), live_line.running("the runbook's background jobs to end"):
+            self._lab.expect_quietly(list_leftovers, lambda found: not found, within=_HEALING, every=2)
+        self._end = self._lab.now()
+        return f"it left {_list(left)} running" if left else ""
 
     def _read_histories(self) -> None:
         for node in self._servers:

@@ -23,8 +23,8 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = used_cluster.SPEC
-# With three control planes, this is the drill selfhosting.
-_NOT_HERE = ("selfhosting-single",)
+# With three control planes, the first is the drill selfhosting. The second has no undo.
+_NOT_HERE = ("selfhosting-single", "maintenance")
 FITTING = [name for name, drill in DRILLS.items() if not drill.misfits(spec.load(None, SPEC)) and name not in _NOT_HERE]
 # These need an audit log of their own, or the same flags on all control planes as kubeadm would write them.
 CLASHING = [

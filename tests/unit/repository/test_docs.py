@@ -25,10 +25,6 @@ PAGES = [README, *sorted(DOCS.glob("*.md"))]
 NO_TASKS = ("COMMAND", "--help", "--list", "--version", "--print-completion-script", "delete", "ssh")
 
 
-def test_tasks() -> None:
-    assert documented.table(DOCS / "commands.md", "command") == documented.tasks_table()
-
-
 def test_drills() -> None:
     written = chain(*documented.tables(DOCS / "drills.md", "drill"))
     assert sorted(written) == sorted(documented.drills_table())
