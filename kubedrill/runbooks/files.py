@@ -22,6 +22,8 @@ _SECRETS = {
     "a kubeconfig": rb"""(?m)^kind: *["']?Config["']?\s*$|"kind": *"Config"|^current-context:""",
 }
 _KEY_STORES = (".key", ".p12", ".pfx", ".jks")
+# In DER, a private key is a sequence that begins with a small version number.
+_BINARY_KEY = re.compile(rb"(?s)\x30(\x82..|\x81.|.)\x02\x01[\x00\x01\x03]")
 # Ansible's modules show keys and kubeconfigs in their examples.
 _CODE = ".py"
 _USER = re.compile(
@@ -80,7 +82,8 @@ def collect(runbook: Runbook) -> RunbookFiles:
     try:
         file = runbook.file.resolve()
         if not file.is_file():
-            raise InvalidSpec(f"--runbook takes a file, and {runbook.file} is none", todo=[GUIDE])
+            problem = "is no regular file" if file.exists() else "does not exist"
+            raise InvalidSpec(f"the runbook {runbook.file} {problem}", todo=[GUIDE])
         directory = _find_directory(file, is_playbook=runbook.is_playbook)
         files = RunbookFiles(directory, file.relative_to(directory).as_posix(), {}, {}, {})
         _read_directory(files)
@@ -139,7 +142,10 @@ def _find_reason_to_stay(file: Path, directory: Path) -> str:
         return "a private key"
     if not file.is_file():
         return ""
-    content = file.read_bytes().replace(b"\0", b"")  # also finds secrets in UTF-16
+    content = file.read_bytes()
+    if _BINARY_KEY.match(content):
+        return "a private key"
+    content = content.replace(b"\0", b"")  # also finds secrets in UTF-16
     if file.suffix == _CODE and "ansible_collections" in file.parts:
         return ""
     found = [kind for kind, pattern in _SECRETS.items() if re.search(pattern, content)]

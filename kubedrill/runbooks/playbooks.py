@@ -18,7 +18,7 @@ _IMPORTS = ("import_playbook", "import_tasks", "vars_files")
 _BUILTIN = re.compile(r"^ansible\.(builtin|legacy)\.")
 _COLLECTION = re.compile(r"(\w+\.\w+)\.[\w.]+")
 _NO_VAULT = "use a copy without the vault, and give harmless values with --variable"
-_ANSWER = "give the answer with --variable, --arguments, or in a copy without the prompt"
+_NO_PROMPT = "use a copy without the prompt"
 
 
 def require_runnable(runbook: Runbook, files: RunbookFiles) -> None:
@@ -30,7 +30,9 @@ def require_runnable(runbook: Runbook, files: RunbookFiles) -> None:
         PlaybookReader(runbook, files).check()
     elif prompt := re.search(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)", text):
         line = text.count("\n", 0, prompt.start()) + 1
-        raise InvalidSpec(f"{files.main}:{line} prompts, and nobody can answer", todo=[_ANSWER])
+        raise InvalidSpec(f"{files.main}:{line} prompts, and nobody can answer", todo=[_NO_PROMPT])
+    elif text.partition("\n")[0].endswith("\r"):
+        raise InvalidSpec(f"{files.main} has the line endings of Windows", todo=["save it with LF"])
 
 
 class PlaybookReader:
@@ -50,7 +52,8 @@ class PlaybookReader:
             if path.startswith(beside) and group in ("all", *self._runbook.list_groups()):
                 self._load(path)
         plays = self._load(self._files.main)
-        if not _list_mappings(plays):
+        keys = {_BUILTIN.sub("", key) for play in _list_mappings(plays) for key in play}
+        if keys.isdisjoint(("hosts", "import_playbook")):
             raise InvalidSpec(f"{self._files.main} is no list of plays", todo=[GUIDE])
         self._check_items(plays, self._files.main)
 
@@ -66,8 +69,11 @@ class PlaybookReader:
         try:
             return yaml.load(content, yaml.BaseLoader)
         except (yaml.YAMLError, RecursionError) as error:
-            where = getattr(error, "problem_mark", None)
-            raise InvalidSpec(f"{path}{f':{where.line + 1}' if where else ''} is no YAML") from None
+            mark, problem = getattr(error, "problem_mark", None), getattr(error, "problem", "")
+            where = f"{path}:{mark.line + 1}" if mark else path
+            raise InvalidSpec(
+                f"{where} is no YAML", evidence=[problem] if problem else []
+            ) from None
 
     def _check_items(self, items: Any, path: str) -> None:
         """Check plays or tasks. Each list is emptied, since an alias may repeat it endlessly."""
@@ -86,9 +92,10 @@ class PlaybookReader:
         elif key == "vars_prompt":
             for name in _list_names(value, "name"):
                 if name not in self._runbook.variables and not self._runbook.arguments:
-                    raise InvalidSpec(f"{path} prompts for {name}", todo=[_ANSWER])
+                    todo = [f"give the answer: --variable {name}=VALUE"]
+                    raise InvalidSpec(f"{path} prompts for {name}", todo=todo)
         elif key == "pause" and is_always and not re.search("seconds|minutes", str(value)):
-            raise InvalidSpec(f"{path} has a pause that waits for a person", todo=[_ANSWER])
+            raise InvalidSpec(f"{path} has a pause that waits for a person", todo=[_NO_PROMPT])
         elif key in ("roles", "import_role") or (key == "include_role" and is_always):
             entry = value.get("tasks_from", "main") if isinstance(value, dict) else "main"
             for name in _list_names(value, "role", "name"):

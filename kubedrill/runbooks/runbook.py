@@ -92,9 +92,13 @@ def from_flags(
         reports_output,
     )
     for name, kind in runbook.groups.items():
-        if kind not in USUAL_GROUPS or name == "all":
-            todo = [f"give a group other than 'all' one of these: {', '.join(USUAL_GROUPS)}"]
-            raise InvalidSpec(f"--group {name}={kind} maps no group", todo=todo)
+        if name == "all":
+            raise InvalidSpec(
+                "the group 'all' always has all nodes", todo=["leave out --group all"]
+            )
+        if kind not in USUAL_GROUPS:
+            todo = [f"after {name}=, write one of these: {', '.join(USUAL_GROUPS)}"]
+            raise InvalidSpec(f"--group knows no nodes named '{kind}'", todo=todo)
     if runbook.is_playbook and on_control_planes:
         raise InvalidSpec("--on-control-planes is for scripts; a playbook names its own hosts")
     return runbook
@@ -105,6 +109,7 @@ def _parse_pairs(flag: str, pairs: Sequence[str], pattern: str) -> dict[str, str
     for pair in pairs:
         name, equals, value = pair.partition("=")
         if not equals or not re.fullmatch(pattern, name, re.ASCII):
-            raise InvalidSpec(f"{flag} takes NAME=VALUE, and '{name}' is no such beginning")
+            todo = ["write NAME=VALUE, with a name of letters, digits and underscores"]
+            raise InvalidSpec(f"{flag} {name}: the name or the value is not valid", todo=todo)
         values[name] = value
     return values

@@ -325,6 +325,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     # Other drills, and the user of a kept cluster, may want an audit log of their own.
     drills = [item for item in session.items if isinstance(item, DrillItem)]
     is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
+    has_own_files = option("--drill-endpoint") or option("--drill-runbook")
     session.stash[_POOL] = Pool(
         plane_files=audit_log.as_files
         if is_audited and not (option("--drill-keep") or option("--drill-config"))
@@ -335,7 +336,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         show_commands=option("--drill-show-commands"),
         verbose=option("--drill-verbose"),
         checkpoint=option("--drill-from-checkpoint"),
-        instead="use a new cluster: write --fresh in place of --name" if option("--drill-endpoint") else "",
+        instead="use a new cluster: write --fresh in place of --name" if has_own_files else "",
     )
     stack.enter_context(live_line.breaking_silence(session.stash[_POOL].console.say))
 

@@ -15,6 +15,14 @@ def _write(kind: str, first: object = "", second: object = "") -> None:
         log.write("\t".join([f"{time.time():.3f}", kind, *fields]) + "\n")
 
 
+def _read_name(item: Any) -> str:
+    """Return the name of a play or task as its file has it. Its variables may be secret."""
+    source = item.get_ds()
+    return str(
+        source.get("name") if isinstance(source, dict) and "name" in source else item.get_name()
+    )
+
+
 class CallbackModule(CallbackBase):  # type: ignore[misc]
     """Ansible finds the class by this name."""
 
@@ -22,13 +30,13 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
 
     def v2_playbook_on_play_start(self, play: Any) -> None:
         hosts = [play.hosts] if isinstance(play.hosts, str) else play.hosts
-        _write("play", play.get_name(), ",".join(hosts))
+        _write("play", _read_name(play), ",".join(hosts))
 
     def v2_playbook_on_no_hosts_matched(self) -> None:
         _write("no_hosts")
 
     def v2_playbook_on_task_start(self, task: Any, is_conditional: bool = False) -> None:
-        _write("task", task.get_name())
+        _write("task", _read_name(task))
 
     v2_playbook_on_handler_task_start = v2_playbook_on_task_start
 

@@ -78,10 +78,11 @@ class RunbookCheck:
         return self
 
     def __exit__(self, *_: object) -> None:
-        try:
-            self._jump_host.remove()
-        finally:
-            preparation.end_sessions(self._lab.cluster)
+        with live_line.running("the runbook to end in all nodes"):
+            try:
+                self._jump_host.remove()
+            finally:
+                preparation.end_sessions(self._lab.cluster)
 
     def measure_baseline(self) -> None:
         """Start to sample, with pods on two nodes, since the runbook may reboot either."""
@@ -105,7 +106,7 @@ class RunbookCheck:
         lab.change(f"running {self._files.main}")
         jump_host.start(self._runbook, self._files)
         status = None
-        with contextlib.suppress(TimedOut):
+        with contextlib.suppress(TimedOut), live_line.running("the runbook"):
             status = lab.expect_quietly(
                 lambda: jump_host.follow(self._show),
                 lambda status: status is not None,

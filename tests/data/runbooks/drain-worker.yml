@@ -5,7 +5,7 @@
   vars:
     verb: uncordon
   tasks:
-    - name: Drain
+    - name: Drain, with the password {{ password | default("none") }}
       ansible.builtin.command: kubectl drain {{ inventory_hostname }} --ignore-daemonsets
     - name: Give the node back
       ansible.builtin.command: kubectl {{ verb }} {{ inventory_hostname }}

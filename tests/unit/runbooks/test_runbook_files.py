@@ -44,6 +44,7 @@ def test_keys_and_kubeconfigs_stay_on_the_host(tmp_path: Path) -> None:
     }
     script = write(tmp_path / "ops", {"run.sh": "ssh ops@a true", "lib/common.sh": "", ".git/HEAD": "", **secrets})
     (script.parent / "windows").write_text(KEY, encoding="utf-16")
+    (script.parent / "der").write_bytes(b"\x30\x82\x04\xbe\x02\x01\x00\x30")
     (script.parent / "outside").symlink_to(write(tmp_path, {"private": "text"}))
     (script.parent / "inside").symlink_to(script.parent / "lib")
 
@@ -52,7 +53,7 @@ def test_keys_and_kubeconfigs_stay_on_the_host(tmp_path: Path) -> None:
     with tarfile.open(fileobj=io.BytesIO(found.pack())) as tar:
         assert {entry.name: entry.linkname for entry in tar} == {"lib/common.sh": "", "run.sh": "", "inside": "lib"}
         assert tar.getmember("run.sh").mode == 0o755
-    assert set(found.left_out) == {*secrets, "windows", "outside", ".ssh"} - {".ssh/id"}
+    assert set(found.left_out) == {*secrets, "windows", "der", "outside", ".ssh"} - {".ssh/id"}
     assert found.left_out["prod"] == "a kubeconfig"
     assert "ops" in found.list_users(Runbook(script))
 
@@ -85,15 +86,17 @@ def test_a_large_directory_is_refused_unread(tmp_path: Path) -> None:
     [
         ({"a.yml": ROLE}, "a.yml needs the role patch"),
         ({"a.yml": "- import_playbook: b.yml", "b.yml": ROLE}, "b.yml needs the role patch"),
-        ({"a.yml": "- tasks: [block: [ansible.builtin.include_role: {name: patch}]]"}, "the role patch"),
+        ({"a.yml": "- {hosts: all, tasks: [block: [ansible.builtin.include_role: {name: patch}]]}"}, "the role patch"),
         ({"a.yml": ROLE, "roles/patch/tasks/main.yml": "- ansible.posix.sysctl: {}"}, "collection ansible.posix"),
         ({"a.yml": ROLE, "roles/patch/vars/main.yml": "token: !vault |\n  1"}, "vars/main.yml needs the password"),
-        ({"a.yml": "- vars_files: [vault.yml]", "vault.yml": VAULT}, "vault.yml needs the password"),
+        ({"a.yml": "- {hosts: all, vars_files: [vault.yml]}", "vault.yml": VAULT}, "vault.yml needs the password"),
         ({"a.yml": "- hosts: all", "group_vars/all/vault": VAULT}, "vault needs the password"),
         ({"a.yml": "- hosts: all", "ansible.cfg": "vault_password_file = x"}, "ansible.cfg needs the password"),
-        ({"a.yml": "- vars_prompt: [name: sure]"}, "prompts for sure"),
-        ({"a.yml": "- tasks: [pause: {prompt: go on}]"}, "waits for a person"),
+        ({"a.yml": "- {hosts: all, vars_prompt: [name: sure]}"}, "prompts for sure"),
+        ({"a.yml": "- {hosts: all, tasks: [pause: {prompt: go on}]}"}, "waits for a person"),
         ({"a.yml": "kind: Pod"}, "no list of plays"),
+        ({"a.yml": "- {name: a task, ping: {}}"}, "no list of plays"),
+        ({"a.sh": "#!/bin/sh\r\ntrue\r\n"}, "line endings"),
         ({"a.yml": "- a\nb: ["}, "a.yml:2 is no YAML"),
         ({"a.sh": "true\nread -r -p 'Sure? ' answer"}, "a.sh:2 prompts"),
         ({"a.sh.j2": "true"}, "a template"),
@@ -109,12 +112,12 @@ def test_what_cannot_work_is_refused(tmp_path: Path, texts: dict[str, str], reas
     "texts",
     [
         {"a.yml": EXAMPLE.file.read_text()},
-        {"a.yml": "- tasks: [a.b.c: {}]", "collections/ansible_collections/a/b/MANIFEST.json": ""},
-        {"a.yml": "- tasks: [{include_tasks: b.yml, when: false}]", "b.yml": "- a.b.c: {}"},
-        {"a.yml": "- tasks: [pause: {seconds: 1}, include_role: {name: '{{ role }}'}]"},
+        {"a.yml": "- {hosts: all, tasks: [a.b.c: {}]}", "collections/ansible_collections/a/b/MANIFEST.json": ""},
+        {"a.yml": "- {hosts: all, tasks: [{include_tasks: b.yml, when: false}]}", "b.yml": "- a.b.c: {}"},
+        {"a.yml": "- {hosts: all, tasks: [pause: {seconds: 1}, include_role: {name: '{{ role }}'}]}"},
         {"a.yml": "- hosts: all", "group_vars/databases.yml": VAULT},
-        {"a.yml": "- vars_prompt: [name: given]"},
-        {"a.yml": "- &play {tasks: [import_playbook: a.yml]}\n- *play"},
+        {"a.yml": "- {hosts: all, vars_prompt: [name: given]}"},
+        {"a.yml": "- &play {hosts: all, tasks: [import_playbook: a.yml]}\n- *play"},
         {"a.sh": "if ! true; then\n    read -p 'Go on? '\nfi\nls | while read -r line; do :; done"},
     ],
 )
