@@ -25,6 +25,8 @@ from kubedrill.runbooks.runbook import Runbook
 
 # Its number in the cluster's subnet. The load balancer has 2, and the proxy 3.
 _NUMBER = 4
+# Ansible loads the plugins of this directory whatever a user's ansible.cfg says.
+_PLUGINS, _CALLBACK = "/usr/lib/python3/dist-packages/ansible/plugins/callback", "callback.py"
 _FILES = f"{HOME}/files"
 # If kubedrill is killed, it no longer touches this file. The container then ends after a minute.
 _ALIVE = "/tmp/alive"
@@ -36,7 +38,6 @@ set -e; cd {HOME}
 nft -f guard.nft; cat hosts >>/etc/hosts
 tar --extract --file programs.tar --directory / --keep-directory-symlink
 kubedrill-store; ln -s /usr/bin/kubectl /usr/local/bin/
-mv callback.py /usr/lib/python3/dist-packages/ansible/plugins/callback/kubedrill.py
 ssh-keygen -q -t ed25519 -N '' -f key
 mkdir -p files /root/.ansible /root/.kube; cp kubeconfig /root/.kube/config
 ln -s {_FILES}/roles {_FILES}/collections /root/.ansible/
@@ -90,7 +91,7 @@ class JumpHost:
         kubeconfig = logs.text_of(plane.read_tree("/etc/kubernetes/admin.conf"))
         files = [
             File(f"{HOME}/kubeconfig", kubeconfig, 0o600),
-            File(f"{HOME}/callback.py", preparation.read_asset("callback.py")),
+            File(f"{_PLUGINS}/{_CALLBACK}", preparation.read_asset(_CALLBACK)),
             File("/etc/ssh/ssh_config", _SSH_CONFIG),
         ]
         self.node.write([*preparation.list_guard_files(self._cluster), *files])

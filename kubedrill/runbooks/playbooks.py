@@ -30,7 +30,9 @@ def require_runnable(runbook: Runbook, files: RunbookFiles) -> None:
         PlaybookReader(runbook, files).check()
     elif prompt := re.search(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)", text):
         line = text.count("\n", 0, prompt.start()) + 1
-        raise InvalidSpec(f"{files.main}:{line} prompts, and nobody can answer", todo=[_NO_PROMPT])
+        raise InvalidSpec(
+            f"{files.main}:{line} prompts for input, and gets none", todo=[_NO_PROMPT]
+        )
     elif text.partition("\n")[0].endswith("\r"):
         raise InvalidSpec(f"{files.main} has the line endings of Windows", todo=["save it with LF"])
 
@@ -92,7 +94,7 @@ class PlaybookReader:
         elif key == "vars_prompt":
             for name in _list_names(value, "name"):
                 if name not in self._runbook.variables and not self._runbook.arguments:
-                    todo = [f"give the answer: --variable {name}=VALUE"]
+                    todo = [f"give its value: --variable {name}=VALUE"]
                     raise InvalidSpec(f"{path} prompts for {name}", todo=todo)
         elif key == "pause" and is_always and not re.search("seconds|minutes", str(value)):
             raise InvalidSpec(f"{path} has a pause that waits for a person", todo=[_NO_PROMPT])

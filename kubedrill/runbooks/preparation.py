@@ -23,6 +23,7 @@ from kubedrill.kube.static_pods import STATIC_PODS
 from kubedrill.providers.base import File, Node
 
 HOME = "/var/lib/kubedrill-runbook"
+_WITNESS = "witness.py"
 _UNITS = "/etc/systemd/system"
 _CONFINED_LOGIND = "/etc/systemd/logind.conf.d/container.conf"
 _OF_NODES = "openssh-server python3 python3-apt rsync"
@@ -63,7 +64,7 @@ _WITNESS_UNIT = f"""\
 [Unit]
 DefaultDependencies=no
 [Service]
-ExecStart=/usr/bin/python3 -I {HOME}/witness.py {{programs}}
+ExecStart=/usr/bin/python3 -I {HOME}/{_WITNESS} {{programs}}
 Restart=always
 StandardOutput=append:{HOME}/witness.log
 [Install]
@@ -154,7 +155,7 @@ def prepare_servers(
 ) -> None:
     """Let the runbook log in. `secrets` has the texts of `key`, `key.pub` and `kubeconfig`."""
     files = [File(path, text) for path, text in _SETTINGS.items()]
-    files += [File(f"{HOME}/{name}", read_asset(name)) for name in ("prepare.sh", "witness.py")]
+    files += [File(f"{HOME}/{name}", read_asset(name)) for name in ("prepare.sh", _WITNESS)]
     for name, text in secrets.items():
         files.append(File(f"{HOME}/{name}", text, 0o644 if name == "key.pub" else 0o600))
 

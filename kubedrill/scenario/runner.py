@@ -206,19 +206,15 @@ def _sample_and_judge(
         raise
     monitor.stop()
     stopped, is_interrupted = lab.now(), ending.is_interrupted
-    # If the drill has judged a broken cluster, that is its result, and no doubt about it.
-    is_broken = any(item.kind == WHOLE and not item.ok for item in lab.requirements)
     with live_line.running("the cluster to be healthy again"):
         not_undone = _healed(lab, journal, console)
-        left = [*not_undone, *([] if is_broken else caretaker.unhealthy(lab))]
+        left = [*not_undone, *([] if _is_judged_broken(lab) else caretaker.unhealthy(lab))]
     for loss in lab.rollbacks.describe():
         lab.note(loss)
     # If the API was down when the drill ended, it is back now.
     monitor.complete()
     sampled = bool(monitor.names()) or not ending.untrustworthy
-    with live_line.running("the API, to look at the probe's pod"):
-        of_probes = [] if is_broken else [*probe_pod.examine(lab), *(monitor.doubts() if sampled else [])]
-    doubts = [*of_probes, *lab.doubts, *left]
+    doubts = [*_doubt_probes(lab, sampled=sampled), *lab.doubts, *left]
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
         doubts.append(ending.error)
     # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only have
@@ -271,6 +267,19 @@ def _sample_and_judge(
     keep = partial(_keep, caretaker, lab, directory, taken)
     ending = replace(ending, is_interrupted=is_interrupted)
     return Measured(done, directory, monitor.samples(), ending, tuple(doubts), keep)
+
+
+def _is_judged_broken(lab: Lab) -> bool:
+    """If a drill has judged that its cluster is broken, that is the result, and no reason for a doubt."""
+    return any(requirement.kind == WHOLE and not requirement.ok for requirement in lab.requirements)
+
+
+def _doubt_probes(lab: Lab, *, sampled: bool) -> list[str]:
+    """Return why the samples of a run cannot be trusted."""
+    if _is_judged_broken(lab):
+        return []
+    with live_line.running("the API, to look at the probe's pod"):
+        return [*probe_pod.examine(lab), *(lab.monitor.doubts() if sampled else [])]
 
 
 def _keep(caretaker: Caretaker, lab: Lab, directory: Path, taken: cpu.Taken, final: Run) -> None:

@@ -15,7 +15,7 @@ BUDGET = _PLANNED - estimates.PREPARATION
 # Seconds for a slice. A longer turn is a slice by itself.
 SLICE_BUDGET = 20 * 60
 # kubedrill/matrix/matrix.toml has this number, too.
-SLICES = 68
+SLICES = 70
 
 
 class MissingTests(Exception):

@@ -73,13 +73,13 @@ def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSam
     """
     filled, covered = [], dict[str, list[Window]]()
     for process in (*main, *standby):
-        lanes = {}
+        kept = {}
         for probe, samples in process.lanes.items():
             working = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
             windows = covered.setdefault(probe, [])
-            lanes[probe] = tuple(sample for sample in working if not is_within(sample.start, windows))
+            kept[probe] = tuple(sample for sample in working if not is_within(sample.start, windows))
             windows += [(working[0].start, working[-1].start)] if working else []
-        filled.append(replace(process, lanes=lanes))
+        filled.append(replace(process, lanes=kept))
     return filled
 
 

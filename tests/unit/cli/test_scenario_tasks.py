@@ -76,7 +76,7 @@ class TestDrills:
         got: list[dict[str, Any]] = []
         checkpoint = "clean" if "--from-checkpoint" in typed else ""
         others = {"settings": [], "elsewhere": None, "checkpoint": checkpoint, "watching": Watching(), "endpoint": None}
-        others |= {"repeat": None, "compare": None, "config": "", "fault": None}
+        others |= {"repeat": None, "compare": None, "config": "", "fault": None, "runbook": None}
         argv = ["invoke", "scenario", *typed]
         monkeypatch.setattr(sys, "argv", argv)
         monkeypatch.setattr(drills, "scenario", lambda _, names, **given: got.append({"names": list(names), **given}))

@@ -19,9 +19,9 @@ ROOT = paths.repository()
 
 
 def modules() -> Iterator[Path]:
-    """What a wheel holds."""
+    """What a wheel holds, but for assets, which run in nodes."""
     for folder in ("kubedrill", "scenarios"):
-        yield from (ROOT / folder).rglob("*.py")
+        yield from (file for file in (ROOT / folder).rglob("*.py") if file.parent.name != "assets")
     yield ROOT / "tasks.py"
 
 

@@ -41,7 +41,7 @@ def test_of_an_administrators_namespace_only_the_probes_are_deleted(world: World
     deleted = having(world, {"kubedrill": {"team": "ops"}})
     assert world.run(good)[0].verdict == "passed"
     assert {line.partition(" --")[0] for line in deleted if "--namespace drill" not in line} == {
-        "pod/probe pod/probe-2 secret/probe-requests configmap/probe-read "
+        "daemonset/probe pod/probe pod/probe-2 secret/probe-requests configmap/probe-read "
         "rolebinding/kubedrill-probe role/kubedrill-probe serviceaccount/kubedrill-probe",
         "configmaps",
         "namespace drill",
