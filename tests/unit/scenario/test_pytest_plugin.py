@@ -133,6 +133,15 @@ class TestCollection:
         pytester.runpytest("scenarios", "--drill-slow").assert_outcomes(passed=2)
         assert fakes.ran == [("one", True), ("slow-one", True)]
 
+    def test_a_runbook_runs_only_if_named_and_after_all_others(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+        """It changes its cluster for good."""
+        with_runbook = '\n@scenario(runbook=True)\ndef one(lab):\n    """passed"""\n'
+        write(pytester, scenarios__a=drills() + with_runbook, scenarios__b=drills(two="passed"))
+        pytester.runpytest("scenarios", "--drill-slow", "--drill-cluster=mine").assert_outcomes(passed=1, skipped=1)
+        fakes.ran.clear()
+        pytester.runpytest("scenarios", "--drill=one", "--drill=two")
+        assert fakes.names() == ["two", "one"]
+
     def test_those_in_vms_run_where_they_are_named(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
         """Whoever has containers alone is not bothered by them."""
         in_vms = '\n@scenario(provider="vagrant")\ndef two(lab):\n    """passed"""\n'
