@@ -194,7 +194,7 @@ class RunbookCheck:
             lab.note(f"the harm began {self._log.describe_moment(first)}{together}")
         pause = lab.figures("api-write").longest
         writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
-        lab.summary = f"{self._files.main} {', '.join(self._changes)}; {writes}, and the cluster is whole"
+        lab.summary = f"{self._files.main} {'; '.join(self._changes)}; {writes}, and the cluster is whole"
 
     def _doubt(self, wanted: str, seen: str) -> None:
         if seen:
@@ -281,7 +281,7 @@ class RunbookCheck:
                 self._note_blocked(node, preparation.list_blocked(lab.node(node)))
         lab.spans.sort(key=lambda span: span.injected)
         if restarted := sorted({name for history in self._histories.values() for name in history.restarted}):
-            self._changes.insert(0, f"restarted {' and '.join(restarted)}")
+            self._changes.insert(0, f"restarted {', '.join(restarted)}")
         if rebooted := sum(bool(history.reboots) for history in self._histories.values()):
             self._changes.insert(0, f"rebooted {several(rebooted, 'node')}")
 
