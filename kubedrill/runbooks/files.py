@@ -88,10 +88,12 @@ def collect(runbook: Runbook) -> RunbookFiles:
         files = RunbookFiles(directory, file.relative_to(directory).as_posix(), {}, {}, {})
         _read_directory(files)
     except (OSError, RuntimeError) as error:  # the second is a loop of links
-        raise InvalidSpec(f"cannot read {runbook.file}", evidence=[str(error)]) from error
+        what = f"cannot read {runbook.file}"
+        raise InvalidSpec(what, evidence=[str(error)], todo=[_SMALLER]) from error
     if files.main not in files.contents:
         reason = files.left_out.get(files.main, "hidden")
-        raise InvalidSpec(f"{files.main} must stay on your machine: it counts as {reason}")
+        what = f"{files.main} must stay on your machine: it counts as {reason}"
+        raise InvalidSpec(what, todo=["use a visible copy without keys and kubeconfigs"])
     return files
 
 

@@ -112,7 +112,10 @@ class JumpHost:
     def start(self, runbook: Runbook, files: RunbookFiles) -> None:
         """Copy the runbook's directory, and start it in the background, without input."""
         self._docker.put_archive(self.node.name, _FILES, files.pack())
-        call = (_call_playbook if runbook.is_playbook else self._call_script)(runbook, files)
+        if runbook.is_playbook:
+            call = _call_playbook(runbook, files)
+        else:
+            call = self._call_script(runbook, files)
         texts = {
             "inventory.json": json.dumps(self._make_inventory(runbook.list_groups())),
             "variables.json": json.dumps(dict(runbook.variables)),

@@ -82,7 +82,8 @@ def from_flags(
     try:
         words = tuple(shlex.split(arguments))
     except ValueError as error:
-        raise InvalidSpec(f"--arguments cannot be split into words: {error}") from error
+        what = f"--arguments cannot be split into words: {error}"
+        raise InvalidSpec(what, todo=["quote them as in a shell"]) from error
     runbook = Runbook(
         Path(file).expanduser().absolute(),
         words,
@@ -100,7 +101,8 @@ def from_flags(
             todo = [f"after {name}=, write one of these: {', '.join(USUAL_GROUPS)}"]
             raise InvalidSpec(f"--group knows no nodes named '{kind}'", todo=todo)
     if runbook.is_playbook and on_control_planes:
-        raise InvalidSpec("--on-control-planes is for scripts; a playbook names its own hosts")
+        what = "--on-control-planes is for scripts; a playbook names its own hosts"
+        raise InvalidSpec(what, todo=["leave out --on-control-planes"])
     return runbook
 
 

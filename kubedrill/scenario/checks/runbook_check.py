@@ -190,8 +190,12 @@ class RunbookCheck:
         if self._harms:
             first = min(self._harms)
             down = evidence.list_down_together(self._histories, first)
-            together = f"; down {'together' if down[1:] else 'then'}: {', '.join(down)}" if down else ""
-            lab.note(f"the harm began {self._log.describe_moment(first)}{together}")
+            note = f"the harm began {self._log.describe_moment(first)}"
+            if len(down) > 1:
+                note += f"; down together: {', '.join(down)}"
+            elif down:
+                note += f"; down then: {down[0]}"
+            lab.note(note)
         pause = lab.figures("api-write").longest
         writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
         lab.summary = f"{self._files.main} {'; '.join(self._changes)}; {writes}, and the cluster is whole"
