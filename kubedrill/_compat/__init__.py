@@ -1,1 +1,5 @@
-"""Functions that only programs for older releases call. `_moved.py` leads here."""
+"""All that exists only for programs which were written for earlier releases.
+
+Only `_moved.py` and `api.py` import this package. `modules.py` and `names.py` list the old names, and `aliases.py`
+makes them work. The other modules hold what has no successor.
+"""

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from kubedrill._moved import kept_in
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, survey
 from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
@@ -16,16 +13,6 @@ from kubedrill.faults.perform import mend, perform, verify
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.nodes import of_role
 from kubedrill.system.wait import until
-
-if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-    __getattr__ = kept_in(
-        "kubedrill.clusters.add_ons.addon_manager",
-        PAUSED="PAUSED",
-        pause="pause",
-        renew="renew",
-        resume="resume",
-        spread="spread",
-    )
 
 
 def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:

@@ -399,20 +399,10 @@ def inventory(items: Iterable[Object]) -> Inventory:
     return replace(unrelated, workloads=tuple(_relate(workloads, unrelated)))
 
 
-def of_objects(found: Iterable[Object]) -> list[Workload]:
-    """Return the workloads that serve users among objects of the API."""
-    return inventory(found).serving
-
-
 def sends_to(service: Object, pod: Object) -> bool:
     """Return whether a Service selects a pod. A Service without a selector selects none."""
     selector = selector_of(service)
     return selector is not None and selects_pod(service["metadata"]["namespace"], selector, pod)
-
-
-def selecting(namespace: str, selector: Object) -> Budget:
-    """Return a budget with a label selector, to see which pods the selector covers."""
-    return Budget({"metadata": {"namespace": namespace}, "spec": {"selector": selector}})
 
 
 def target_key(item: Object, field: str) -> tuple[str, ...]:

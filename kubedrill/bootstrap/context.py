@@ -24,8 +24,6 @@ T = TypeVar("T")
 # Limits in seconds, not expectations: five times what a slow machine with two cores took.
 KUBEADM = 600
 API = 300
-# Released name.
-PATIENCE = speed.MOST_PATIENCE
 
 
 @dataclass

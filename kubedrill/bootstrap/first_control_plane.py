@@ -328,7 +328,3 @@ class FirstControlPlane:
             retry.retry_until_answered(
                 lambda: leader.run(command, stdin=manifest), patience=speed.patience(self.up.slow())
             )
-
-
-# Released names.
-why = prefer_init_error

@@ -179,9 +179,3 @@ def mark() -> list[str]:
 def coredns() -> list[str]:
     """Return the command that installs CoreDNS alone, for clusters that get it later."""
     return _alone("addon", "coredns")
-
-
-# Released names.
-RIGHTS = SUPER_ADMIN_CONF
-LET_GO = START_CONTROLLERS
-HALFWAY = MARKER_ROLE

@@ -14,7 +14,6 @@ from typing import Any
 
 import yaml
 
-from kubedrill._moved import renamed_field
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.bootstrap.component_flags import flags as flags
 from kubedrill.bootstrap.component_flags import listed
@@ -87,7 +86,6 @@ class Secrets:
     certificate_key: str = field(repr=False)
 
 
-@renamed_field("shields", "can_lower_oom_score")
 @dataclass(frozen=True)
 class NodeFacts:
     """Facts about the nodes on which kubeadm's configuration depends.

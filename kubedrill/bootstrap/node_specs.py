@@ -22,7 +22,6 @@ from kubedrill.images.selection import sources
 from kubedrill.kube import loadbalancer, network
 from kubedrill.providers.base import ROLES, File, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
-from kubedrill.providers.docker.provider import stores_of
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.terminal.console import Reporter
 
@@ -175,11 +174,6 @@ def of_containers(built: Built, missing: Collection[str], host: Computer | None 
         source=built.source,
         parts=store.parts,
     )
-
-
-def for_more_nodes(engine: Engine, made: NodeImages, node: str, version: str) -> NodeImages:
-    """Return the images for further nodes of a cluster of containers, with the image store of an existing one."""
-    return with_store(made, stores_of(engine, node), version)
 
 
 def with_store(made: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:

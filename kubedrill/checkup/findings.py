@@ -93,11 +93,6 @@ class Finding:
         return self._patches_field("replicas") or self._patches_field("minReplicas")
 
     @property
-    def replaces_pods(self) -> bool:
-        """Whether the patch changes the pod template, which starts a rollout."""
-        return self._patches_field("template")
-
-    @property
     def note(self) -> bool:
         """Whether the finding is only worth knowing."""
         return self.severity == "note"

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 
 from kubedrill.api import Cordon, Lab, Unmet
 from kubedrill.application import volumes
-from kubedrill.application.requests import GOOD as GOOD
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup import live, state
 from kubedrill.checkup.findings import Finding

@@ -15,13 +15,13 @@ from dataclasses import replace
 
 from kubedrill import checkup
 from kubedrill.application.metadata import key_of
-from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import patch_file, renames
+from kubedrill.application.workloads import Inventory
+from kubedrill.checkup import renames
 from kubedrill.checkup.declaration import CheckupRule, by_name
 from kubedrill.checkup.findings import SEVERITIES, Finding
 from kubedrill.checkup.placement import takes_pods
 
-__all__ = ["RULES", "Finding", "changed", "examine", "findings_of", "takes_pods"]
+__all__ = ["RULES", "Finding", "findings_of", "takes_pods"]
 
 
 def _declared_rules() -> Iterator[CheckupRule]:
@@ -62,28 +62,3 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
         was_there = any((identify(finding), severity) in known for severity in as_bad)
         # A finding about the step between both versions is new, even if each step has it.
         yield replace(finding, known=was_there and not finding.before)
-
-
-def examine(workloads: Sequence[Workload], nodes: int) -> list[Finding]:
-    """Return the findings of some workloads, worst first. `findings_of` knows more of the cluster.
-
-    Args:
-        nodes: number of nodes that take pods. With one, pods cannot be spread.
-    """
-    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
-    blank_nodes = [{"metadata": {"name": str(number)}, "status": ready} for number in range(nodes)]
-    inventory = replace(_inventory_of(workloads), nodes=tuple(blank_nodes))
-    return [finding for finding in findings_of(inventory) if not finding.accepted]
-
-
-def changed(findings: Sequence[Finding], workloads: Sequence[Workload]) -> str:
-    """Return the patches of findings as YAML for `kubectl apply`."""
-    return patch_file.text(findings, _inventory_of(workloads))
-
-
-def _inventory_of(workloads: Sequence[Workload]) -> Inventory:
-    budgets = {}
-    for workload in workloads:
-        for budget in (*workload.budgets, *workload.all_budgets):
-            budgets[str(budget)] = budget
-    return Inventory(tuple(workloads), budgets=tuple(budgets.values()))

@@ -9,7 +9,7 @@ import signal
 import sys
 from collections import deque
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from invoke.collection import Collection
 from invoke.exceptions import Exit, ParseError
@@ -19,7 +19,6 @@ from invoke.program import Program
 from invoke.tasks import Task
 
 import kubedrill
-from kubedrill._moved import kept_in
 from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
@@ -27,19 +26,6 @@ from kubedrill.cli.exit_status import friendly as friendly
 from kubedrill.cli.invoke_flags import refusal
 from kubedrill.cli.task import CommandTask, Gating, MayName, MayNameCluster, TakesCommand
 from kubedrill.system import endings
-
-if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-    __getattr__ = kept_in(
-        "kubedrill.cli.task",
-        ANY_CLUSTER="ANY_CLUSTER",
-        DrillNames="DrillNames",
-        MayNameCheckpoint="MayNameCheckpoint",
-        MayNameLesson="MayNameLesson",
-        MayNameNode="MayNameNode",
-        MustName="MustName",
-        NAME="NAME",
-        console="console",
-    )
 
 
 def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> list[str]:

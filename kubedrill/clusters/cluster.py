@@ -208,11 +208,6 @@ def require_no_unfinished_upgrade(cluster: Cluster) -> None:
     cluster.require_finished(ignore=["restore", "remove-node", "add-node"])
 
 
-def require_no_unfinished_removal(cluster: Cluster) -> None:
-    """Raise if the removal of the second control plane was interrupted: some nodes know the load balancer no more."""
-    cluster.require_finished(ignore=["restore", "upgrade", "add-node"])
-
-
 def addresses(provider: Provider, name: str) -> network.Addresses:
     """Return the addresses in a cluster's network."""
     found = provider.network(name)

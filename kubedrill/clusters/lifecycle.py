@@ -415,7 +415,3 @@ def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
                 "see their state: invoke status",
             ],
         )
-
-
-# Released names.
-whole = start_and_wait

@@ -435,7 +435,3 @@ def _clean_up(provider: Provider, name: str, console: Reporter, error: BaseExcep
         console.say(f"the nodes of {name} were removed (to keep them, use --keep)")
     except KubedrillError as problem:
         console.say(f"could not remove all of {name}: {problem}")
-
-
-# Released names.
-what_of = ensure_node_images

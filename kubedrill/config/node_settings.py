@@ -24,8 +24,6 @@ from kubedrill.config.node_kinds import PODS as PODS
 from kubedrill.config.node_kinds import VMS as VMS
 from kubedrill.config.value_types import Cores, Mebibytes, Number, OneOrMore, Text, Truth, Word
 
-# What nodes are, by provider.
-NODES_ARE: Mapping[str, str] = {provider: kind.plural for provider, kind in KINDS.items()}
 # Default memory (MiB) and virtual processors of VMs. kubeadm wants 2 GB and 2 processors for a control plane.
 SIZES: Mapping[str, tuple[int, int]] = {"control-plane": (3072, 2), "worker": (1536, 1), "load-balancer": (512, 1)}
 # The least memory (MiB) and cores of a container: what its own pods use and request, and a little for others.

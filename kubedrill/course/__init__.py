@@ -5,13 +5,3 @@ cause it, and how to check that the cluster works again. `catalogue` reads these
 breaks and checks a cluster, `questions` queries the cluster, and `exam` combines labs. To add a
 lab, see docs/writing-a-lab.md.
 """
-
-from typing import TYPE_CHECKING
-
-from kubedrill._moved import look_in
-
-if not TYPE_CHECKING:  # with this function, type checkers would accept any name
-
-    def __getattr__(name: str) -> object:
-        """Return a released name of the lessons."""
-        return look_in(__name__, "kubedrill.course.syllabus", name)

@@ -9,11 +9,9 @@ from kubedrill.course.catalogue import Question, Repair, on_cluster
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
-from kubedrill.terminal.program_name import DEFAULT_CLUSTER, hinted
+from kubedrill.terminal.program_name import hinted
 from kubedrill.terminal.terminal_text import width_of
 
-# The commands that are for one cluster.
-_OF_CLUSTER = re.compile(r"invoke (?:course --(?:exam --check|exam|break|check|hint|solution|undo)|shell \S+)")
 _WORDS = {
     "en": {
         "next": "Next:",
@@ -268,11 +266,6 @@ def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
         yield words["docs"]
     for address in repair.docs:
         yield f"    {address}"
-
-
-def for_cluster(line: str, cluster: str) -> str:
-    """Add --name to the commands of a line. This is a released name: `Console` now does that itself."""
-    return line if cluster == DEFAULT_CLUSTER else _OF_CLUSTER.sub(rf"\g<0> --name {cluster}", line)
 
 
 def padded(text: str, width: int) -> str:

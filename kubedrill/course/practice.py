@@ -270,15 +270,6 @@ def _save(cluster: Cluster, lab: str, console: Reporter) -> None:
     checkpoints.create(clusters.lab(console).provider, cluster, f"lab-{mark}", console)
 
 
-def typed(cluster: Cluster, line: str) -> str:
-    """Run a command line of a lab as a learner would, and return what it prints.
-
-    Raises:
-        CommandFailed: its exit status was not 0.
-    """
-    return steps.run(cluster, cluster.spec.name, line).output
-
-
 def _await_symptom(cluster: Cluster, repair: Repair) -> None:
     def well() -> bool:
         quick_first = sorted(repair.ask, key=lambda question: bool(question.pods))

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.add_ons.addon_manager import CREDENTIALS, KUBECTL, script_to_write
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, HasWays, Map, Place, Plan, StateIs, named, node_name
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, Place, Plan, StateIs, named, node_name
 from kubedrill.faults.steps import KeepObjects
 from kubedrill.kube.network import to_yaml
 
@@ -20,7 +20,7 @@ _KINDS = (
 
 
 @dataclass(frozen=True)
-class ManageAddOns(HasWays):
+class ManageAddOns:
     """The add-on manager on all control planes, with its directory of manifests.
 
     The undo stops the manager everywhere, and removes what the manager created. Then the undo restores every object

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill._moved import renamed_field
 from kubedrill.faults.config import at_balancer
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNode, Plan, StateIs, Text, node_name
 from kubedrill.faults.pods import REMOVED
@@ -55,7 +54,6 @@ _RESTORE_SHORT = f"""restore_short() {{
 }}"""
 
 
-@renamed_field("entrance", "load_balancer")
 @dataclass(frozen=True)
 class RenewCertificates(OnNode):
     """The certificates of a control plane, all renewed by kubeadm with a given configuration.

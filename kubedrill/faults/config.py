@@ -6,7 +6,6 @@ import hashlib
 import json
 from dataclasses import dataclass
 
-from kubedrill._moved import renamed_field
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     Command,
@@ -108,7 +107,6 @@ class Scale(Described):
         )
 
 
-@renamed_field("entrance", "load_balancer")
 @dataclass(frozen=True)
 class Reconfigure(OnNode):
     """A component of one control plane that runs with another kubeadm configuration.

@@ -199,16 +199,7 @@ class Text:
         return self._template if fault is None else self._template.format(self=fault)
 
 
-class HasWays:
-    """Base of kubedrill's own faults. It keeps `ways`, the released name of `plans`."""
-
-    def ways(self: Any, cluster: Map, mark: str) -> tuple[Plan, ...]:
-        """Return what `plans` returns."""
-        found: tuple[Plan, ...] = self.plans(cluster, mark)
-        return found
-
-
-class Described(HasWays):
+class Described:
     """Base of faults whose text is their `sentence`.
 
     Fields that commands contain are listed in `safe_fields`: their values must be plain names (see `safe_name`).
@@ -371,7 +362,7 @@ def _listed(data: Any) -> list[Any]:
 
 
 @dataclass(frozen=True)
-class LeftOut(HasWays):
+class LeftOut:
     """A fault that is not undone at the end of its block, for a negative control.
 
     The fault stays in the journal until `invoke heal`. If the injection fails half-way, the undo runs at once, as for
@@ -406,7 +397,3 @@ def safe_name(name: str, what: str) -> None:
     """
     if not _NAME.fullmatch(name):
         raise ValueError(f"{name!r} is no name of a {what}")
-
-
-# Released names.
-Whole = ClusterUndo

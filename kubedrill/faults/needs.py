@@ -113,15 +113,6 @@ def describe(lacks: Iterable[Lack]) -> str:
     return "; ".join(dict.fromkeys(lack.reason for lack in lacks))
 
 
-def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[str]:
-    """Return what the nodes lack for a fault, each with the reason.
-
-    Args:
-        needs: pairs of a node's host name and a key of TRIALS.
-    """
-    return [lack.reason for lack in lacks_of_plan(find, needs)]
-
-
 def lacks_of_plan(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[Lack]:
     """Return the needs of a fault's plan that are not met, or could not be tested."""
     return [lack for node, need in needs if (lack := try_need(find(node), need))]

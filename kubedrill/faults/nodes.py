@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from kubedrill.faults.model import (
     Command,
     Doing,
-    HasWays,
     Map,
     OnNode,
     OnNodes,
@@ -86,7 +85,7 @@ class PauseNode(OnNode):
 
 
 @dataclass(frozen=True)
-class PowerOff(HasWays):
+class PowerOff:
     """Several nodes that are switched off. The undo starts them in reverse order.
 
     Args:

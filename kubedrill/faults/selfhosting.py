@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill._moved import renamed_field
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG
 from kubedrill.faults.config import at_balancer
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Command, Map, OnNodes, Plan, Text, node_name
@@ -75,7 +74,6 @@ fi
 rm -rf {HOME}"""
 
 
-@renamed_field("entrance", "load_balancer")
 @dataclass(frozen=True)
 class SelfHosted(OnNodes):
     """A control plane that a drill may move from static pods to DaemonSets.

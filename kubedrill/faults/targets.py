@@ -80,31 +80,6 @@ def lease_holder(cluster: Computers, lease: str) -> Target:
     return _known(cluster, node, f"holder of the lease {lease}", f"the lease says {holder or 'nothing'}")
 
 
-def node_of_pod(cluster: Computers, selector: str, namespace: str = "default") -> Target:
-    """Return the node of a ready pod. If several pods are ready, the first one by name counts.
-
-    Args:
-        selector: labels of the pod, in the syntax of kubectl's -l.
-
-    Raises:
-        NoTarget: no such pod is ready, or the API does not answer.
-    """
-    text = _kubectl(cluster, "get", "pods", "--namespace", namespace, "--selector", selector, "-o", "json")
-    ready = sorted(
-        (pod["metadata"]["name"], pod["spec"].get("nodeName", ""))
-        for pod in json.loads(text)["items"]
-        if "deletionTimestamp" not in pod["metadata"]
-        and any(
-            condition["type"] == "Ready" and condition["status"] == "True"
-            for condition in pod["status"].get("conditions", [])
-        )
-    )
-    if not ready:
-        raise NoTarget(f"no pod with {selector} is ready in {namespace}")
-    name, node = ready[0]
-    return _known(cluster, node, f"node of a pod with {selector}", f"the pod {namespace}/{name}")
-
-
 def labelled(cluster: Computers, selector: str) -> tuple[Target, ...]:
     """Return the nodes that have some labels, in the order of the cluster.
 

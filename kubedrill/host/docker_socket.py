@@ -251,7 +251,3 @@ def peer(path: Path) -> int | None:
     except OSError:
         return None
     return int(pid) or None  # 0 is a process outside this PID namespace
-
-
-# Released names.
-way = local_socket

@@ -64,34 +64,6 @@ def is_own_address(address: str) -> bool:
     return True
 
 
-def elsewhere(
-    info: Mapping[str, Any],
-    gateways: Iterable[str],
-    *,
-    mine: Callable[[str], bool] = is_own_address,
-    host: str | None = None,
-) -> str:
-    """Return why this process cannot reach ports that Docker publishes on 127.0.0.1. Empty if it can.
-
-    Docker's machine has the gateways of Docker's bridges among its own addresses. A container does not, even if
-    it was given Docker's socket.
-
-    Args:
-        host: the host in DOCKER_HOST; '' for a unix socket. None: find out.
-    """
-    host = docker_socket.remote_host() if host is None else host
-    if host and not mine(host):
-        return f"Docker is on {host}, and publishes the API on 127.0.0.1 there"
-    # Docker Desktop and similar programs run Docker in a VM, and forward its ports to this machine.
-    in_vm = info.get("KernelVersion", platform.release()) != platform.release()
-    if in_vm or "Docker Desktop" in str(info.get("OperatingSystem")):
-        return ""
-    known = list(gateways)
-    if not known or any(map(mine, known)):
-        return ""
-    return "this process is in a container or network of its own, and Docker publishes the API on 127.0.0.1 outside"
-
-
 def place(
     info: Mapping[str, Any],
     gateways: Iterable[str],

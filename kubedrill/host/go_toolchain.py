@@ -94,14 +94,6 @@ def installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
     return tuple(found.values())
 
 
-def candidates() -> dict[str, Version]:
-    """Return the Go releases that apt can install, by package. Empty without apt. Takes about a second."""
-    if not shutil.which("apt-cache"):
-        return {}
-    listed = shell.run(["apt-cache", "search", "--names-only", r"^golang-1\.[0-9]+-go$"], check=False, timeout=60)
-    return offered(["golang-go", *(line.split()[0] for line in listed.stdout.splitlines() if line.strip())])
-
-
 def offered(packages: Sequence[str]) -> dict[str, Version]:
     """Return the releases of some packages that apt can install, by package. Empty without apt."""
     return parse_policy(prerequisites.policy(packages))

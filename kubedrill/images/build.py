@@ -8,7 +8,7 @@ from typing import Protocol
 
 from kubedrill.config import versions
 from kubedrill.host import go_release, go_toolchain
-from kubedrill.images import builder, workshop
+from kubedrill.images import workshop
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.nodes.bundle import Bundle
@@ -22,7 +22,6 @@ from kubedrill.images.selection.choices import AUTO as AUTO
 from kubedrill.images.selection.choices import SOURCES as SOURCES
 from kubedrill.images.selection.choices import AvailableSources
 from kubedrill.images.selection.choices import SourceChoice as Choice
-from kubedrill.images.selection.choices import choose as choose
 from kubedrill.providers.docker.engine import Engine
 
 MODULES, PACKAGES, CONDA_FORGE = sources.MODULES, sources.PACKAGES, sources.CONDA_FORGE
@@ -53,10 +52,6 @@ class Source(Protocol):
     def names(self) -> Sequence[str]:
         """Return the names of everything that this source makes or would make. Each name contains a content address."""
         ...
-
-
-class Modules(builder.OfSource):
-    """Builder of the source 'modules', which compiles Kubernetes, too."""
 
 
 def is_built(engine: Engine, kubernetes: str, source: str = AUTO) -> bool:
@@ -208,7 +203,3 @@ def compiler_or_none() -> str | None:
         return components.go_version() if go_toolchain.is_at_hand() else None
     except failures.FAILURES:
         return None
-
-
-# Released names.
-cargo = upgrade_bundle

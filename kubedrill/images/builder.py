@@ -83,10 +83,6 @@ class Builder:
         """Return the image store. Fill the store if it is missing."""
         return store.find_or_fill(self.docker, self.store_name, self.node_image, self._fill)
 
-    def cargo(self) -> Bundle:
-        """Return `upgrade_bundle`, under its released name."""
-        return self.upgrade_bundle()
-
     def upgrade_bundle(self) -> Bundle:
         """Return the binaries and images for running nodes. Nodes pull the official images themselves."""
         made, images, binaries = self.contents()
@@ -244,24 +240,3 @@ def _cached_as(part: NodePart) -> str:
     if part.origin == parts.CONDA_FORGE:
         return conda_forge.key(part.version, part.name)
     return debian_programs.key(part.name) if part.origin == DEBIAN else part.digest
-
-
-class OfSource(Builder):
-    """Builder of the usual list of a source. Released versions had a class with these arguments for each source."""
-
-    SOURCE = sources.MODULES
-
-    def __init__(
-        self,
-        docker: Engine,
-        kubernetes: str,
-        suite: rootfs.Suite,
-        compiler: str | None,
-        missing: frozenset[str],
-        say: Callable[[str], None],
-    ) -> None:
-        """Choose the list. Without a compiler, the source 'packages' leaves out all that is compiled."""
-        lists = sources.lists(self.SOURCE, kubernetes, suite)
-        without = compiler is None and self.SOURCE == sources.PACKAGES
-        listed = next(parts for parts in lists if sources.is_complete(parts) != without)
-        super().__init__(docker, kubernetes, suite, listed, missing, say, compiler)

@@ -11,7 +11,6 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube import objects, snapshots
 from kubedrill.kube.certificate_login import CertificateLogin
 from kubedrill.kube.credentials import Credentials
-from kubedrill.kube.credentials import preload as preload
 from kubedrill.kube.snapshots import ClusterSnapshot as ClusterSnapshot
 from kubedrill.kube.snapshots import EventSnapshot as EventSnapshot
 from kubedrill.kube.snapshots import NodeSnapshot as NodeSnapshot

@@ -177,11 +177,6 @@ class Credentials:
         self._headers = {**({"Authorization": token} if token else {}), **acting}
 
 
-def preload() -> None:
-    """Import the kubernetes library before it is needed. The import takes a fifth of a second of a core."""
-    import kubernetes  # noqa: F401
-
-
 class _Term(NamedTuple):
     """When a login ends, and when to renew it, in seconds since 1970. Infinite if never."""
 

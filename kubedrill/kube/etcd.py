@@ -7,7 +7,6 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal
 
 from kubedrill.errors import NotFound
 from kubedrill.kube import static_manifest
@@ -266,11 +265,6 @@ def move_leader(cluster: Computers, leader: str, to: str) -> None:
     node.run(["sh", "-c", f"{ETCDCTL} move-leader {identity:x}"], timeout=20)
 
 
-# What follows is for programs that import it. kubedrill itself lets members join one after another.
-BEGINS = "ls -d /var/log/pods/kube-system_etcd-*/etcd"
-Standing = Literal["starts", "overtaken", "serves"]
-
-
 def add(addresses: Mapping[str, str]) -> str:
     """Return the command that adds members to etcd before they join. They have no vote until they are promoted.
 
@@ -279,17 +273,3 @@ def add(addresses: Mapping[str, str]) -> str:
     """
     added = [f"member add {name} --learner --peer-urls={etcd_peer(at)}" for name, at in addresses.items()]
     return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(f"etcdctl {each}" for each in added)
-
-
-def standing(log: str) -> Standing:
-    """Return how far a new member of etcd has come.
-
-    Args:
-        log: the output of LOG.
-
-    Returns:
-        'overtaken' if the member has its first snapshot, but has not seen its own registration in etcd's log since.
-    """
-    if '"published local member to cluster through raft"' in log:
-        return "serves"
-    return "overtaken" if '"applied snapshot"' in log else "starts"

@@ -14,7 +14,6 @@ import yaml
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
 from kubedrill.kube.subnets import POOL as POOL
-from kubedrill.kube.subnets import free_subnet as free_subnet
 
 if TYPE_CHECKING or not hasattr(yaml, "CSafeDumper"):
     from yaml import SafeDumper

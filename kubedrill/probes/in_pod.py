@@ -185,16 +185,6 @@ def pod_manifest(
     )
 
 
-def log_lines(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[str]:
-    """Return the lines that the containers of a pod printed, including earlier restarts and rotated files.
-
-    Args:
-        tree: a tar of the node's /var/log/pods, from `node.read_tree(LOGS)`. Read it one timeout after the end of the
-            run or later, because an open request has no line yet.
-    """
-    return [line for lines in process_logs(tree, pod, namespace) for line in lines]
-
-
 def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list[str]]:
     """Return the lines of `log_lines`, in one list for each process: a container that restarts begins a new one."""
     found: dict[str, list[str]] = {}
@@ -305,13 +295,3 @@ def placed(samples: PodSamples, place: Callable[[float], float]) -> PodSamples:
             for name, probe in samples.lanes.items()
         },
     )
-
-
-def while_off(
-    samples: Sequence[Sample], interval: float, off: Sequence[tuple[float, float]], run_end: float
-) -> tuple[Sample, ...]:
-    """Return the samples unchanged. Programs for released versions call this function.
-
-    Requests that nobody sent are a gap in the record, and `outages.gaps` gives its bounds.
-    """
-    return tuple(samples)

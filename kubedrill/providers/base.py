@@ -398,13 +398,3 @@ class Computers(Protocol):
             NotFound: the node is missing.
         """
         ...
-
-
-# Names of these classes in released versions. Older programs import them.
-Keeper = CheckpointStore
-Changeable = Resizable
-Saved = Checkpoint
-
-
-# Released names.
-Particular = ProviderHooks

@@ -1,19 +1,15 @@
-"""Files in nodes that say how far a node is, and the names that record.py had in released versions."""
+"""Files in nodes that say how far a node is."""
 
 from __future__ import annotations
 
-from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import NoAnswer, NotFound
-from kubedrill.providers.base import Node, Provider
-from kubedrill.providers.record import ADDING as ADDING
-from kubedrill.providers.record import REMOVING as REMOVING
+from kubedrill.providers.base import Node
 from kubedrill.providers.record import RESTORING as RESTORING
-from kubedrill.providers.record import SOURCE as SOURCE
-from kubedrill.providers.record import SPEC, require_finished, resume_command
-from kubedrill.providers.record import UPGRADING as UPGRADING
 from kubedrill.providers.record import WAS_READY as WAS_READY
-from kubedrill.providers.record import change as change
-from kubedrill.providers.record import stored as metadata
+from kubedrill.providers.record import (
+    require_finished,
+    resume_command,
+)
 
 # This file exists in nodes that have joined the cluster.
 JOINED = "/var/lib/kubedrill/joined"
@@ -34,11 +30,6 @@ def has_file(node: Node, path: str) -> bool:
     except NotFound:
         return False
     return True
-
-
-def record(provider: Provider, spec: ClusterSpec) -> None:
-    """Replace the spec that is stored with a cluster, and keep everything else."""
-    change(provider, spec.name, {**metadata(provider, spec.name), SPEC: spec.to_json()})
 
 
 def half_restored(name: str, checkpoint: str) -> str:

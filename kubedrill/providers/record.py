@@ -195,8 +195,3 @@ def resume_command(name: str, task: Task, what: str) -> str:
 def describe(name: str, task: Task, what: str) -> str:
     """Describe an interrupted task: 'unfinished removal of control-plane-2 (continue: invoke ...)'."""
     return f"unfinished {_TASKS[task][1].format(what)} (continue: {resume_command(name, task, what)})"
-
-
-# Released names.
-again = resume_command
-told = describe

@@ -13,16 +13,12 @@ from kubedrill.host.computer import Computer
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 
-# A fixed piece of work, which prints how many milliseconds it took. Emulation slows down counting in a shell by about
-# as much as a Go program.
+# A fixed piece of work. Emulation slows down counting in a shell by about as much as a Go program.
 _COUNTING = "i=0; while [ $i -lt 125000 ]; do i=$((i+1)); done"
-WORK = f"a=$(date +%s%N); {_COUNTING}; b=$(date +%s%N); echo $(((b-a)/1000000))"
-# The same for bash, which prints the seconds of processor time to standard error.
+# A command for bash, which prints the seconds of processor time of that work to standard error.
 TIMED = f"TIMEFORMAT=%U; time sh -c '{_COUNTING}'"
 # Seconds that the work takes on real hardware.
 REFERENCE = 0.2
-# A lower factor is noise of a busy machine.
-_WORTH_IT = 2.0
 _MOST = 30.0
 # The same for counting to _COUNT in Python.
 _COUNT, _COUNT_REFERENCE = 100_000, 0.0032
@@ -36,18 +32,6 @@ MOST_PATIENCE = 6.0
 _SHORT = 300.0
 # Tests on emulated machines slow all clocks, and set this variable to the factor.
 SLOWED = "KUBEDRILL_SLOWED_CLOCK"
-
-
-def measure(node: Node) -> float:
-    """Return how many times slower than real hardware a node is; 1 if less than twice.
-
-    Only programs for released versions call this. Providers use `measure_processor`.
-    """
-    # The faster of two runs counts, because a node is busy with other things right after its boot.
-    said = [node.run(["sh", "-c", WORK], timeout=300, show=False).stdout.strip() for _ in range(2)]
-    if not all(line.isdecimal() for line in said):
-        raise KubedrillError(f"the speed of {node.name} cannot be measured", evidence=said)
-    return factor(min(map(int, said)) / 1000)
 
 
 def measure_processor(node: Node) -> float:
@@ -70,12 +54,6 @@ def processor_factor(timed: str, name: str) -> float:
     except ValueError:
         raise KubedrillError(f"the speed of {name} cannot be measured", evidence=[timed]) from None
     return 1.0 if times < _DEFAULTS_BEAR else round(min(times, _MOST), 1)
-
-
-def factor(seconds: float) -> float:
-    """Return how many times slower than real hardware a node is that took this many seconds for the work."""
-    times = seconds / REFERENCE
-    return 1.0 if times < _WORTH_IT else round(min(times, _MOST), 1)
 
 
 def this_machine() -> float:

@@ -90,7 +90,3 @@ def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
         with contextlib.suppress(yaml.YAMLError):  # a drill may want a malformed manifest
             return replace(fault, manifest=to_yaml([adapted(yaml.safe_load(fault.manifest), cluster)]))
     return fault
-
-
-# Released names.
-bearable = for_shared_cluster

@@ -205,7 +205,3 @@ def _runs(found: dict[str, Any]) -> CheckResult:
     waiting = [container.get("state", {}).get("waiting", {}) for container in status.get("containerStatuses", [])]
     why = "; ".join(f"{item['reason']}: {item.get('message', '')}" for item in waiting if item.get("reason"))
     return status.get("phase") == "Running", why or status.get("phase", "the pod was just created")
-
-
-# Released names.
-Hand = NodeShell

@@ -161,7 +161,3 @@ class RemoteComputers:
                 todo=["see: kubectl get nodes"],
             )
         return found
-
-
-# Released names.
-Desk = LocalKubectl

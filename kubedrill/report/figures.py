@@ -56,28 +56,6 @@ def paired(run: Run) -> Iterator[tuple[str, Lane | None, LaneFigures | None]]:
         yield name, probes.get(name), figures.get(name)
 
 
-def worst(run: Run) -> LaneFigures | None:
-    """Return the figures of the probe with the longest downtime in total; None if nothing was sampled."""
-    return max((item for item in run.figures if item.samples), key=lambda item: item.downtime, default=None)
-
-
-def headline(run: Run) -> str:
-    """Return the most important figure of a run.
-
-    That is the first requirement of the drill that is not met, else the first that is undecided, else the first that is
-    met. Without requirements it is the probe that was down longest: only the drill can say which probes matter.
-    """
-    required = min(run.requirements, key=lambda item: STATES.index(item.state), default=None)
-    if required:
-        return f"{required.measured} ({required.text})"
-    item = worst(run)
-    if item is None:
-        return "nothing was sampled"
-    if not item.downtime:
-        return "nothing was down"
-    return f"{titles(run).get(item.lane, item.lane)}: {seconds(item.downtime)} down"
-
-
 def titles(run: Run) -> dict[str, str]:
     """Return each probe's title by its name."""
     return {probe.name: probe.title for probe in run.lanes}

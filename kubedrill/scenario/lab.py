@@ -52,7 +52,6 @@ T = TypeVar("T")
 _Part = tuple[float, float] | None
 # Errors that are expected while a cluster is broken on purpose.
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
-AGAIN = baseline.AGAIN
 # Seconds between two reads of `expect`, unless a drill sets another interval.
 LOOKS = 0.2
 # Seconds after which a pod without a node begins to count as hopeless on another cluster. Together with the time for
@@ -137,8 +136,6 @@ class Lab:
     def kubectl_retrying(self, *arguments: str, stdin: str | None = None) -> Result:
         """Run a kubectl command that may be repeated, for up to a minute while the API is busy or restarts."""
         return retry.retry_until_answered(lambda: self.kubectl(*arguments, stdin=stdin), patience=self.patience)
-
-    order = kubectl_retrying  # the released name
 
     def context(self) -> str:
         """Return the name of the cluster's context in the user's kubeconfig."""

@@ -45,14 +45,6 @@ class DrillInconclusive(Exception):
         self.cause = cause
 
 
-def says_nothing(told: str) -> bool:
-    """Return whether an error text from a JUnit file belongs to an inconclusive drill.
-
-    This is for outside programs. The properties `verdict` and `cause` of each test case say the same.
-    """
-    return told.startswith(str(DrillInconclusive.__doc__))
-
-
 @contextlib.contextmanager
 def _inconclusive_if_host_fails() -> Iterator[None]:
     """A full disk, or a directory that cannot be written, says nothing about the cluster."""

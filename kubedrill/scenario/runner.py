@@ -155,7 +155,7 @@ def measure(
         console.say(f"drill {drill.name}: {drill.title}")
 
         def kubectl(*arguments: str, stdin: str | None = None) -> object:
-            return lab.order(*arguments, stdin=stdin)
+            return lab.kubectl_retrying(*arguments, stdin=stdin)
 
         journal = Journal.of(cluster.spec.name)
         made = parts or Parts(Lab, Monitor, Caretaker)

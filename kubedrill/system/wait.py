@@ -133,7 +133,3 @@ def until(
 
 def _in_words(error: Exception) -> str:
     return str(error) if isinstance(error, KubedrillError) else connection_errors.plain(error)
-
-
-# Name of this type in released versions. Older programs import it.
-Verdict = CheckResult

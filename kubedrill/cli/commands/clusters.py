@@ -9,11 +9,9 @@ import os
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from kubedrill._moved import kept_in
 from kubedrill.application import objects, omissions
-from kubedrill.cli.commands.down import down as down
 from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters.health import logs as collecting
 from kubedrill.clusters.up import up as bring_up
@@ -28,9 +26,6 @@ from kubedrill.system import live_line, shell
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console, raw, several
 from kubedrill.terminal.terminal_text import printable
-
-if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-    __getattr__ = kept_in("kubedrill.cli.commands.status", status="status")
 
 
 def up(

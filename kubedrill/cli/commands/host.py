@@ -10,9 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._moved import kept_in
 from kubedrill.bench.kind import image
 from kubedrill.bootstrap import node_specs
 from kubedrill.cli.commands.clusters import typed
@@ -39,9 +37,6 @@ from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.results import porcupine
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
-
-if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-    __getattr__ = kept_in("kubedrill.cli.commands.testing", test="test")
 
 
 def doctor(

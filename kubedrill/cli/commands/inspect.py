@@ -7,7 +7,6 @@ from dataclasses import asdict
 
 from kubedrill import dashboard as board
 from kubedrill import inspect
-from kubedrill.cli.commands.course import course as course
 from kubedrill.clusters import cluster, lifecycle
 from kubedrill.clusters.health import outage
 from kubedrill.config import spec

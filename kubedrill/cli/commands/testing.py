@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from kubedrill.cli.commands import first_tests, host
-from kubedrill.cli.commands.first_tests import LEFT_OUT as LEFT_OUT
 from kubedrill.config.node_settings import CONTAINERS, VMS
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
 from kubedrill.images import build as building

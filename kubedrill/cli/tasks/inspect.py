@@ -18,7 +18,6 @@ from kubedrill.cli.task import (
     console,
     task,
 )
-from kubedrill.cli.tasks.course import course as course  # released under this module's name
 
 
 @task(

@@ -10,7 +10,6 @@ import yaml
 from kubedrill.clusters.add_ons import deferred_manifests, upstream
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import load
-from kubedrill.clusters.health.status import without_address as without_address
 from kubedrill.config import parts
 from kubedrill.host import cache, processor
 from kubedrill.images import build

@@ -33,13 +33,6 @@ def platform() -> str:
     return f"linux/{processor.of_nodes()}"
 
 
-def __getattr__(name: str) -> str:
-    """Return PLATFORM, which older programs import."""
-    if name == "PLATFORM":
-        return platform()
-    raise AttributeError(name)
-
-
 def load(
     engine: Engine, image: str, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
 ) -> None:

@@ -19,10 +19,6 @@ from kubedrill.kube import loadbalancer
 from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.nodes import of_role
-from kubedrill.providers.record import BALANCER_PORT as BALANCER_PORT
-from kubedrill.providers.record import FIRST_HOST as FIRST_HOST
-from kubedrill.providers.record import FIRST_PORT as FIRST_PORT
-from kubedrill.providers.record import HOST as HOST
 from kubedrill.providers.record import LOCALHOST, ClusterRecord
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
@@ -73,18 +69,6 @@ def without(known: ClusterRecord) -> ClusterRecord:
             ],
         )
     return replace(known, api=known.first_api, first_api=None, balancer_port=0)
-
-
-def first_ports(provider: Provider, name: str) -> Mapping[str, str]:
-    """Return the stored strings that say where the API is reached without the load balancer."""
-    strings = without(record.load(provider, name)).strings()
-    return {key: strings[key] for key in (record.PORT, HOST) if key in strings}
-
-
-def without_ports(known: Mapping[str, str], ports: Mapping[str, str]) -> dict[str, str]:
-    """Return the stored strings of a cluster without its load balancer; unchanged if `ports` is empty."""
-    forgotten = (FIRST_PORT, FIRST_HOST, BALANCER_PORT) if ports else ()
-    return {**{key: value for key, value in known.items() if key not in forgotten}, **ports}
 
 
 def require_no_registry(node: Node, name: str) -> None:

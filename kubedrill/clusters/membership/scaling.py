@@ -19,7 +19,6 @@ from kubedrill.clusters.data import lost_volumes
 from kubedrill.clusters.data.leaving_data import LeavingData
 from kubedrill.clusters.health import outage
 from kubedrill.clusters.membership import balancer, drain, endpoint
-from kubedrill.clusters.membership.balancer import BALANCER_PORT, FIRST_HOST, FIRST_PORT, HOST
 from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube import etcd
@@ -29,7 +28,7 @@ from kubedrill.providers.nodes import of_role, until_api_serves
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
-__all__ = ["BALANCER_PORT", "FIRST_HOST", "FIRST_PORT", "HOST", "MAX_CONTROL_PLANES", "add", "remove"]
+__all__ = ["MAX_CONTROL_PLANES", "add", "remove"]
 
 MAX_CONTROL_PLANES = 5
 # Seconds.

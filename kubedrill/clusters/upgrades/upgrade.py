@@ -29,9 +29,7 @@ from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.membership import drain, endpoint
 from kubedrill.clusters.upgrades import feature_gates, upgrade_parts
 from kubedrill.clusters.upgrades.upgrade_etcd import EtcdComputers
-from kubedrill.clusters.upgrades.upgrade_kubelet import CORDONED as CORDONED
 from kubedrill.clusters.upgrades.upgrade_kubelet import SERVES, Kubelets
-from kubedrill.clusters.upgrades.upgrade_kubelet import settled as settled
 from kubedrill.config import versions
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import cache
@@ -347,7 +345,3 @@ def planned(output: str) -> list[str]:
 
 def _of_control_plane(image: str) -> bool:
     return image.rpartition(":")[0].rpartition("/")[2] in (*CONTROL_PLANE, "etcd")
-
-
-# Released names.
-aim = target_version

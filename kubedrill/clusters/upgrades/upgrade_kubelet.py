@@ -113,11 +113,6 @@ class Kubelets:
         return until(read, check, within=self._limit(SERVES), every=0.5, what=what, transient=gone)
 
 
-def install(node: Node, bundle: Bundle, *programs: str) -> None:
-    """Do what `Bundle.install` does, under its released name."""
-    bundle.install(node, *programs)
-
-
 def settled(pods: Sequence[PodSnapshot], node: str, before: Mapping[str, str], passed: float) -> CheckResult:
     """Check whether a new kubelet has dealt with the static pods of its node: restarted all of them, or none.
 

@@ -67,11 +67,6 @@ class _Image:
     digests: tuple[str, ...] = ()
 
 
-def convert(source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False) -> tuple[str, ...]:
-    """Return the full names of `convert_with_digests`."""
-    return tuple(convert_with_digests(source, target, platform, name, trusted=trusted))
-
-
 def convert_with_digests(
     source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False
 ) -> dict[str, tuple[str, ...]]:

@@ -48,7 +48,3 @@ def requests(lines: str) -> str:
     # without line breaks.
     data = [json.dumps(json.dumps(item["object"], separators=(",", ":"))) for item in found]
     return "next\n".join(REQUEST.format(path=item["path"], data=text) for item, text in zip(found, data, strict=True))
-
-
-# Released versions call this function `of`.
-of = print_objects

@@ -6,9 +6,7 @@ import io
 import tarfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from kubedrill._moved import kept_in
 from kubedrill.config import parts, versions
 from kubedrill.images import digest
 from kubedrill.images.nodes import rootfs
@@ -97,7 +95,3 @@ def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     if not entry.issym():  # directories in the node get these modes, which must not depend on the umask of the checkout
         entry.mode = 0o755 if entry.isdir() or entry.mode & 0o100 else 0o644
     return entry
-
-
-if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-    __getattr__ = kept_in("kubedrill.images._released", ensure="ensure_node_image")

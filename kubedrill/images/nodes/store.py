@@ -11,11 +11,9 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
-from kubedrill._moved import kept_in
 from kubedrill.config import parts as node_parts
 from kubedrill.config import versions
 from kubedrill.config.parts import NodePart
@@ -293,11 +291,6 @@ def flannel_image() -> str:
     return f"{FLANNEL}:{components.load('flannel').version}"
 
 
-def parts(kubernetes: str) -> tuple[str, ...]:
-    """Return the components that a store of the source 'modules' is made of."""
-    return (f"kubernetes-{kubernetes}", "etcd", "coredns", "flannel", "kubedrill", *essentials.PARTS)
-
-
 def _record(volume: str) -> Path:
     return paths.cache() / "stores" / f"{volume}.json"
 
@@ -406,7 +399,3 @@ def _pack(
             if isinstance(image, oci.Image):
                 oci.archive(image, processor.of_nodes(), archive)
             tar.add(archive, f"build/{number:02d}.tar")
-
-
-if not TYPE_CHECKING:  # else type checkers would accept any name in this module
-    __getattr__ = kept_in("kubedrill.images._released", ensure="ensure_store", contents="contents")

@@ -67,11 +67,6 @@ def pin(part: str, version: str) -> pinned.Pin:
     return pins.get(f"{part}-{version}") or pins.get(part) or pinned.Pin(version, {})
 
 
-def programs(version: str, say: Callable[[str], None]) -> Path:
-    """Return the `binaries` of a Kubernetes version, such as '1.34.3'."""
-    return binaries(parts.KUBERNETES, version, say)
-
-
 def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
     """Return the directory with the binaries of Kubernetes, runc or a tool. Fetch them if the cache lacks them.
 

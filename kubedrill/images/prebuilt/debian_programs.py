@@ -17,7 +17,6 @@ from kubedrill.system import paths, shell
 
 # The release of Debian for which the packages were made.
 RELEASE = "forky"
-PACKAGES = ("containerd", "containernetworking-plugins", "etcd-client", "etcd-server")
 # Binaries in the packages of each part.
 PROGRAMS = {
     "containerd": ("usr/bin/containerd", "usr/bin/containerd-shim-runc-v2", "usr/bin/ctr"),
@@ -67,22 +66,6 @@ def binaries(part: str, say: Callable[[str], None]) -> Path:
             evidence=error.evidence,
             todo=["check that `apt-get update` works", "if the archive has replaced it: see images/pinned.toml"],
         ) from error
-
-
-def programs(say: Callable[[str], None]) -> Path:
-    """Return a directory with a link to the `binaries` of each part."""
-
-    def link(directory: Path) -> None:
-        directory.mkdir()
-        for part in PROGRAMS:
-            (directory / part).symlink_to(binaries(part, say))
-
-    return cache.ensure(paths.cache() / "packages" / f"debian-{key()}", link)
-
-
-def etcd_version(folder: Path) -> str:
-    """Return the version of the etcd that `programs` fetched, such as '3.5.30'."""
-    return pinned.of(parts.DEBIAN)[parts.ETCD].version
 
 
 def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None]) -> None:

@@ -7,16 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import requests
 
-from kubedrill.config.versions import OFFICIAL
 from kubedrill.host import tls
-from kubedrill.images import builder
-from kubedrill.images.prebuilt.official_downloads import MIRROR as MIRROR
 from kubedrill.images.prebuilt.official_downloads import mirror as mirror
 from kubedrill.images.prebuilt.official_downloads import sites as sites
-from kubedrill.images.selection import sources
-from kubedrill.providers.files import unpack as unpack
 
-SITES = OFFICIAL
 # Seconds until a site counts as unreachable.
 _PATIENCE = 3
 # Seconds for a file of a site that has responded. dl.k8s.io has taken 30 (kubernetes/k8s.io issue 9052).
@@ -62,9 +56,3 @@ def newest_patch(minor: str) -> str | None:
     version = answer.text.strip()
     # A network with a login page answers every request with that page.
     return version if answer.ok and re.fullmatch(rf"v{re.escape(minor)}\.[0-9]+", version) else None
-
-
-class Packages(builder.OfSource):
-    """Builder of the source 'packages': official binaries and images for one Kubernetes version."""
-
-    SOURCE = sources.PACKAGES

@@ -232,7 +232,3 @@ def _config_map(name: str, data: Mapping[str, str]) -> Object:
 
 def _address(subnet: str, number: int) -> str:
     return str(IPv4Network(subnet)[number])
-
-
-# Released names.
-furniture = namespace_objects

@@ -42,18 +42,12 @@ from kubedrill.system.wait import until
 
 # Seconds between two requests of a probe, unless there is a reason for fewer requests.
 INTERVAL = SHORTEST
-# Nothing uses these two. Programs that were written for released versions may import them.
-MINIMUM_SAMPLES, MAX_STALL = 30, 1.0
 # Seconds in which the API must answer after the end of a drill, so that the writes can be read back.
 READ_BACK = 60
 READ_ALL = 10  # for one attempt to read them; both limits are longer on slow nodes
-# Share of a core that a probe may use. The cluster that it measures might feel a larger share.
-MAX_OVERHEAD = 0.10
 POD = "probe"
 # The name of the pod that takes over after `move_pod`.
 SECOND_POD = f"{POD}-2"
-# The probes of pods without those of the user's own services. Programs for released versions may import them.
-INSIDE = ("pod-service", "pod-dns")
 
 
 class Monitor:

@@ -16,7 +16,7 @@ from kubedrill.paths import repository
 
 import kubedrill
 from kubedrill import api, faults
-from kubedrill._moved import MOVED
+from kubedrill._compat.modules import MOVED
 from kubedrill.faults.model import plans_of
 
 DATA = repository() / "tests" / "data"

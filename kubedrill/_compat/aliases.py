@@ -1,0 +1,107 @@
+"""Give a module, its classes and its functions the names that they had in earlier releases."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from collections.abc import Callable
+from functools import partial, wraps
+from importlib import import_module
+from importlib.util import find_spec
+from operator import attrgetter
+from types import FunctionType, ModuleType
+from typing import Any
+
+from kubedrill._compat.modules import MOVED
+from kubedrill._compat.names import ALSO_IN, MEMBERS, RENAMED
+
+_OLD_MEMBERS = {new: old for old, new in MEMBERS.items()}
+
+
+def fill_old_module(module: ModuleType) -> None:
+    """Fill an old module with the contents of the modules that have replaced it."""
+    successors = [import_module(name) for name in MOVED[module.__name__]]
+    for successor in successors:
+        vars(module).update({name: value for name, value in vars(successor).items() if not name.startswith("__")})
+    vars(module)["__getattr__"] = partial(_find_old_name, module)
+    if len(successors) == 1:
+        # One module under both names: what a program changes in one, it changes in the other.
+        sys.modules[module.__name__] = successors[0]
+        for old, new in RENAMED.get(module.__name__, {}).items():
+            setattr(successors[0], old, getattr(successors[0], new))
+
+
+def add_old_names(module: ModuleType) -> None:
+    """Let a current module, and the public classes and functions that it defines, accept their old names."""
+    if module.__name__ in RENAMED or module.__name__ in ALSO_IN:
+        vars(module)["__getattr__"] = partial(_find_old_name, module)
+    for name, value in list(vars(module).items()):
+        if name.startswith("_") or not isinstance(value, type | FunctionType) or value.__module__ != module.__name__:
+            continue
+        if isinstance(value, type):
+            _add_old_members(value)
+        else:
+            setattr(module, name, _accept_old_keywords(value))
+
+
+def _find_old_name(module: ModuleType, name: str) -> object:
+    """Return what a module once had under this name. Other modules are imported only now, when a program asks."""
+    if new_name := RENAMED.get(module.__name__, {}).get(name):
+        return attrgetter(new_name)(module)
+    # Python and pytest look for optional names in each module, and Python for a submodule before it imports one.
+    is_optional = name.startswith(("_", "pytest"))
+    if not is_optional and not ("__path__" in vars(module) and find_spec(f"{module.__name__}.{name}")):
+        for successor in MOVED.get(module.__name__) or ALSO_IN.get(module.__name__, ()):
+            with contextlib.suppress(AttributeError):
+                return getattr(import_module(successor), name)
+    raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
+
+
+def _add_old_members(cls: type) -> None:
+    """Give the renamed fields, methods and parameters of a class their old names, too."""
+    members = {*vars(cls), *vars(cls).get("__annotations__", ())}
+    for name, method in list(vars(cls).items()):
+        if isinstance(method, FunctionType) and (name == "__init__" or not name.startswith("_")):
+            if name == "__init__":
+                members.update(_list_parameters(method))
+            if (adapted := _accept_old_keywords(method)) is not method:
+                setattr(cls, name, adapted)
+    for new in members & _OLD_MEMBERS.keys():
+        if _OLD_MEMBERS[new] not in members:
+            setattr(cls, _OLD_MEMBERS[new], _Alias(new))
+
+
+def _accept_old_keywords(function: FunctionType) -> Callable[..., Any]:
+    """Return a function that also takes its renamed parameters under their old names."""
+    parameters = _list_parameters(function)
+    keywords = {_OLD_MEMBERS[new]: new for new in parameters & _OLD_MEMBERS.keys()}
+    if not keywords or keywords.keys() & parameters:
+        return function
+
+    @wraps(function)
+    def call(*values: Any, **named: Any) -> Any:
+        # The old name wins, since dataclasses.replace() passes each field under its new name as well.
+        renamed = {new: named.pop(old) for old, new in keywords.items() if old in named}
+        return function(*values, **(named | renamed))
+
+    vars(call)["old_keywords"] = keywords
+    return call
+
+
+def _list_parameters(function: Any) -> set[str]:
+    """Return the names of a function's parameters. `inspect.signature` would slow down each command."""
+    code = getattr(function, "__wrapped__", function).__code__
+    return set(code.co_varnames[: code.co_argcount + code.co_kwonlyargcount])
+
+
+class _Alias:
+    """Old name of an attribute or a method."""
+
+    def __init__(self, new_name: str) -> None:
+        self._new_name = new_name
+
+    def __get__(self, instance: object, owner: type) -> object:
+        return getattr(owner, self._new_name, self) if instance is None else getattr(instance, self._new_name)
+
+    def __set__(self, instance: object, value: object) -> None:
+        setattr(instance, self._new_name, value)

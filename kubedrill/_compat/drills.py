@@ -1,0 +1,166 @@
+"""Released functions on drills, labs and check-ups that kubedrill itself no longer calls."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+
+from kubedrill.application.workloads import Inventory, Workload, inventory
+from kubedrill.checkup import patch_file
+from kubedrill.checkup.findings import Finding
+from kubedrill.checkup.rules import findings_of
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.course import steps
+from kubedrill.faults.model import Target
+from kubedrill.faults.needs import lacks_of_plan
+from kubedrill.faults.targets import NoTarget, _known, _kubectl
+from kubedrill.kube.objects import Object
+from kubedrill.probes.in_pod import process_logs
+from kubedrill.probes.manifest import NAMESPACE
+from kubedrill.providers.base import Computers, Node
+from kubedrill.report.figures import STATES, titles
+from kubedrill.report.formatting import seconds
+from kubedrill.results.run import LaneFigures, Run, Sample
+from kubedrill.scenario.pytest_plugin import DrillInconclusive
+from kubedrill.terminal.program_name import DEFAULT_CLUSTER
+
+
+def of_objects(found: Iterable[Object]) -> list[Workload]:
+    """Return the workloads that serve users among objects of the API."""
+    return inventory(found).serving
+
+
+def examine(workloads: Sequence[Workload], nodes: int) -> list[Finding]:
+    """Return the findings of some workloads, worst first. `findings_of` knows more of the cluster.
+
+    Args:
+        nodes: number of nodes that take pods. With one, pods cannot be spread.
+    """
+    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+    blank_nodes = [{"metadata": {"name": str(number)}, "status": ready} for number in range(nodes)]
+    inventory = replace(_inventory_of(workloads), nodes=tuple(blank_nodes))
+    return [finding for finding in findings_of(inventory) if not finding.accepted]
+
+
+def changed(findings: Sequence[Finding], workloads: Sequence[Workload]) -> str:
+    """Return the patches of findings as YAML for `kubectl apply`."""
+    return patch_file.text(findings, _inventory_of(workloads))
+
+
+def _inventory_of(workloads: Sequence[Workload]) -> Inventory:
+    budgets = {}
+    for workload in workloads:
+        for budget in (*workload.budgets, *workload.all_budgets):
+            budgets[str(budget)] = budget
+    return Inventory(tuple(workloads), budgets=tuple(budgets.values()))
+
+
+# The commands that are for one cluster.
+_OF_CLUSTER = re.compile(r"invoke (?:course --(?:exam --check|exam|break|check|hint|solution|undo)|shell \S+)")
+
+
+def for_cluster(line: str, cluster: str) -> str:
+    """Add --name to the commands of a line. `Console` now does that itself."""
+    return line if cluster == DEFAULT_CLUSTER else _OF_CLUSTER.sub(rf"\g<0> --name {cluster}", line)
+
+
+def typed(cluster: Cluster, line: str) -> str:
+    """Run a command line of a lab as a learner would, and return what it prints.
+
+    Raises:
+        CommandFailed: its exit status was not 0.
+    """
+    return steps.run(cluster, cluster.spec.name, line).output
+
+
+def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[str]:
+    """Return what the nodes lack for a fault, each with the reason.
+
+    Args:
+        needs: pairs of a node's host name and a key of TRIALS.
+    """
+    return [lack.reason for lack in lacks_of_plan(find, needs)]
+
+
+def node_of_pod(cluster: Computers, selector: str, namespace: str = "default") -> Target:
+    """Return the node of a ready pod. If several pods are ready, the first one by name counts.
+
+    Args:
+        selector: labels of the pod, in the syntax of kubectl's -l.
+
+    Raises:
+        NoTarget: no such pod is ready, or the API does not answer.
+    """
+    text = _kubectl(cluster, "get", "pods", "--namespace", namespace, "--selector", selector, "-o", "json")
+    ready = sorted(
+        (pod["metadata"]["name"], pod["spec"].get("nodeName", ""))
+        for pod in json.loads(text)["items"]
+        if "deletionTimestamp" not in pod["metadata"]
+        and any(
+            condition["type"] == "Ready" and condition["status"] == "True"
+            for condition in pod["status"].get("conditions", [])
+        )
+    )
+    if not ready:
+        raise NoTarget(f"no pod with {selector} is ready in {namespace}")
+    name, node = ready[0]
+    return _known(cluster, node, f"node of a pod with {selector}", f"the pod {namespace}/{name}")
+
+
+def log_lines(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[str]:
+    """Return the lines that the containers of a pod printed, including earlier restarts and rotated files.
+
+    Args:
+        tree: a tar of the node's /var/log/pods, from `node.read_tree(LOGS)`. Read it one timeout after the end of the
+            run or later, because an open request has no line yet.
+    """
+    return [line for lines in process_logs(tree, pod, namespace) for line in lines]
+
+
+def while_off(
+    samples: Sequence[Sample], interval: float, off: Sequence[tuple[float, float]], run_end: float
+) -> tuple[Sample, ...]:
+    """Return the samples unchanged.
+
+    Requests that nobody sent are a gap in the record, and `outages.gaps` gives its bounds.
+    """
+    return tuple(samples)
+
+
+def worst(run: Run) -> LaneFigures | None:
+    """Return the figures of the probe with the longest downtime in total; None if nothing was sampled."""
+    return max((item for item in run.figures if item.samples), key=lambda item: item.downtime, default=None)
+
+
+def headline(run: Run) -> str:
+    """Return the most important figure of a run.
+
+    That is the first requirement of the drill that is not met, else the first that is undecided, else the first that is
+    met. Without requirements it is the probe that was down longest: only the drill can say which probes matter.
+    """
+    required = min(run.requirements, key=lambda item: STATES.index(item.state), default=None)
+    if required:
+        return f"{required.measured} ({required.text})"
+    item = worst(run)
+    if item is None:
+        return "nothing was sampled"
+    if not item.downtime:
+        return "nothing was down"
+    return f"{titles(run).get(item.lane, item.lane)}: {seconds(item.downtime)} down"
+
+
+def says_nothing(told: str) -> bool:
+    """Return whether an error text from a JUnit file belongs to an inconclusive drill.
+
+    This is for outside programs. The properties `verdict` and `cause` of each test case say the same.
+    """
+    return told.startswith(str(DrillInconclusive.__doc__))
+
+
+MINIMUM_SAMPLES, MAX_STALL = 30, 1.0
+# Share of a core that a probe may use. The cluster that it measures might feel a larger share.
+MAX_OVERHEAD = 0.10
+# The probes of pods without those of the user's own services.
+INSIDE = ("pod-service", "pod-dns")

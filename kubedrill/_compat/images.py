@@ -1,0 +1,125 @@
+"""Released functions and classes of builds that kubedrill itself no longer uses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from kubedrill.bootstrap.node_specs import NodeImages, with_store
+from kubedrill.config import parts, versions
+from kubedrill.host import cache
+from kubedrill.images.builder import Builder
+from kubedrill.images.formats import oci
+from kubedrill.images.formats.archives import convert_with_digests
+from kubedrill.images.nodes import essentials, rootfs
+from kubedrill.images.nodes.node_image import BINARIES, CNI
+from kubedrill.images.nodes.store import Store
+from kubedrill.images.prebuilt import conda_forge, pinned
+from kubedrill.images.prebuilt.debian_programs import PROGRAMS, binaries, key
+from kubedrill.images.selection import sources
+from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.provider import stores_of
+from kubedrill.system import paths
+
+
+def ensure_store(
+    docker: Engine,
+    kubernetes: str,
+    suite: rootfs.Suite,
+    compiler: str,
+    missing: frozenset[str],
+    say: Callable[[str], None],
+) -> Store:
+    """Return the image store of the source 'modules'. Build the store if it is missing."""
+    return OfSource(docker, kubernetes, suite, compiler, missing, say).image_store()
+
+
+def contents(
+    engine: Engine, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
+) -> tuple[Store, list[oci.Image], dict[str, Path]]:
+    """Build the contents of a store of the source 'modules': its images, and kubeadm, kubelet and kubectl."""
+    return OfSource(engine, kubernetes, suite, compiler, frozenset(), say).contents()
+
+
+def ensure_node_image(docker: Engine, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
+    """Return the name of the node image of the source 'modules'. Build the image if it is missing."""
+    minor = versions.newest_minor()
+    # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
+    own = tuple(part for part in sources.usual(sources.MODULES, minor, suite) if part.name in (*BINARIES, CNI))
+    return Builder(docker, minor, suite, own, frozenset(), say, compiler).node_image()
+
+
+class OfSource(Builder):
+    """Builder of the usual list of a source. Released versions had a class with these arguments for each source."""
+
+    SOURCE = sources.MODULES
+
+    def __init__(
+        self,
+        docker: Engine,
+        kubernetes: str,
+        suite: rootfs.Suite,
+        compiler: str | None,
+        missing: frozenset[str],
+        say: Callable[[str], None],
+    ) -> None:
+        """Choose the list. Without a compiler, the source 'packages' leaves out all that is compiled."""
+        lists = sources.lists(self.SOURCE, kubernetes, suite)
+        without = compiler is None and self.SOURCE == sources.PACKAGES
+        listed = next(parts for parts in lists if sources.is_complete(parts) != without)
+        super().__init__(docker, kubernetes, suite, listed, missing, say, compiler)
+
+
+class Modules(OfSource):
+    """Builder of the source 'modules', which compiles Kubernetes, too."""
+
+
+class Packages(OfSource):
+    """Builder of the source 'packages': official binaries and images for one Kubernetes version."""
+
+    SOURCE = sources.PACKAGES
+
+
+def convert(source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False) -> tuple[str, ...]:
+    """Return the full names of `convert_with_digests`."""
+    return tuple(convert_with_digests(source, target, platform, name, trusted=trusted))
+
+
+def store_parts(kubernetes: str) -> tuple[str, ...]:
+    """Return the components that a store of the source 'modules' is made of."""
+    return (f"kubernetes-{kubernetes}", "etcd", "coredns", "flannel", "kubedrill", *essentials.PARTS)
+
+
+def conda_programs(version: str, say: Callable[[str], None]) -> Path:
+    """Return the `binaries` of a Kubernetes version, such as '1.34.3'."""
+    return conda_forge.binaries(parts.KUBERNETES, version, say)
+
+
+PACKAGES = ("containerd", "containernetworking-plugins", "etcd-client", "etcd-server")
+
+
+def debian_programs(say: Callable[[str], None]) -> Path:
+    """Return a directory with a link to the `binaries` of each part."""
+
+    def link(directory: Path) -> None:
+        directory.mkdir()
+        for part in PROGRAMS:
+            (directory / part).symlink_to(binaries(part, say))
+
+    return cache.ensure(paths.cache() / "packages" / f"debian-{key()}", link)
+
+
+def etcd_version(folder: Path) -> str:
+    """Return the version of the etcd that `programs` fetched, such as '3.5.30'."""
+    return pinned.of(parts.DEBIAN)[parts.ETCD].version
+
+
+def for_more_nodes(engine: Engine, made: NodeImages, node: str, version: str) -> NodeImages:
+    """Return the images for further nodes of a cluster of containers, with the image store of an existing one."""
+    return with_store(made, stores_of(engine, node), version)
+
+
+class ReadyMade(OfSource):
+    """Builder of the source 'conda-forge'. `kubernetes` is an exact version such as '1.34.3'."""
+
+    SOURCE = sources.CONDA_FORGE
